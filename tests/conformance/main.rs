@@ -1,5 +1,5 @@
 //! Test cases for the behavior of a Kubernetes API. They run on the embedded API and, by `make test-all`, on a real
-//! kube-apiserver; both must give the same observable result. The module [`lesser`] tests
+//! kube-apiserver; both must give the same observable result. The module [`unsupported`] tests
 //! the features that the embedded API deliberately lacks.
 //!
 //! A case is a function over a [`bench::Bench`]: a client, and a namespace of the case's own.
@@ -20,17 +20,17 @@
 mod bench;
 mod cases;
 mod embedded;
-mod lesser;
 mod tls;
+mod unsupported;
 
 // With a real kube-apiserver.
 mod fence;
-mod followed;
 mod identities;
 mod kubectl;
-mod path;
 mod real;
+mod source_rights;
 mod upgrade;
+mod webhook;
 
 // The cases, by what they are about.
 mod builtins;

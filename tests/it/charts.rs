@@ -10,10 +10,10 @@ mod flows;
 mod golden;
 mod metrics;
 mod objects;
-mod refused;
 mod regions;
 mod rights;
 mod users;
+mod wrong_values;
 
 use std::{
     fs,

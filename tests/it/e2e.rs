@@ -2,14 +2,14 @@
 
 mod clock;
 mod destinations;
+mod dev;
 mod examples;
-mod first;
+mod first_start;
+mod forged_requests;
 mod health;
 mod operations;
-mod part;
 mod process;
 mod quickstart;
-mod refused;
 mod regions;
 mod released;
 mod remediation;

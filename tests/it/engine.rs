@@ -1,24 +1,24 @@
 //! Tests a core's engine, which processes events, between a journal and the embedded API. Time is simulated, so
 //! that hours pass in milliseconds, and the same seed gives the same run.
 
-mod aging;
-mod contained;
-mod crowded;
-mod disturbed;
-mod fenced;
-mod gone;
-mod limited;
+mod duplicate_deliveries;
+mod fairness;
+mod faults;
+mod fencing;
+mod fetch_hooks;
 mod link;
 mod logs;
-mod owning;
+mod missing_gateways;
+mod observation_limit;
+mod ownership;
+mod panics;
 mod pods;
-mod refused;
+mod rejected_writes;
 mod replica;
+mod retention;
 mod rig;
 mod scenarios;
 mod silence;
 mod sources;
-mod tapped;
 mod tenant;
 mod transitions;
-mod twins;

@@ -15,8 +15,6 @@
 mod abandon;
 mod admin;
 mod architecture;
-mod attempt;
-mod authority;
 mod charts;
 mod clean;
 mod cli;
@@ -36,15 +34,17 @@ mod fleet;
 mod gateway;
 mod image;
 mod informer;
+mod interceptor;
 #[cfg(test)]
 mod journal;
 mod kinds;
 mod page;
 mod peer;
+mod privileges;
 mod reference;
 mod remediation;
 mod ring;
 mod samples;
-mod synced;
+mod sync_hook;
+mod validate_try;
 mod verify;
-mod way;

@@ -7,8 +7,8 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use super::{
-    part::{Part, certify},
-    process::{Dev, Sender},
+    dev::{Dev, Sender},
+    process::{Part, certify},
 };
 use crate::command::zen_fabric;
 

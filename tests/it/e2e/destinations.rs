@@ -16,7 +16,7 @@ use kube::{
 use serde_json::{Value, json};
 use zen_fabric::api::{Destination, DestinationStatus, Ingestor, Observation};
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 use crate::{common, contracts::documented};
 
 /// A webhook receiver for Observations. It answers with a configurable status, and records the requests that it

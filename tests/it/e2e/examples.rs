@@ -24,7 +24,7 @@ use zen_fabric::{
     },
 };
 
-use super::process::{Answer, Dev, Sender, found};
+use super::dev::{Answer, Dev, Sender, found};
 use crate::{
     common::{create, proof},
     samples::secret_command,

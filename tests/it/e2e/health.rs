@@ -7,8 +7,8 @@ use rustix::process::{Signal, kill_process};
 use serde::Deserialize;
 
 use super::{
-    part::{Part, certify},
-    process::{Dev, Sender, found},
+    dev::{Dev, Sender, found},
+    process::{Part, certify},
 };
 use crate::command::zen_fabric;
 

@@ -19,7 +19,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::process::{Child, Dev, Sender, found};
+use super::dev::{Child, Dev, Sender, found};
 
 async fn connect(dev: &Dev) -> TcpStream {
     let address = dev.ready.gateway.trim_start_matches("http://");

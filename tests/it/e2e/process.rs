@@ -1,235 +1,160 @@
-//! Starts `zen-fabric dev` on free ports, for other tests, and sends webhooks to it.
+//! Starts a process of `zen-fabric`, such as a gateway or a core, on free ports, for other tests, and stops it by its
+//! own process id.
 
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus},
+    process::{self, Command, Stdio},
 };
 
-use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt as _, Full};
-use hyper_util::{
-    client::legacy::{Client as HttpClient, connect::HttpConnector},
-    rt::TokioExecutor,
-};
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, Config, config::Kubeconfig};
-use serde::Deserialize;
-use tempfile::TempDir;
-use zen_fabric::{
-    api::{Ingestor, Observation},
-    gateway::sign,
-};
+use serde::de::DeserializeOwned;
 
-use super::part::Part;
+use super::dev::{Answer, Sender, found};
+use crate::command::zen_fabric;
 
-pub(crate) use crate::common::found;
-
-/// Content of the ready file, the JSON file that `zen-fabric dev` writes once it accepts events.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Ready {
-    pub(crate) pid: u32,
-    pub(crate) gateway: String,
-    pub(crate) admin: String,
-    pub(crate) kubeconfig: PathBuf,
-    /// Address at which other regions reach this process, if it has one.
-    pub(crate) regions: Option<String>,
+/// A running process of `zen-fabric`. It is killed when this value is dropped.
+pub(crate) struct Part {
+    pub(crate) child: process::Child,
+    data: PathBuf,
 }
 
-/// A child process of `zen-fabric dev`, which runs a core. `dev` lists it in the JSON file that its flag
-/// `--ready-file` names.
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Child {
-    pub(crate) role: String,
-    pub(crate) name: String,
-    pub(crate) pid: u32,
-}
-
-/// A running `zen-fabric dev`. The process is killed when this value is dropped.
-pub(crate) struct Dev {
-    process: Part,
-    pub(crate) ready: Ready,
-}
-
-impl Dev {
-    /// Starts `zen-fabric dev` with the data directory `data`, and waits until it accepts events.
-    pub(crate) async fn start(data: &Path) -> Self {
-        Self::start_with(data, &[]).await
-    }
-
-    /// Starts `zen-fabric dev` with a data directory of its own, which is removed with the returned folder.
-    pub(crate) async fn fresh(flags: &[&str]) -> (TempDir, Self) {
-        let dir = tempfile::tempdir().unwrap();
-        let dev = Self::start_with(&dir.path().join("data"), flags).await;
-        (dir, dev)
-    }
-
-    pub(crate) async fn start_with(data: &Path, flags: &[&str]) -> Self {
-        Self::start_as(data, |command| command.args(flags)).await
-    }
-
-    /// Starts `zen-fabric dev` as `configure` says, and waits until it accepts events.
-    pub(crate) async fn start_as(
+impl Part {
+    /// Starts `zen-fabric ROLE` with the data directory `data`, and with the arguments and variables that `configure`
+    /// adds. Its output and its ready file are next to that directory.
+    pub(crate) fn run(
+        role: &str,
         data: &Path,
         configure: impl FnOnce(&mut Command) -> &mut Command,
     ) -> Self {
-        let _ = fs::remove_file(data.with_extension("ready.json"));
-        let mut process = Self::spawn(data, |command| configure(command.arg("--api-port=0")));
-        let ready: Ready = process.ready().await;
-        assert_eq!(ready.pid, process.child.id());
-        Self { process, ready }
-    }
-
-    /// Starts `zen-fabric dev`, and doesn't wait.
-    pub(crate) fn spawn(data: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> Part {
-        Part::run("dev", data, |command| {
-            configure(command.arg("--gateway-port=0"))
-        })
-    }
-
-    /// Returns the child processes (cores) that the ready file currently lists.
-    pub(crate) fn children(&self) -> Vec<Child> {
-        #[derive(Deserialize)]
-        struct Listed {
-            children: Vec<Child>,
+        let output = fs::File::create(data.with_extension("out")).unwrap();
+        let ready_file = data.with_extension("ready.json");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_zen-fabric"));
+        command
+            .args([role, "--admin-port=0"])
+            .args(["--data-dir".as_ref(), data.as_os_str()])
+            .args(["--ready-file".as_ref(), ready_file.as_os_str()])
+            // No balancer has to notice that it ends.
+            .env("ZEN_FABRIC_SHUTDOWN_DELAY", "0s")
+            .stdin(Stdio::null())
+            .stdout(output.try_clone().unwrap())
+            .stderr(output);
+        Self {
+            child: configure(&mut command).spawn().unwrap(),
+            data: data.to_owned(),
         }
-        let listed: Listed = serde_json::from_str(&self.process.ready_file()).unwrap();
-        assert!(listed.children.iter().all(|child| child.role == "core"));
-        listed.children
     }
 
-    /// Returns what `zen-fabric dev` has printed so far.
-    pub(crate) fn output(&self) -> String {
-        self.process.output()
+    /// Starts a gateway or core with the data directory `data` and the certificate in the folder `pki`.
+    pub(crate) fn spawn(
+        role: &str,
+        data: &Path,
+        kubeconfig: &Path,
+        pki: &Path,
+        flags: &[&str],
+    ) -> Self {
+        Self::spawn_in(role, data, kubeconfig, pki, flags, &[])
     }
 
-    /// Kills `zen-fabric dev` with SIGKILL, and waits until it has exited.
-    pub(crate) fn kill(mut self) {
-        self.process.child.kill().unwrap();
-        self.process.child.wait().unwrap();
-    }
-
-    /// Sends SIGTERM to `zen-fabric dev`.
-    pub(crate) fn terminate(&self) {
-        self.signal(rustix::process::Signal::TERM);
-    }
-
-    pub(crate) fn signal(&self, signal: rustix::process::Signal) {
-        let pid = rustix::process::Pid::from_child(&self.process.child);
-        rustix::process::kill_process(pid, signal).unwrap();
-    }
-
-    /// Returns whether `zen-fabric dev` still runs.
-    pub(crate) fn runs(&mut self) -> bool {
-        self.process.child.try_wait().unwrap().is_none()
-    }
-
-    /// Waits until `zen-fabric dev` has exited, after [`Dev::terminate`].
-    pub(crate) async fn ended(&mut self) -> ExitStatus {
-        let child = &mut self.process.child;
-        found("the process ends", async || child.try_wait().unwrap()).await
-    }
-
-    /// Creates a Kubernetes client with the kubeconfig that `zen-fabric dev` has written.
-    pub(crate) async fn client(&self) -> Client {
-        let kubeconfig = Kubeconfig::read_from(&self.ready.kubeconfig).unwrap();
-        let config = Config::from_custom_kubeconfig(kubeconfig, &Default::default())
-            .await
-            .unwrap();
-        Client::try_from(config).unwrap()
-    }
-
-    /// Returns the URL and the secret of the webhook that `zen-fabric dev` creates as a sample.
-    pub(crate) async fn sample(&self) -> (String, String) {
-        let secrets: Api<Secret> = Api::namespaced(self.client().await, "demo");
-        let secret = secrets.get("github-webhook").await.unwrap();
-        let value = secret.data.unwrap().into_values().next().unwrap();
-        (
-            format!("{}/hooks/demo/github", self.ready.gateway),
-            String::from_utf8(value.0).unwrap(),
-        )
-    }
-
-    pub(crate) async fn observations(&self) -> Api<Observation> {
-        Api::namespaced(self.client().await, "demo")
-    }
-
-    /// Returns all Observations in the namespace `demo`.
-    pub(crate) async fn observed(&self) -> Vec<Observation> {
-        let all = self.observations().await.list(&Default::default()).await;
-        all.unwrap().items
-    }
-
-    pub(crate) async fn ingestors(&self) -> Api<Ingestor> {
-        Api::namespaced(self.client().await, "demo")
-    }
-
-    pub(crate) async fn ingestor(&self) -> Ingestor {
-        self.ingestors().await.get("github").await.unwrap()
-    }
-}
-
-/// An HTTP answer with its complete body.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Bytes,
-}
-
-/// An HTTP client that sends webhooks.
-#[derive(Clone)]
-pub(crate) struct Sender(HttpClient<HttpConnector, Full<Bytes>>);
-
-impl Sender {
-    pub(crate) fn new() -> Self {
-        Self(HttpClient::builder(TokioExecutor::new()).build_http())
-    }
-
-    pub(crate) async fn get(&self, url: &str) -> Answer {
-        self.send(Request::get(url).body(Full::default()).unwrap())
-            .await
-            .unwrap()
-    }
-
-    /// Sends `body` in a POST request with the headers and the signature of a GitHub webhook.
-    pub(crate) async fn github(
-        &self,
-        url: &str,
-        secret: &str,
-        event: &str,
-        delivery: &str,
-        body: Bytes,
-    ) -> Result<Answer, hyper_util::client::legacy::Error> {
-        let request = Request::post(url)
-            .header("content-type", "application/json")
-            .header("x-github-event", event)
-            .header("x-github-delivery", delivery)
-            .header(
-                "x-hub-signature-256",
-                sign::github(secret.as_bytes(), &body),
-            )
-            .body(Full::new(body))
-            .unwrap();
-        self.send(request).await
-    }
-
-    pub(crate) async fn send(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Answer, hyper_util::client::legacy::Error> {
-        let (parts, body) = self.0.request(request).await?.into_parts();
-        let body = body
-            .collect()
-            .await
-            .map(|all| all.to_bytes())
-            .unwrap_or_default();
-        Ok(Answer {
-            status: parts.status,
-            headers: parts.headers,
-            body,
+    /// Starts a gateway or core like [`Self::spawn`], with additional environment variables.
+    pub(crate) fn spawn_in(
+        role: &str,
+        data: &Path,
+        kubeconfig: &Path,
+        pki: &Path,
+        flags: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Self {
+        let file = |name: &str| pki.join(name).into_os_string();
+        Self::run(role, data, |command| {
+            command
+                .args(["--kubeconfig".as_ref(), kubeconfig.as_os_str()])
+                .args(["--peer-ca".into(), file("ca.crt")])
+                .args(["--peer-cert".into(), file("tls.crt")])
+                .args(["--peer-key".into(), file("tls.key")])
+                .args(flags)
+                .envs(environment.iter().copied())
         })
+    }
+
+    /// Starts a gateway on free ports.
+    pub(crate) fn gateway(data: &Path, kubeconfig: &Path, pki: &Path, flags: &[&str]) -> Self {
+        let ports = ["--gateway-port=0", "--journal-port=0"];
+        Self::spawn("gateway", data, kubeconfig, pki, &[&ports, flags].concat())
+    }
+
+    /// Returns what the process has printed so far.
+    pub(crate) fn output(&self) -> String {
+        fs::read_to_string(self.data.with_extension("out")).unwrap_or_default()
+    }
+
+    pub(crate) fn ready_file(&self) -> String {
+        fs::read_to_string(self.data.with_extension("ready.json")).unwrap_or_default()
+    }
+
+    /// Waits until the process has written its ready file, and returns the file's content.
+    pub(crate) async fn ready<T: DeserializeOwned>(&mut self) -> T {
+        found("the process is ready", async || {
+            if let Some(status) = self.child.try_wait().unwrap() {
+                panic!("it ended with {status}:\n{}", self.output());
+            }
+            serde_json::from_str(&self.ready_file()).ok()
+        })
+        .await
+    }
+
+    /// Sends a GET request to the admin port of the gateway or core, and returns the answer. Tries again until the
+    /// port answers.
+    pub(crate) async fn ask(&self, path: &str) -> Answer {
+        let sender = Sender::new();
+        found("the admin port answers", async || {
+            let url = fs::read_to_string(self.data.join("admin-url")).ok()?;
+            let request = http::Request::get(format!("{url}{path}"));
+            sender
+                .send(request.body(Default::default()).unwrap())
+                .await
+                .ok()
+        })
+        .await
+    }
+}
+
+impl Drop for Part {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("--- output of the process ---\n{}", self.output());
+        }
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Creates a certificate authority in `dir`, and certificates in the folders `gateway` and `core-0`, as
+/// `docs/install.md` describes.
+pub(crate) async fn certify(dir: &Path) {
+    let ca = dir.join("ca");
+    let ca = ca.to_str().unwrap();
+    let made = zen_fabric(&["certify", "ca", "--out", ca], &[], "").await;
+    assert_eq!(made.0, 0, "{made:?}");
+    let before = fs::read(dir.join("ca/tls.crt")).unwrap();
+    let again = zen_fabric(&["certify", "ca", "--out", ca], &[], "").await;
+    assert!(again.1.contains("left as it is"), "{again:?}");
+    assert_eq!(fs::read(dir.join("ca/tls.crt")).unwrap(), before);
+    for (of, role, uri) in [
+        (
+            "gateway",
+            vec!["gateway"],
+            "spiffe://zen-fabric/zen-fabric/gateway",
+        ),
+        (
+            "core-0",
+            vec!["core", "--pod-name=core-0"],
+            "spiffe://zen-fabric/zen-fabric/core/core-0",
+        ),
+    ] {
+        let out = dir.join(of);
+        let out = out.to_str().unwrap();
+        let peer = ["certify", "peer", "--ca", ca, "--out", out, "--role"];
+        let made = zen_fabric(&[&peer[..], &role].concat(), &[], "").await;
+        assert!(made.1.contains(uri), "{made:?}");
     }
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use kube::ResourceExt as _;
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 
 const PUSH: &[u8] = br#"{"ref":"refs/heads/main","repository":{"full_name":"octo/hello"},"sender":{"login":"mona"},"head_commit":{"timestamp":"2026-11-23T10:00:00Z"}}"#;
 

@@ -8,7 +8,7 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 use serde_json::json;
 use zen_fabric::api::{Ingestor, Observation, annotations::EVENT_ID};
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 use crate::{
     command::zen_fabric,
     common::{create, namespace},

@@ -12,7 +12,7 @@ use kube::{
 use serde_json::json;
 use zen_fabric::api::{Ingestor, Observation, annotations::INGESTOR_UID};
 
-use super::process::{Dev, found};
+use super::dev::{Dev, found};
 
 /// Unpacks the archived data of an earlier release into the layout of a data directory.
 fn unpack(archive: &str, into: &Path) {

@@ -8,7 +8,7 @@ use zen_fabric::{
     testing::samples,
 };
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 use crate::{command::zen_fabric, common::create};
 
 async fn door(dev: &Dev) -> String {

@@ -8,7 +8,7 @@ use http::StatusCode;
 use kube::api::ListParams;
 use serde_json::Value;
 
-use super::process::{Child, Dev, Sender, found};
+use super::dev::{Child, Dev, Sender, found};
 
 /// Number of events that the test sends before, during and after the kill of a core.
 const EVENTS: u64 = 150;

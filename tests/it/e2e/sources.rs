@@ -2,7 +2,7 @@
 
 use zen_fabric::testing::provided;
 
-use super::process::{Dev, found};
+use super::dev::{Dev, found};
 
 #[tokio::test]
 #[ignore = "needs kubectl: make test-all"]

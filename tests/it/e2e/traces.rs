@@ -16,7 +16,7 @@ use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 
 /// Bytes that the test's OpenTelemetry collectors have received.
 type Got = Arc<Mutex<Vec<u8>>>;

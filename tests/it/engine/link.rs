@@ -13,7 +13,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 use zen_fabric::journal::{Source, SubscriptionError};
 
-use crate::way::{Call, Way, behind};
+use crate::interceptor::{Call, Way, behind};
 
 /// Name of the gateway's Pod to which the simulated connection leads.
 pub(super) const GATEWAY: &str = "gateway-1";

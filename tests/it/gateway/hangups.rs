@@ -13,7 +13,7 @@ use zen_fabric::{
 
 use super::{
     http2::{Sender, delivery},
-    stalling::{Stalled, Stalling},
+    stalling_disk::{Stalled, Stalling},
     world::{Answer, World, loopback, soon, until},
 };
 

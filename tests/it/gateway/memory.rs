@@ -12,7 +12,7 @@ use zen_fabric::{
 
 use super::{
     http2::{self, Sender},
-    stalling::Stalling,
+    stalling_disk::Stalling,
     world::{GITHUB, World, loopback, signed, until},
 };
 

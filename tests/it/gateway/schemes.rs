@@ -21,7 +21,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 const BODY: &[u8] = b"CallSid=CA1&From=%2B1415&Body=a+b";
 
 /// Signature schemes whose keys can come from another place than a Secret, such as a URL. [`super::keys`],
-/// [`super::mutual`] and [`super::sns`] test them.
+/// [`super::client_certificates`] and [`super::sns`] test them.
 const KEYS_FROM_ELSEWHERE: [&str; 4] = ["jwt", "httpSignature", "mtls", "sns"];
 
 /// Returns whether a signature scheme has its keys in a Secret, or needs none. For the other schemes, the keys can

@@ -6,9 +6,9 @@ use tokio::io::AsyncWriteExt as _;
 use zen_fabric::gateway::limits::Quota;
 
 use super::{
+    bad_requests::{cases, strict},
     http2::{self, Sender},
     world::{GITHUB, World, loopback, signed, until},
-    wrong::{cases, strict},
 };
 
 const BODY: &[u8] = b"{}";

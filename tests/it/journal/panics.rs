@@ -20,7 +20,7 @@ use zen_fabric::{
 
 use crate::{
     common,
-    synced::{Synced, Syncs},
+    sync_hook::{Synced, Syncs},
 };
 
 const NOW: Millis = Millis(1_790_000_000_000);

@@ -1,13 +1,13 @@
 //! Tests the journal over gRPC and mutual TLS: its conformance tests, broken connections, and clients that break
 //! the protocol.
 
-mod bad;
-mod breaks;
-mod limited;
+mod bad_clients;
+mod batches;
 mod map;
 mod older;
+mod reconnects;
 mod resolve;
-mod standing;
+mod state_feed;
 mod world;
 
 use std::sync::{Arc, Mutex};

@@ -9,7 +9,7 @@ use zen_fabric::testing::cluster::RealCluster;
 use crate::{
     bench::{Bench, config_map, text},
     identities::{Identities, apply},
-    path::Fabric,
+    webhook::Fabric,
 };
 
 fn follower() -> Value {

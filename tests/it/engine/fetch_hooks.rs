@@ -8,7 +8,7 @@ use zen_fabric::journal::{
 };
 
 use super::rig::local;
-use crate::way::{Call, Way, behind};
+use crate::interceptor::{Call, Way, behind};
 
 /// Wraps a journal, and calls a function before each read of events. The function gets the Ingestor, and the
 /// position in the journal after which the read begins.

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use http::StatusCode;
 
-use super::process::{Dev, Sender, found};
+use super::dev::{Dev, Sender, found};
 
 #[tokio::test]
 async fn a_flood_of_forged_requests_leaves_a_few_lines_in_the_log() {

@@ -22,8 +22,8 @@ use zen_fabric::{
 };
 
 use super::{
+    fetch_hooks::{delayed, tapped},
     rig::{Rig, observations, uid},
-    tapped::{delayed, tapped},
 };
 
 /// Appends `count` events of an Ingestor to the journal at once. Their ids begin with `id` and end with a number.

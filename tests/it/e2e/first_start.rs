@@ -9,7 +9,7 @@ use zen_fabric::{
     ops::{tasks::Tasks, time::SystemClock},
 };
 
-use super::part::{Part, certify};
+use super::process::{Part, certify};
 use crate::common::install;
 
 #[tokio::test(flavor = "multi_thread")]

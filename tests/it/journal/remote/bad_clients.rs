@@ -24,7 +24,7 @@ use zen_fabric::journal::{
 use super::world::{
     Core, Fleet, Gateway, append, claim, journal, limit, local, observed, soon, uid, until,
 };
-use crate::way::{Way, behind};
+use crate::interceptor::{Way, behind};
 
 fn open(holder: &str) -> Asked {
     Asked::Open(pb::Open {

@@ -10,7 +10,7 @@ use std::{
 
 use zen_fabric::testing::disk::SimDisk;
 
-use crate::synced::{Synced, Syncs};
+use crate::sync_hook::{Synced, Syncs};
 
 #[derive(Debug, Default)]
 pub(super) struct Stalling(Arc<Gate>);

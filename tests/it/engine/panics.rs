@@ -11,8 +11,8 @@ use std::{
 use serde_json::json;
 use zen_fabric::journal::{IngestorUid, Journal as _, Source};
 
+use super::fetch_hooks::tapped;
 use super::rig::{Rig, uid};
-use super::tapped::tapped;
 
 /// Returns a journal that panics when a core reads events of the Ingestor `under`, but only the first `times`
 /// times. Also returns the number of panics that are still to come.
