@@ -2,6 +2,7 @@
 
 mod install;
 mod release;
+mod small;
 mod upgrade;
 
 use std::{
@@ -30,10 +31,14 @@ use zen_fabric::testing::{
 use crate::{cluster::Cluster, say};
 
 /// Names and descriptions of all trials.
-pub(crate) const ALL: [(&str, &str); 3] = [
+pub(crate) const ALL: [(&str, &str); 4] = [
     (
         "install",
         "install with default values, and send a first event",
+    ),
+    (
+        "small",
+        "install with values-small.yaml, and add up the requests",
     ),
     ("upgrade", "replace every pod while events come"),
     (
@@ -78,6 +83,7 @@ pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
     };
     let results = match name {
         "install" => trial.install().await,
+        "small" => trial.small().await,
         "upgrade" => trial.upgrade().await,
         "release" => trial.release().await,
         _ => Err(Error::new(format!("find the trial {name}"))),

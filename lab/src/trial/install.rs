@@ -18,18 +18,7 @@ const PATIENCE: Duration = Duration::from_mins(2);
 impl Trial {
     pub(super) async fn install(&self) -> Result<Vec<Measured>> {
         let took = self.install_with(&[]).await?;
-        let ready = At::now();
-        // What the documentation tells to do next, one after another.
-        let (load, ledger) = self.send(1, 10).await?;
-        let keys = ledger.lock().keys.clone();
-        eventually("an event is an Observation", PATIENCE, async || {
-            let counted = counted_of(&self.load, &keys).await?;
-            Ok((!counted.by_number.is_empty()).then_some(()))
-        })
-        .await?;
-        let seen = ready.passed();
-        load.stop().await;
-        let [rules, refused] = self.compare(&ledger).await?;
+        let (seen, [rules, refused]) = self.first_observation().await?;
         let tested = self
             .helm("test zen-fabric --namespace zen-system --logs")
             .await?;
@@ -64,5 +53,21 @@ impl Trial {
                 .with("zen-fabric check", last(&healthy)),
             refused,
         ])
+    }
+
+    /// Sends events to a new Ingestor. Returns the time until the first Observation, and whether all have come.
+    pub(super) async fn first_observation(&self) -> Result<(Duration, [Measured; 2])> {
+        let ready = At::now();
+        // What the documentation tells to do next, one after another.
+        let (load, ledger) = self.send(1, 10).await?;
+        let keys = ledger.lock().keys.clone();
+        eventually("an event is an Observation", PATIENCE, async || {
+            let counted = counted_of(&self.load, &keys).await?;
+            Ok((!counted.by_number.is_empty()).then_some(()))
+        })
+        .await?;
+        let seen = ready.passed();
+        load.stop().await;
+        Ok((seen, self.compare(&ledger).await?))
     }
 }
