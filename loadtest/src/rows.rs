@@ -1,6 +1,7 @@
 //! Benchmarks for docs/dev/performance.md.
 
 mod accepted;
+mod destinations;
 mod footprint;
 mod ingestors;
 mod neighbours;
@@ -17,8 +18,10 @@ use crate::rig::Bench;
 pub(crate) enum Row {
     /// How many events a second are accepted, and how fast at a fixed rate
     Accepted,
-    /// Time from a POST to its visible Observation, and from there to a Destination's receiver
+    /// Time from a POST to its visible Observation
     Visible,
+    /// Time from a visible Observation to ten receivers, and how much their Destinations slow the writing
+    Destinations,
     /// How many Observations a second are written, against a bare client
     Objects,
     /// Memory at rest and with many Ingestors, and how soon their endpoints are served
@@ -38,6 +41,7 @@ impl Row {
         match self {
             Self::Accepted => accepted::measure(bench).await,
             Self::Visible => visible::measure(bench).await,
+            Self::Destinations => destinations::measure(bench).await,
             Self::Objects => objects::measure(bench).await,
             Self::Memory => footprint::measure(bench).await,
             Self::Ingestors => ingestors::measure(bench).await,

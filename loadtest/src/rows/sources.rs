@@ -14,7 +14,7 @@ use harness::{
 use serde_json::{Value, json};
 use zen_fabric::ops::{samples::Samples, tasks::Tasks};
 
-use super::visible::{Seen, all_seen, watch};
+use super::visible::{Arrivals, all_seen, watch};
 use crate::rig::{Api, Bench, PATIENCE, Rig, float};
 
 const CONFIGMAPS: Kind = ("v1", "configmaps");
@@ -72,7 +72,7 @@ async fn changes(bench: &Bench) -> Result<Measured> {
     let rig = bench.start(Api::Real, 3).await?;
     fill(&rig, OBJECTS, 64).await?;
     follow(&rig, json!({}), None).await?;
-    let (seen, tasks) = (Seen::default(), Tasks::new());
+    let (seen, tasks) = (Arrivals::default(), Tasks::new());
     watch(&rig.load, &seen, &tasks);
     let begun = At::now();
     let changes = futures::stream::iter(0..PER_SECOND * SECONDS).map(async |number| {
