@@ -21,6 +21,10 @@ pub(crate) const MESSAGE: usize = 768 * 1_024;
 /// and the next one. The API server keeps the others.
 const QUEUE: usize = 2 * MESSAGE;
 
+/// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
+/// each of them alone.
+const LINGER: Duration = Duration::from_millis(25);
+
 /// How a Destination groups Observations into messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
@@ -89,7 +93,7 @@ pub struct Outbox<P> {
     /// recognizes it.
     again: Option<usize>,
     done: Option<P>,
-    /// Earliest time of the next chat message.
+    /// Earliest time of the next chat message, or of the next batch.
     free: Option<Instant>,
     failures: u32,
     until: Option<Instant>,
@@ -222,10 +226,12 @@ impl<P: Clone> Outbox<P> {
         match (verdict, self.way) {
             (Verdict::Taken, way) => {
                 (self.failures, self.until, self.again) = (0, None, None);
-                self.singly = self.singly.saturating_sub(flight.digest.shown.len());
-                if let Way::Digest(every) = way {
-                    self.free = Some(now + every);
-                }
+                let count = flight.digest.shown.len();
+                self.free = match way {
+                    Way::Digest(every) => Some(now + every),
+                    Way::Each(most) => (count < most && self.singly == 0).then(|| now + LINGER),
+                };
+                self.singly = self.singly.saturating_sub(count);
                 let suspect = self.suspect.take();
                 let before = suspect
                     .as_ref()

@@ -159,7 +159,22 @@ fn a_repeated_message_has_the_same_observations() {
     assert_eq!(bench.next(), ["1", "2"]);
     bench.is(Taken);
     bench.put([4]);
+    bench.wait();
     assert_eq!(bench.next(), ["3", "4"]);
+}
+
+#[test]
+fn a_batch_that_is_not_full_is_followed_by_a_pause() {
+    let mut bench = Bench::new(Way::Each(2));
+    bench.put([1]);
+    assert_eq!(bench.next(), ["1"], "the first goes at once");
+    bench.put([2, 3, 4]);
+    bench.is(Taken);
+    assert!(bench.next().is_empty());
+    bench.wait();
+    assert_eq!(bench.next(), ["2", "3"]);
+    bench.is(Taken);
+    assert_eq!(bench.next(), ["4"], "a backlog is sent without pauses");
 }
 
 #[test]
