@@ -95,6 +95,7 @@ const PURE: &[&str] = &[
     "crates/gateway/src/routes/",
     "crates/gateway/src/secrets.rs",
     "crates/gateway/src/send/memory.rs",
+    "crates/gateway/src/send/rate_limit.rs",
     "crates/gateway/src/send/request.rs",
     "crates/gateway/src/watched_socket/refusal.rs",
     "crates/gateway/src/tenant.rs",

@@ -1,7 +1,6 @@
-//! Sends HTTP requests, each over its own connection to an IP address that was checked.
+//! Sends HTTP requests over connections to IP addresses that were checked.
 
 use std::{
-    future::Future,
     io,
     net::{IpAddr, Ipv6Addr, SocketAddr},
     sync::Arc,
@@ -13,16 +12,19 @@ use http::{
     HeaderValue, Method, Request, Response, Uri,
     header::{HOST, LOCATION, USER_AGENT},
 };
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::Full;
 use ipnet::IpNet;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio_rustls::{TlsConnector, client::TlsStream};
-use tokio_util::either::Either;
+use tokio_rustls::TlsConnector;
 
-use crate::{Bounds, Error, Options, address, places::Places, target::Target, trust::Trust};
+use crate::{
+    Bounds, Error, Options, address,
+    connection::{Connection, KeepAlive, Socket},
+    places::Places,
+    target::Target,
+    trust::Trust,
+};
 
 /// Maximum number of redirects that one request follows. Each must lead to the same host.
 const REDIRECTS: usize = 3;
@@ -33,12 +35,6 @@ const ADDRESSES: usize = 4;
 /// Maximum time for a connection to one of a host's IP addresses. It is short, so that the next address still has
 /// time.
 const CONNECT: Duration = Duration::from_secs(3);
-
-/// Maximum size of a response's header, in bytes.
-const HEADER: usize = 64 * 1_024;
-
-/// Connection to a host, plain or with TLS.
-type Wire = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and the networks that an
 /// operator allows.
@@ -107,7 +103,8 @@ impl Guard {
         bounds: Bounds,
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::of(&request.uri().to_string())?;
-        self.send_to(request, target, bounds, &[]).await
+        let keep_alive = &mut KeepAlive::default();
+        self.send_to(request, target, bounds, &[], keep_alive).await
     }
 
     /// Sends a request like [`Guard::send`], but also allows these `networks`, and plain http to them.
@@ -119,9 +116,11 @@ impl Guard {
         request: Request<Full<Bytes>>,
         bounds: Bounds,
         networks: &[IpNet],
+        keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::of_any(&request.uri().to_string())?;
-        self.send_to(request, target, bounds, networks).await
+        self.send_to(request, target, bounds, networks, keep_alive)
+            .await
     }
 
     async fn send_to(
@@ -130,10 +129,11 @@ impl Guard {
         target: Target,
         bounds: Bounds,
         networks: &[IpNet],
+        keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
         let time = bounds.time;
-        let following = self.follow(request, target, bounds, networks);
+        let following = self.follow(request, target, bounds, networks, keep_alive);
         tokio::time::timeout(time, following)
             .await
             .unwrap_or(Err(Error::Timeout { host, time }))
@@ -145,12 +145,15 @@ impl Guard {
         mut target: Target,
         bounds: Bounds,
         networks: &[IpNet],
+        keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
         let place = self.0.places.take(&host).await;
         let _place = place.map_err(|_closed| Error::Url("can't be asked any more"))?;
         for _ in 0..=REDIRECTS {
-            let answer = self.once(&request, &target, bounds.bytes, networks).await?;
+            let answer = self
+                .once(&request, &target, bounds.bytes, networks, keep_alive)
+                .await?;
             if !answer.status().is_redirection() || request.method() != Method::GET {
                 return Ok(answer);
             }
@@ -170,18 +173,12 @@ impl Guard {
         target: &Target,
         limit: usize,
         networks: &[IpNet],
+        keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
-        let host = || target.host.clone();
-        let stream = self.connect(target, networks).await?;
         let broke = |source| Error::Http {
-            host: host(),
+            host: target.host.clone(),
             source,
         };
-        let (mut sender, connection) = http1::Builder::new()
-            .max_buf_size(HEADER)
-            .handshake(TokioIo::new(stream))
-            .await
-            .map_err(broke)?;
         let mut asked = request.clone();
         *asked.uri_mut() = target
             .path
@@ -193,35 +190,27 @@ impl Guard {
         headers.insert(HOST, authority);
         let agent = HeaderValue::from_static(concat!("zen-fabric/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(agent);
-        let is_post = asked.method() == Method::POST;
-        let exchange = async {
-            let answer = sender.send_request(asked).await.map_err(broke)?;
-            let (head, body) = answer.into_parts();
-            match Limited::new(body, limit).collect().await {
-                Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
-                // What was posted has arrived, however long the answer is.
-                Err(error) if error.is::<LengthLimitError>() && is_post => {
-                    Ok(Response::from_parts(head, Bytes::new()))
-                }
-                Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge {
-                    host: host(),
-                    limit,
-                }),
-                Err(error) => Err(match error.downcast::<hyper::Error>() {
-                    Ok(source) => broke(*source),
-                    Err(other) => Error::Connect {
-                        host: host(),
-                        source: io::Error::other(other),
-                    },
-                }),
-            }
+        let (mut connection, response) = if let Some(mut open) = keep_alive.0.take()
+            // A host may close an idle connection at any moment, so a failure here says nothing about the host.
+            && let Ok(response) = open.send(asked.clone()).await
+        {
+            (open, response)
+        } else {
+            let socket = self.connect(target, networks).await?;
+            let mut new = Connection::new(socket).await.map_err(broke)?;
+            let response = new.send(asked).await.map_err(broke)?;
+            (new, response)
         };
-        beside(exchange, connection).await
+        let response = connection
+            .read(response, request.method(), &target.host, limit)
+            .await?;
+        keep_alive.0 = Some(connection);
+        Ok(response)
     }
 
     /// Connects to one of the host's permitted IP addresses. The host's name isn't resolved again after the check,
     /// so that it can't lead elsewhere meanwhile.
-    async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Wire, Error> {
+    async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
         let addresses = self.permitted(target, networks).await?;
         let failed = |source| Error::Connect {
             host: target.host.clone(),
@@ -236,14 +225,16 @@ impl Guard {
             }
         }
         let stream = connected.map_err(failed)?;
+        // On a connection that is used again, the end of a request would wait for the receiver's delayed ACK.
+        stream.set_nodelay(true).map_err(failed)?;
         if target.plain {
-            return Ok(Wire::Left(stream));
+            return Ok(Socket::Left(stream));
         }
         let name = ServerName::try_from(target.host.clone());
         let name = name.map_err(|_broken| Error::Url("has no valid host"))?;
         let connector = TlsConnector::from(self.0.trust.config().await?);
         let stream = connector.connect(name, stream).await.map_err(failed)?;
-        Ok(Wire::Right(stream))
+        Ok(Socket::Right(stream))
     }
 
     /// Resolves the host of a URL, and returns the IP addresses to which requests may go.
@@ -289,19 +280,6 @@ impl Guard {
             }),
             _ => Ok(found),
         }
-    }
-}
-
-/// Waits for the response of `exchange`, while running the HTTP connection over which it comes. If the connection
-/// ends first, data that it has read is still delivered.
-async fn beside<T>(exchange: impl Future<Output = T>, connection: impl Future) -> T {
-    let driven = async {
-        connection.await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        answer = exchange => answer,
-        never = driven => never,
     }
 }
 

@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod address;
+mod connection;
 mod guard;
 mod places;
 mod target;
@@ -20,6 +21,7 @@ use std::{fmt, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use ipnet::IpNet;
 
+pub use connection::KeepAlive;
 pub use guard::Guard;
 
 /// Settings of [`Guard`], the HTTP client for URLs that users or senders name.

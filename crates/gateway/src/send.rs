@@ -4,6 +4,7 @@
 //! Secret, and can name no address.
 
 mod memory;
+mod rate_limit;
 mod redact;
 mod request;
 
@@ -11,28 +12,23 @@ use std::{
     collections::HashMap,
     fmt,
     net::{Ipv4Addr, Ipv6Addr},
-    num::NonZeroU32,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use ::delivery::{Counts, Digest, Item, answer::Verdict, answer::verdict, formats::Style};
 use bytes::Bytes;
-use fetch::{Bounds, Guard};
+use fetch::{Bounds, Guard, KeepAlive};
 use futures::{FutureExt as _, future::BoxFuture};
-use governor::{
-    DefaultKeyedRateLimiter, Quota, RateLimiter,
-    clock::{Clock as _, DefaultClock},
-};
 use http::{HeaderMap, Response, header};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Client, ResourceExt as _};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
 
-use self::{memory::Memory, request::Target};
+use self::{memory::Memory, rate_limit::RateLimit, request::Target};
 use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
 use journal::outgoing::{Answer, NotSent, Sender, Sending};
@@ -48,15 +44,15 @@ const BOUNDS: Bounds = Bounds {
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
 const AT_ONCE: usize = 1_024;
 
-/// Maximum number of requests per second to the receivers of all Destinations in one namespace, so that no team
-/// takes all capacity. It gives each of ten busy webhooks a request every 25 ms.
-const EACH_NAMESPACE: u32 = 400;
-
-/// Time for which a Destination and its Secret are used before they are read again.
+/// Time for which a Destination and its Secret are used before they are read again. The connection to the
+/// receiver is used no longer, so that its address is checked anew.
 const READ_EVERY: Duration = Duration::from_secs(10);
 
 /// Time without a message to a Destination after which the gateway forgets which Observations its receiver has.
 const KNOWN_FOR: Duration = Duration::from_mins(20);
+
+/// Interval at which idle connections are closed, and idle Destinations forgotten.
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// Networks of private addresses. A Namespace's annotation can allow receivers in them.
 const PRIVATE: [IpNet; 5] = [
@@ -87,7 +83,7 @@ struct Inner {
     region: Arc<str>,
     /// Private networks to which Observations may be sent.
     open: Vec<IpNet>,
-    limits: DefaultKeyedRateLimiter<Box<str>>,
+    limit: Mutex<RateLimit>,
     /// For each Destination: when it was last used, its receiver, and what was sent. `IngestorUid` holds its UID.
     known: Mutex<HashMap<IngestorUid, (Instant, Shared)>>,
 }
@@ -101,6 +97,7 @@ struct ReceiverState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
     taken: Memory,
+    connection: KeepAlive,
 }
 
 impl fmt::Debug for Out {
@@ -143,17 +140,23 @@ impl Out {
             allowed: Vec::new(),
             ..fetch.clone()
         };
-        let limit = NonZeroU32::new(EACH_NAMESPACE).unwrap_or(NonZeroU32::MIN);
-        Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             client,
             clock,
             tasks,
             guard: Guard::with_places(options, AT_ONCE),
             region,
             open,
-            limits: RateLimiter::keyed(Quota::per_second(limit)),
+            limit: Mutex::default(),
             known: Mutex::default(),
-        }))
+        });
+        let (swept, stop) = (Arc::clone(&inner), inner.tasks.token());
+        inner.tasks.spawn("gateway-receivers", async move {
+            while stop.run_until_cancelled(sleep(SWEEP_EVERY)).await.is_some() {
+                swept.sweep();
+            }
+        });
+        Self(inner)
     }
 }
 
@@ -161,13 +164,26 @@ impl Inner {
     fn known(&self, destination: &IngestorUid) -> Arc<tokio::sync::Mutex<ReceiverState>> {
         let now = self.clock.instant();
         let mut all = self.known.lock();
-        self.limits.retain_recent();
-        all.retain(|_, (asked, _)| now.saturating_duration_since(*asked) < KNOWN_FOR);
         let (asked, known) = all
             .entry(destination.clone())
             .or_insert_with(|| (now, Arc::default()));
         *asked = now;
         Arc::clone(known)
+    }
+
+    /// Closes idle connections, and forgets the Destinations and namespaces that send no more.
+    fn sweep(&self) {
+        let now = self.clock.instant();
+        self.limit.lock().forget_idle(now);
+        self.known.lock().retain(|_, (used, receiver)| {
+            let idle = now.saturating_duration_since(*used);
+            if idle >= SWEEP_EVERY
+                && let Ok(mut receiver) = receiver.try_lock()
+            {
+                receiver.connection = KeepAlive::default();
+            }
+            idle < KNOWN_FOR
+        });
     }
 
     async fn deliver(
@@ -185,6 +201,7 @@ impl Inner {
                 target
             }
             _ => {
+                known.connection = KeepAlive::default();
                 let (target, generation) = self.target(&sending).await?;
                 known.target = Some((target.clone(), generation, now));
                 target
@@ -203,11 +220,16 @@ impl Inner {
             return Ok(answered(&target, Response::new(Bytes::new())));
         }
         let namespace = &sending.namespace;
-        let mut answer = self.request(&target, &digest, namespace, false).await?;
+        let connection = &mut known.connection;
+        let mut answer = self
+            .request(&target, connection, &digest, namespace, false)
+            .await?;
         let refuses = |answer: &Response<_>| verdict(answer.status().as_u16()) == Verdict::Refused;
         if !target.takes_each() && refuses(&answer) {
             warn!(%namespace, destination = %sending.name, status = %answer.status(), "a chat refuses a message, and gets it without texts of senders");
-            answer = self.request(&target, &digest, namespace, true).await?;
+            answer = self
+                .request(&target, connection, &digest, namespace, true)
+                .await?;
         }
         match verdict(answer.status().as_u16()) {
             Verdict::Taken => {
@@ -228,17 +250,22 @@ impl Inner {
     async fn request(
         &self,
         target: &Target,
+        connection: &mut KeepAlive,
         digest: &Digest,
         namespace: &str,
         is_plain: bool,
     ) -> Result<Response<Bytes>, NotSent> {
-        while let Err(early) = self.limits.check_key(&namespace.into()) {
-            tokio::time::sleep(early.wait_time_from(DefaultClock::default().now())).await;
+        let wait = self.limit.lock().reserve(namespace, self.clock.instant());
+        if !wait.is_zero() {
+            sleep(wait).await;
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
         let region = &self.region;
         let request = target.request(digest, seconds, Style { region, is_plain })?;
-        let answer = self.guard.send_within(request, BOUNDS, &target.open).await;
+        let answer = self
+            .guard
+            .send_within(request, BOUNDS, &target.open, connection)
+            .await;
         answer.map_err(|error| request::explained(&error))
     }
 

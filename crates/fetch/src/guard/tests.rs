@@ -53,7 +53,7 @@ fn answer(path: &str) -> String {
     let redirect =
         |to: &str| format!("HTTP/1.1 302 Found\r\nlocation: {to}\r\ncontent-length: 0\r\n\r\n");
     match path {
-        "/keys" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys".to_owned(),
+        "/keys" | "/open" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys".to_owned(),
         "/until-closed" => "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nkeys".to_owned(),
         "/moved" => redirect("/keys"),
         "/moved-whole" => redirect("https://keys.example.test/keys"),
@@ -110,6 +110,10 @@ impl World {
                     std::future::pending::<()>().await;
                 }
                 drop(stream.write_all(answer(path).as_bytes()).await);
+                // Only this path is answered more than once, and its requests come in one piece.
+                while path == "/open" && stream.read(&mut [0; 1_024]).await.unwrap_or(0) > 0 {
+                    drop(stream.write_all(answer(path).as_bytes()).await);
+                }
                 drop(stream.shutdown().await);
             }
         });
@@ -210,6 +214,26 @@ async fn changed_certificates_are_read_again() {
     assert!(Arc::ptr_eq(&first, &trust.config().await.unwrap()));
     made();
     assert!(!Arc::ptr_eq(&first, &trust.config().await.unwrap()));
+}
+
+#[tokio::test]
+async fn keep_alive_reuses_a_connection_unless_the_host_closes_it() {
+    for (path, connections) in [
+        ("open", 1),
+        ("keys", 3),
+        ("until-closed", 3),
+        ("endless", 3),
+    ] {
+        let world = World::new().await;
+        let (guard, mut keep_alive) = (world.guard(&["127.0.0.0/8"]), KeepAlive::default());
+        for _ in 0..3 {
+            let request = Request::post(format!("https://{HOST}/{path}"));
+            let request = request.body(Full::default()).unwrap();
+            let response = guard.send_within(request, BOUNDS, &[], &mut keep_alive);
+            assert_eq!(response.await.unwrap().status(), 200, "{path}");
+        }
+        assert_eq!(world.connections(), connections, "{path}");
+    }
 }
 
 /// Looks only at the decision, so that nothing is ever sent there.

@@ -1,0 +1,98 @@
+//! Exchanges HTTP/1.1 messages over one connection, which can stay open between requests.
+
+use std::{fmt, io};
+
+use bytes::Bytes;
+use futures::{FutureExt as _, future::BoxFuture};
+use http::{Method, Request, Response};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::{body::Incoming, client::conn::http1};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use crate::Error;
+
+/// Maximum size of a response's header, in bytes.
+const HEADER: usize = 64 * 1_024;
+
+pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;
+
+/// Holds the connection of the last request open for the next one, which saves a DNS lookup and the handshakes of
+/// TCP and TLS. The address was checked for one URL and one set of networks: use a new `KeepAlive` for others.
+#[derive(Debug, Default)]
+pub struct KeepAlive(pub(crate) Option<Connection>);
+
+pub(crate) struct Connection {
+    sender: http1::SendRequest<Full<Bytes>>,
+    /// Reads and writes the socket while it is polled. It never ends, since data that it has read is still to be
+    /// delivered when the socket closes.
+    driver: BoxFuture<'static, std::convert::Infallible>,
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connection").finish_non_exhaustive()
+    }
+}
+
+impl Connection {
+    pub(crate) async fn new(socket: Socket) -> hyper::Result<Self> {
+        let (sender, connection) = http1::Builder::new()
+            .max_buf_size(HEADER)
+            .handshake(TokioIo::new(socket))
+            .await?;
+        let driver = connection.then(|_closed| std::future::pending()).boxed();
+        Ok(Self { sender, driver })
+    }
+
+    /// Sends a request, and waits for the head of its response.
+    pub(crate) async fn send(
+        &mut self,
+        request: Request<Full<Bytes>>,
+    ) -> hyper::Result<Response<Incoming>> {
+        let sending = async {
+            self.sender.ready().await?;
+            self.sender.send_request(request).await
+        };
+        tokio::select! {
+            response = sending => response,
+            never = &mut self.driver => match never {},
+        }
+    }
+
+    /// Reads the body of a response from `host`, up to `limit` bytes.
+    pub(crate) async fn read(
+        &mut self,
+        response: Response<Incoming>,
+        method: &Method,
+        host: &str,
+        limit: usize,
+    ) -> Result<Response<Bytes>, Error> {
+        let (head, body) = response.into_parts();
+        let body = tokio::select! {
+            body = Limited::new(body, limit).collect() => body,
+            never = &mut self.driver => match never {},
+        };
+        let host = host.to_owned();
+        match body {
+            Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
+            // What was posted has arrived, however long the answer is.
+            Err(error) if error.is::<LengthLimitError>() && method == Method::POST => {
+                Ok(Response::from_parts(head, Bytes::new()))
+            }
+            Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge { host, limit }),
+            Err(error) => Err(match error.downcast::<hyper::Error>() {
+                Ok(source) => Error::Http {
+                    host,
+                    source: *source,
+                },
+                Err(other) => Error::Connect {
+                    host,
+                    source: io::Error::other(other),
+                },
+            }),
+        }
+    }
+}
