@@ -30,7 +30,7 @@ pub mod coordination {
     pub use fleet as edge;
 
     pub mod wire {
-        pub use ::coordination::wire::*;
+        pub use ::wire::*;
         pub use proto::fleet as proto;
     }
 }

@@ -24,7 +24,6 @@ use base::{
 use coordination::{
     port::{Object, Record, Stored},
     records::ShardMapSpec,
-    wire,
 };
 use ops::kube::{client, trouble::Trouble, waits::Waits};
 use remote::view::{MapView, Named};

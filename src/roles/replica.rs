@@ -37,7 +37,6 @@ use coordination::{
     port::Input,
     replica::Me,
     timing::Timing,
-    wire::Place,
 };
 use ops::{
     admin::{
@@ -50,6 +49,7 @@ use ops::{
 };
 use peer::Credentials;
 use remote::resolve::{self, Change};
+use wire::Place;
 
 /// Names of a core's readiness gates, which are its conditions for being ready: it knows all Ingestors, it can
 /// process events, and it is a member of the fleet.

@@ -149,6 +149,7 @@ const PURE: &[&str] = &[
     "crates/signatures/src/request/",
     "crates/signatures/src/sns.rs",
     "crates/verify/",
+    "crates/wire/",
 ];
 
 /// Texts that a pure source file (without I/O, clocks and randomness) may not contain outside its tests and

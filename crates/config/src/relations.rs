@@ -12,7 +12,8 @@ use api::{
     limits::{LABEL, SUBDOMAIN, WEIGHT},
     names::is_subdomain,
 };
-use coordination::{timing::Timing, wire::MEMBER};
+use coordination::timing::Timing;
+use wire::MEMBER;
 
 /// Returns an error for every pair or group of settings that contradict each other. `given` says whether somebody
 /// set a value.

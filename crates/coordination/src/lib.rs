@@ -48,7 +48,6 @@ pub mod ring;
 pub mod text;
 pub mod timing;
 mod view;
-pub mod wire;
 
 #[cfg(test)]
 mod tests;

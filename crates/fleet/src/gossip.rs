@@ -21,8 +21,8 @@ use rand::{SeedableRng as _, rngs::StdRng};
 use coordination::{
     names::{Holder, PodName},
     port::Moment,
-    wire::swim::{Codec, Identity},
 };
+use wire::swim::{Codec, Identity};
 
 /// Maximum size of a gossip packet, in bytes. When a replica joins, another one answers with a list of the replicas
 /// that it knows, and there is room for 30 of them with long names.

@@ -54,9 +54,9 @@ use coordination::{
     protocol::Protocol,
     replica::{Me, Replica},
     timing::{Timing, TimingError},
-    wire::{Place, Seconds, message::Hello},
 };
 use peer::{Bounds, Credentials, Expected, Role};
+use wire::{Place, Seconds, message::Hello};
 
 /// Capacity of the queue in which watches on Leases and the ShardMap report changes; the watches wait while it is
 /// full.

@@ -9,16 +9,14 @@ use serde_json::{Value, json};
 
 use super::metrics::Metrics;
 use base::time::Clock;
-use coordination::{
-    port::{Answer, Object, Op},
-    wire::{self, Place, Seconds},
-};
+use coordination::port::{Answer, Object, Op};
 use ops::kube::{
     FIELD_MANAGER,
     call::{self, Call},
     failure::{Cause, Verb},
     trouble::explained,
 };
+use wire::{Place, Seconds};
 
 /// Client for the Leases and the ShardMap of one fleet.
 #[derive(Clone)]

@@ -25,12 +25,12 @@ use coordination::{
     names::{Holder, PodName},
     port::{Input, Link, Moment},
     records::{Life, MemberRecord},
-    wire::{
-        message::{self as wire, Hello},
-        swim::Identity,
-    },
 };
 use proto::fleet::frame::Kind;
+use wire::{
+    message::{self, Hello},
+    swim::Identity,
+};
 
 /// Interval at which this replica repeats that it can't reach another one. Each report counts for 1 s when replicas
 /// vote on who is dead, so a single late report does no harm.
@@ -346,7 +346,7 @@ impl Peers {
                 self.metrics.dropped.inc();
                 continue;
             };
-            let word = frame(Kind::Message(wire::encode(&message)));
+            let word = frame(Kind::Message(message::encode(&message)));
             self.net.sent(&word);
             offer(&self.metrics, open, word);
         }

@@ -32,20 +32,17 @@ use tracing::{debug, warn};
 
 use super::metrics::{Metrics, Why};
 use base::tasks::Tasks;
-use coordination::{
-    message::Message,
-    names::PodName,
-    wire::{
-        message::{self as wire, Hello, MOST_FRAME},
-        swim,
-    },
-};
+use coordination::{message::Message, names::PodName};
 use peer::{Credentials, Expected, PeerIdentity, Role, told::Told as Once};
 use proto::fleet::{
     Frame,
     frame::Kind,
     peer_client::PeerClient,
     peer_server::{Peer, PeerServer},
+};
+use wire::{
+    message::{self, Hello, MOST_FRAME},
+    swim,
 };
 
 /// Maximum number of frames that wait to be sent to one other replica, each of at most [`MOST_FRAME`] bytes. So
@@ -282,7 +279,7 @@ impl Net {
                     None
                 }
             },
-            Kind::Message(message) => match wire::decode(message, hello) {
+            Kind::Message(message) => match message::decode(message, hello) {
                 Ok(message) => Some(Said::Message(message)),
                 Err(malformed) => {
                     self.refuse(&pod.0, Why::Malformed, malformed.0);

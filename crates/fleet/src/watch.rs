@@ -17,15 +17,13 @@ use tracing::{debug, warn};
 
 use super::metrics::Metrics;
 use base::time::{Clock as _, SystemClock};
-use coordination::{
-    port::{Input, Object},
-    wire::{self, Place},
-};
+use coordination::port::{Input, Object};
 use ops::kube::{
     call::percent,
     lines::Lines,
     trouble::{MISSING_WAIT, Trouble, explained, tell},
 };
+use wire::Place;
 
 /// Number of objects in one page of a list. Even if all of them are as large as etcd allows, the page fits into
 /// [`MOST_PAGE`].

@@ -22,11 +22,11 @@ use crate::{
     region::Mark,
 };
 use base::time::{Clock as _, SystemClock};
-use coordination::wire::Place;
 use ops::{
     kube::{client, failure::Failure as Refused},
     shutdown::Signals,
 };
+use wire::Place;
 
 /// Index of the region that is drained, in every array with an entry for each of the two regions. The region that
 /// takes over has the index `OTHER`.

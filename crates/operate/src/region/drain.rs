@@ -365,7 +365,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use coordination::wire::Place as Named;
+    use wire::Place as Named;
 
     /// A drained region without running cores is not called empty, even if no Ingestor's status shows waiting
     /// events: only cores write these statuses.

@@ -30,9 +30,9 @@ use coordination::{
     preview::{self, Diff},
     records::{MemberRecord, ShardMapSpec},
     text::{self, Malformed},
-    wire::{self, Place},
 };
 use ops::kube::{failure::Failure, fence};
+use wire::Place;
 
 /// Reason why the ShardMap of a fleet can't be read. Nothing was changed anywhere.
 #[derive(Debug, thiserror::Error)]

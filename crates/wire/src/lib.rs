@@ -5,6 +5,8 @@
 //! `kubectl get leases` tells who leads and who lives; the rest are annotations. What can't be read
 //! is [`Record::Malformed`] and says why.
 
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
 mod lease;
 mod map;
 pub mod message;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use ::proto::fleet as proto;
 use serde_json::{Value, json};
 
-use super::port::{Object, Record, Stored};
+use coordination::port::{Object, Record, Stored};
 
 /// Part of a member Lease's name, between the name of the fleet and that of the Pod.
 pub const MEMBER: &str = "-member-";
@@ -32,7 +34,7 @@ pub struct Place {
 }
 
 /// Value of `leaseDurationSeconds` in a Lease. It tells readers that are not replicas after how many seconds the
-/// Lease is stale: [`super::timing::Timing::lease`] in whole seconds.
+/// Lease is stale: [`coordination::timing::Timing::lease`] in whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seconds(pub u32);
 
@@ -52,7 +54,7 @@ pub enum Malformed {
     },
     /// The ShardMap has impossible values.
     #[error(transparent)]
-    Map(#[from] super::text::Malformed),
+    Map(#[from] coordination::text::Malformed),
 }
 
 impl Malformed {
@@ -84,7 +86,7 @@ impl Place {
             return Some(Object::Leader);
         }
         let pod = rest.strip_prefix(MEMBER).filter(|pod| !pod.is_empty())?;
-        Some(Object::Member(super::names::PodName(pod.into())))
+        Some(Object::Member(coordination::names::PodName(pod.into())))
     }
 
     /// Encodes a Lease or the ShardMap as JSON, to create it or, with `metadata.resourceVersion` added, to replace

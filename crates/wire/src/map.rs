@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Malformed;
-use crate::{records::ShardMapSpec, text};
+use coordination::{records::ShardMapSpec, text};
 
 pub(super) fn encode(map: &ShardMapSpec) -> Option<Value> {
     let spec = serde_json::to_value(text::encode(map)).ok()?;

@@ -6,14 +6,14 @@
 use std::{sync::Arc, time::Duration};
 
 use super::proto;
-use crate::{
+use base::{BUCKETS, Bucket, Epoch};
+use coordination::{
     message::{Body, Message, Vote},
     names::{Holder, MOST, PodName},
     port::Link,
     records::ShardMapSpec,
     text,
 };
-use base::{BUCKETS, Bucket, Epoch};
 
 /// Maximum size of a frame between two replicas, in bytes: a ShardMap takes half of it, all buckets with their
 /// epochs a quarter.

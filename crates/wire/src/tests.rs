@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{
+use coordination::{
     names::{Holder, MOST, PodName},
     port::Moment,
     records::{Challenge, LeaderRecord, Life, MemberRecord, ShardMapSpec},

@@ -5,7 +5,7 @@ use std::{str::FromStr, sync::Arc};
 use serde_json::{Map, Value, json};
 
 use super::{Malformed, Seconds};
-use crate::{
+use coordination::{
     names::{Holder, MOST, PodName},
     port::Moment,
     records::{Challenge, LeaderRecord, Life, MemberRecord},

@@ -4,7 +4,7 @@ use proptest::{collection::vec, prelude::*};
 use prost::Message as _;
 
 use super::*;
-use crate::records::{Grant, Member, MemberState};
+use coordination::records::{Grant, Member, MemberState};
 
 fn hello() -> Hello {
     Hello {

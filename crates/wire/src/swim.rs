@@ -13,7 +13,7 @@ use super::{
     message::{self, Malformed},
     proto::{self, Kind},
 };
-use crate::names::{Holder, PodName};
+use coordination::names::{Holder, PodName};
 
 /// Maximum size of one part of a gossip packet, in bytes: an identity with names of full length, and room for
 /// fields of later builds.
