@@ -15,10 +15,11 @@ use std::{ffi::OsString, io};
 
 use clap::{Parser, Subcommand};
 
+pub use command::{Environment, Exit, Failure, Streams, output};
+pub use manifests::{contract, crd, migrate, openapi, validate, verify};
 pub use operate::{
-    Environment, Exit, Failure, Streams, abandon, approve, certify, check, clean, config, contract,
-    crd, drain, drill, events, migrate, openapi, output, page, region, ring, send, status,
-    validate, verify,
+    abandon, approve, certify, check, clean, config, drain, drill, events, page, region, ring,
+    send, status,
 };
 
 use ops::escaped::Escaped;

@@ -4,7 +4,7 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 
 use super::Cli;
-use operate::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric completions`.
 #[derive(clap::Args, Debug)]

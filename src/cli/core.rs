@@ -2,8 +2,8 @@
 
 use super::serve;
 use crate::roles;
+use command::{Environment, Exit, Failure, Streams};
 use config::{CORE_ROLE, Roles, flags::Of};
-use operate::{Environment, Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric core`.
 #[derive(clap::Args, Debug)]

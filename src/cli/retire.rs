@@ -7,9 +7,9 @@ use http::StatusCode;
 
 use crate::roles;
 use base::time::{Clock as _, SystemClock};
+use command::{Environment, Exit, Failure, Streams};
 use config::Config;
 use operate::{
-    Environment, Exit, Failure, Streams,
     process::{self, Client},
     replicas,
 };

@@ -3,8 +3,8 @@
 use std::{io, time::Duration};
 
 use crate::roles;
+use command::{Environment, Exit, Failure, Streams};
 use config::{Loaded, Roles, flags::Flags};
-use operate::{Environment, Exit, Failure, Streams};
 use ops::{printer::Printer, process, threads};
 
 /// Maximum time for which the process, when its work is finished, still waits for threads that are busy with files.

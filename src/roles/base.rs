@@ -73,7 +73,7 @@ impl Base {
             registry: shown,
         });
         let routes = Late::default();
-        let contract = admin::contract(format!("{:#}\n", operate::openapi::document()));
+        let contract = admin::contract(format!("{:#}\n", manifests::openapi::document()));
         let open = probes.merge(contract);
         server.serve(open.merge(routes.routes()), &tasks);
         let fleet_clock = Arc::new(FleetClock::new(Arc::new(SystemClock)));

@@ -12,12 +12,12 @@ use kube::{
 };
 use serde_json::Value;
 
-use super::{Environment, Exit, Failure, Streams, cluster::list, reach::in_reach};
 use api::{
     Ingestor, IngestorStatus,
     ingestor::{self, Missing, Waiting},
 };
 use base::time::SystemClock;
+use command::{Environment, Exit, Failure, Streams, cluster::list, reach::in_reach};
 use engine::status::waiting::WRITTEN;
 use ops::kube::{
     FIELD_MANAGER, date,

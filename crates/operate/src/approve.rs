@@ -9,11 +9,11 @@ use std::{
 use kube::{Client, Resource as _};
 use serde_json::{Value, json};
 
-use super::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
 use api::{
     RemediationStatus, ZenAgentRemediation,
     remediation::{Decision, Phase},
 };
+use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
 use ops::kube::{call, failure::Failure as Refused};
 
 /// Interval at which the command checks what a remediation does after the decision about it, for 10 seconds at

@@ -18,11 +18,11 @@ use sha2::{Digest as _, Sha256};
 use tracing::{error, info};
 use zeroize::Zeroizing;
 
-use super::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
 use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
+use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
 use config::Config;
 use ops::{
     admin::{self, Admin, Probes},

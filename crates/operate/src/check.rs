@@ -16,15 +16,16 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
 use super::{
-    Environment, Exit, Failure, Streams, abandon, http as client,
-    output::Format,
-    processes,
-    reach::{Reach, in_reach, reach},
-    replicas,
+    abandon, http as client, processes, replicas,
     ring::read::{Fleet, Source},
 };
 use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};
+use command::{
+    Environment, Exit, Failure, Streams,
+    output::Format,
+    reach::{Reach, in_reach, reach},
+};
 use coordination::records::{Grant, Life, MemberState, ShardMapSpec};
 use ops::kube::fence::{POLICY, missing};
 

@@ -10,12 +10,12 @@ use std::{
 use clap::builder::NonEmptyStringValueParser as NonEmpty;
 use tokio::time::{Interval, MissedTickBehavior};
 
-use super::{Environment, Exit, Failure, Streams, cluster::escaped, reach::in_reach};
 use api::{duration, observation::Severity};
 use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
+use command::{Environment, Exit, Failure, Streams, cluster::escaped, reach::in_reach};
 use engine::retention::due::window_is_open;
 use ops::kube::{
     failure::Failure as Refused,

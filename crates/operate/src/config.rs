@@ -1,6 +1,6 @@
 //! `zen-fabric config`: prints the effective settings, and where each value comes from.
 
-use super::{Environment, Exit, Failure, Streams};
+use command::{Environment, Exit, Failure, Streams};
 use config::{Loaded, flags::Flags};
 
 /// The arguments of `zen-fabric config`.

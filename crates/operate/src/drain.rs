@@ -2,11 +2,8 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use super::{
-    Environment, Exit, Failure, Streams,
-    output::Format,
-    replicas::{self, Replica},
-};
+use super::replicas::{self, Replica};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::fleet::Status;
 
 /// Interval at which `drain` asks the core how many buckets it still owns.

@@ -28,13 +28,12 @@ use self::{
     stage::Stage,
 };
 use super::{
-    Environment, Exit, Failure, Streams,
     http::Client as Http,
-    reach::in_reach,
     replicas::duration,
     ring::read::Source,
     send::{deliver::Template, sign::Scheme},
 };
+use command::{Environment, Exit, Failure, Streams, reach::in_reach};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.

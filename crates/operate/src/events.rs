@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use super::{
-    Environment, Exit, Failure, Streams,
     process::{self, Client},
     replicas,
 };
+use command::{Environment, Exit, Failure, Streams};
 use ops::admin::wire::{Detail, LetterName, Page, Summary};
 
 /// The arguments of `zen-fabric events`.

@@ -1,8 +1,5 @@
-//! Implements the subcommands of `zen-fabric` for people, one file for each. Everything that a subcommand touches
-//! is passed in.
-//!
-//! A subcommand gets the environment and three streams, and gives an [`Exit`] or a [`Failure`] that
-//! is printed with its causes; nothing here prints or exits by itself.
+//! Implements the subcommands of `zen-fabric` that operate a running fleet, one file for each. Everything that a
+//! subcommand touches is passed in.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -11,66 +8,16 @@ pub mod approve;
 pub mod certify;
 pub mod check;
 pub mod clean;
-mod cluster;
 pub mod config;
-pub mod contract;
-pub mod crd;
 pub mod drain;
 pub mod drill;
 pub mod events;
 pub mod http;
-pub mod migrate;
-pub mod openapi;
-pub mod output;
 pub mod page;
 pub mod process;
 mod processes;
-mod reach;
 pub mod region;
 pub mod replicas;
 pub mod ring;
 pub mod send;
 pub mod status;
-pub mod validate;
-pub mod verify;
-
-use std::process::ExitCode;
-
-pub use output::{Failure, Streams};
-
-/// Outcome of a subcommand, as an exit code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exit {
-    /// 0: the subcommand did what was asked.
-    Success,
-    /// 1: the subcommand could not do what was asked, or found something wrong in what it checked.
-    Failure,
-    /// 2: the command line or the configuration is wrong, a file to check can't be read, a drill could not
-    /// be held, or a captured request could not be judged.
-    Usage,
-}
-
-impl Exit {
-    /// Returns the outcome of a subcommand that can find something wrong.
-    #[must_use]
-    pub const fn of(is_well: bool) -> Self {
-        if is_well {
-            Self::Success
-        } else {
-            Self::Failure
-        }
-    }
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> Self {
-        match exit {
-            Exit::Success => Self::SUCCESS,
-            Exit::Failure => Self::FAILURE,
-            Exit::Usage => Self::from(2),
-        }
-    }
-}
-
-/// The environment variables of the process, as names and values; what is not UTF-8 is left out.
-pub type Environment = Vec<(String, String)>;

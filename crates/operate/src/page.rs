@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::{Environment, Exit, Failure, Streams, replicas};
+use crate::replicas;
+use command::{Environment, Exit, Failure, Streams};
 use ops::admin::token::{PAGE_FILE, Token};
 
 /// The arguments of `zen-fabric page`, which prints the link to the web page of a running gateway.

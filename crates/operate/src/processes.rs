@@ -9,10 +9,8 @@ use http_body_util::Full;
 use kube::Client;
 use serde_json::Value;
 
-use super::{
-    cluster::{self, escaped},
-    http as web,
-};
+use super::http as web;
+use command::cluster::{self, escaped};
 use ops::kube::failure::{Cause, Failure, Verb};
 
 /// Beginning of the label selector for the Pods that the Helm chart makes. The names of components, such as

@@ -11,7 +11,8 @@ use futures::future::join_all;
 use http::{Method, Request, header};
 use http_body_util::Full;
 
-use super::{Environment, Failure, http as client};
+use super::http as client;
+use command::{Environment, Failure};
 use config::{ENV_PREFIX, SETTINGS, Value as _};
 use ops::admin::{
     fleet::Status,

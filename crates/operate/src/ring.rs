@@ -9,7 +9,7 @@ pub(super) mod read;
 
 use std::path::PathBuf;
 
-use super::{Environment, Exit, Failure, Streams, output::Format};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use coordination::{
     assign::assign,
     explain::explain,

@@ -3,17 +3,17 @@
 pub(super) mod deliver;
 pub(super) mod sign;
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::PathBuf;
 
-use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Uri};
 use secrecy::SecretString;
 
-use super::{Environment, Exit, Failure, Streams, http::Client};
+use super::http::Client;
 use base::time::SystemClock;
+use command::{
+    Environment, Exit, Failure, Streams,
+    request::{body, header, read},
+};
 use verify::Descriptor;
 
 /// Environment variable that may hold the secret for signing events: other users of the machine see flags, but not
@@ -81,15 +81,6 @@ pub struct Args {
     quiet: bool,
 }
 
-pub(super) fn header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
-    let (name, value) = text
-        .split_once(':')
-        .ok_or_else(|| format!("`{text}` is not NAME: VALUE"))?;
-    let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|error| error.to_string())?;
-    let value = HeaderValue::from_str(value.trim()).map_err(|error| error.to_string())?;
-    Ok((name, value))
-}
-
 /// Reads the number of events per second from the command line, from about one event a day to one a microsecond: no
 /// schedule makes sense beyond.
 fn rate(text: &str) -> Result<f64, String> {
@@ -142,26 +133,6 @@ fn uri(url: &Uri) -> Result<Uri, Failure> {
         )));
     }
     Ok(url.clone())
-}
-
-pub(super) fn body(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure> {
-    if data == "-" || data == "@-" {
-        let mut body = Vec::new();
-        streams.input.read_to_end(&mut body)?;
-        return Ok(body.into());
-    }
-    if let Some(name) = data.strip_prefix('@') {
-        return read(Path::new(name)).map(Bytes::from);
-    }
-    let path = Path::new(data);
-    if !data.starts_with(['{', '[']) && path.is_file() {
-        return read(path).map(Bytes::from);
-    }
-    Ok(Bytes::copy_from_slice(data.as_bytes()))
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    fs::read(path).map_err(|error| Failure::from(format!("read {}: {error}", path.display())))
 }
 
 fn secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>, Failure> {

@@ -2,12 +2,12 @@
 
 use std::io;
 
-use super::{
+use super::replicas;
+use api::ingestor::{Follower, Followers, Missing};
+use command::{
     Environment, Exit, Failure, Streams,
     output::{self, Format},
-    replicas,
 };
-use api::ingestor::{Follower, Followers, Missing};
 use ops::admin::{
     fleet::{Member, Status, StoredObservations},
     gateway,

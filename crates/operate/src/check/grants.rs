@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cluster::list;
+use command::cluster::list;
 use ops::kube::accounts::CoreAccount;
 
 /// Service accounts as which cores act for a namespace.

@@ -5,11 +5,12 @@ use kube::{Client, Resource as _};
 use serde_json::Value;
 
 use super::{Finding, finding, release::ours};
-use crate::{cluster::list, ring::read::Source};
+use crate::ring::read::Source;
 use api::{
     Ingestor,
     ingestor::{Endpoint, State, shut_out},
 };
+use command::cluster::list;
 use ops::kube::failure::Failure;
 
 /// Name of the port for senders of webhooks in the Services that the Helm chart makes.

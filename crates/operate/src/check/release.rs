@@ -4,11 +4,8 @@
 use serde_json::Value;
 
 use super::{Finding, finding};
-use crate::{
-    cluster::{escaped, list},
-    processes::selector,
-    ring::read::Source,
-};
+use crate::{processes::selector, ring::read::Source};
+use command::cluster::{escaped, list};
 use ops::kube::failure::Failure;
 
 /// Lists objects in the fleet's namespace that the Helm chart has made for these components, such as `gateway`.

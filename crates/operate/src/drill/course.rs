@@ -22,15 +22,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ledger::Ledger, stage};
 use crate::{
-    Failure,
     http::{Client as Http, Error as NoAnswer},
-    send::deliver::{self, Template, printable},
+    send::deliver::{self, Template},
 };
 use api::{Observation, annotations::EVENT_ID};
 use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
+use command::{Failure, output::printable};
 use ops::kube::{client, waits::Waits};
 
 /// How long the drill waits for the answer to an event, as GitHub does.

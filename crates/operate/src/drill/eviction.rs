@@ -12,7 +12,6 @@ use super::{
     tell,
 };
 use crate::{
-    Failure, Streams,
     check::{Finding, finding},
     http::Client as Http,
 };
@@ -20,6 +19,7 @@ use base::{
     Bucket, IngestorUid,
     time::{Clock as _, SystemClock},
 };
+use command::{Failure, Streams};
 use ops::shutdown::Signals;
 
 /// Maximum number of Ingestors that the drill creates until one is processed by the core that is evicted. Even in

@@ -6,11 +6,14 @@ use kube::Client;
 use serde_json::{Value, json};
 
 use crate::{
-    Failure as Told, Streams, check,
-    cluster::{self, escaped},
+    check,
     ring::read::{Fleet, Source},
 };
 use base::Bucket;
+use command::{
+    Failure as Told, Streams,
+    cluster::{self, escaped},
+};
 use coordination::{names::PodName, records::MemberState};
 use ops::kube::failure::Failure;
 

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use super::{Args, Error, Output, report::Report, tell};
-use crate::{Failure, Streams};
+use command::{Failure, Streams};
 
 /// Checks whether the drill's report can be written into the folder of `--report`: a drill without a report would
 /// have to be repeated.

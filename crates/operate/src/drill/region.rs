@@ -16,12 +16,12 @@ use super::{
     tell,
 };
 use crate::{
-    Failure, Streams,
     check::{Finding, finding},
     http::Client as Http,
     region::Mark,
 };
 use base::time::{Clock as _, SystemClock};
+use command::{Failure, Streams};
 use ops::{
     kube::{client, failure::Failure as Refused},
     shutdown::Signals,

@@ -11,8 +11,8 @@ use kube::{Client, Resource as _};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
-use crate::cluster::{self, escaped};
 use api::{Ingestor, Observation, annotations::SOURCE_LABEL};
+use command::cluster::{self, escaped};
 use ops::kube::failure::Failure;
 
 /// Name of the Ingestor and of the Secret that a drill creates.

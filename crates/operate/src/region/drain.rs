@@ -15,12 +15,13 @@ use serde_json::Value;
 
 use super::{FleetFlags, Mark, gateways};
 use crate::{
-    Environment, Exit, Failure, Streams, check, cluster,
+    check,
     replicas::duration,
     ring::read::{Error as Unread, Source},
 };
 use api::Ingestor;
 use base::time::{Clock as _, SystemClock};
+use command::{Environment, Exit, Failure, Streams, cluster};
 use ops::kube::failure::Failure as Refused;
 
 /// Interval at which the command checks which events are left in the drained region.

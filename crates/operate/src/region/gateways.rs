@@ -10,10 +10,13 @@ use kube::Client;
 
 use super::{FleetFlags, Mark};
 use crate::{
-    Environment, Exit, Failure, Streams, http as web,
-    output::{self, Format},
+    http as web,
     processes::{self, Process},
     replicas,
+};
+use command::{
+    Environment, Exit, Failure, Streams,
+    output::{self, Format},
 };
 use ops::{
     admin::{gateway::Status, regions::Region, token::URL_FILE},

@@ -8,8 +8,8 @@ use super::{
     Format,
     read::{Fleet, Found, Judged},
 };
-use crate::{Exit, Failure, Streams, output};
 use base::Epoch;
+use command::{Exit, Failure, Streams, output};
 use coordination::{
     assign::{Account, accounts, assign},
     buckets::Buckets,

@@ -12,13 +12,13 @@ use kube::{Client, Resource as _};
 use serde_json::Value;
 
 use super::Args;
-use crate::{
+use api::{Ingestor, ShardMap};
+use base::{BUCKETS, Bucket, IngestorUid};
+use command::{
     Environment, Streams,
     cluster::{find, get, list},
     reach::{self, in_reach, named},
 };
-use api::{Ingestor, ShardMap};
-use base::{BUCKETS, Bucket, IngestorUid};
 use config::{Config, SETTINGS};
 use coordination::{
     assign::counted,

@@ -8,11 +8,9 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, 
 use http_body_util::Full;
 use uuid::Uuid;
 
-use super::{
-    super::{Exit, Failure, Streams, http::Client},
-    sign::Scheme,
-};
+use super::{super::http::Client, sign::Scheme};
 use base::time::Clock;
+use command::{Exit, Failure, Streams, output::printable};
 use verify::Outgoing;
 
 /// Maximum number of events that are sent and not answered yet: enough to hold a rate against a distant endpoint,
@@ -193,12 +191,4 @@ fn print(answer: &Response<Bytes>, whole: bool, streams: &mut Streams<'_>) -> Re
     }
     writeln!(streams.out, "{body}")?;
     Ok(())
-}
-
-/// Replaces control characters in a server's answer, which a terminal would obey.
-pub(crate) fn printable(text: &str) -> String {
-    text.trim_end()
-        .chars()
-        .map(|c| if c.is_control() && c != '\n' { ' ' } else { c })
-        .collect()
 }

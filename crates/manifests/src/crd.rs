@@ -5,8 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Exit, Failure, Streams};
 use api::{CrdFile, crd_files};
+use command::{Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric crd`.
 #[derive(clap::Args, Debug)]

@@ -10,16 +10,12 @@ use ops::kube::{
 };
 
 /// Reads the object at the path `uri` from the API server. `object` is its name in error messages.
-pub(super) async fn get(client: &Client, object: String, uri: String) -> Result<Value, Failure> {
+pub async fn get(client: &Client, object: String, uri: String) -> Result<Value, Failure> {
     call::send_for(client, Call::new(Verb::Get, object, uri)).await
 }
 
 /// Reads an object as [`get`] does; returns `None` if there is none.
-pub(super) async fn find(
-    client: &Client,
-    object: String,
-    uri: String,
-) -> Result<Option<Value>, Failure> {
+pub async fn find(client: &Client, object: String, uri: String) -> Result<Option<Value>, Failure> {
     match get(client, object, uri).await {
         Err(failure) if failure.cause.code() == Some(404) => Ok(None),
         found => found.map(Some),
@@ -27,12 +23,12 @@ pub(super) async fn find(
 }
 
 /// Reads an answer of the API server that is no Kubernetes object, such as one that it passes on from a Pod.
-pub(super) async fn text(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
+pub async fn text(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
     call::send(client, Call::new(Verb::Get, object, uri)).await
 }
 
 /// Lists objects of the API server page by page, and returns what `read` finds in them. `path` may have a query.
-pub(super) async fn list<T>(
+pub async fn list<T>(
     client: &Client,
     object: &str,
     path: &str,
@@ -56,7 +52,7 @@ pub(super) async fn list<T>(
 }
 
 /// Creates an object in the collection with the path `uri`.
-pub(super) async fn create(
+pub async fn create(
     client: &Client,
     object: String,
     uri: String,
@@ -67,7 +63,7 @@ pub(super) async fn create(
 }
 
 /// Applies `body` to an object as a merge patch.
-pub(super) async fn merge(
+pub async fn merge(
     client: &Client,
     object: String,
     uri: String,
@@ -80,7 +76,7 @@ pub(super) async fn merge(
 
 /// Deletes an object; or, if `uri` is that of a collection, all objects that it selects. A missing object is no
 /// error.
-pub(super) async fn delete(client: &Client, object: String, uri: String) -> Result<(), Failure> {
+pub async fn delete(client: &Client, object: String, uri: String) -> Result<(), Failure> {
     match call::send(client, Call::new(Verb::Delete, object, uri)).await {
         Err(failure) if failure.cause.code() != Some(404) => Err(failure),
         Ok(_) | Err(_) => Ok(()),
@@ -88,6 +84,6 @@ pub(super) async fn delete(client: &Client, object: String, uri: String) -> Resu
 }
 
 /// Escapes text for a URL's query: continue tokens are base64, whose `+`, `/` and `=` mean something there.
-pub(super) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     text.bytes().map(call::percent).collect()
 }

@@ -23,9 +23,9 @@ use self::{
     found::{Held, Objects, learn, secret},
     report::{Check, Report},
 };
-use super::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach, send};
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
+use command::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach, request};
 use gateway::{judge, routes::Endpoint};
 use verify::{Place, Request, SecretBytes, Unusable, Verifier};
 
@@ -45,7 +45,7 @@ pub struct Args {
     #[arg(value_name = "FILE", required_unless_present = "headers")]
     capture: Option<PathBuf>,
     /// A header of the request that replaces the capture's of that name; may be given several times
-    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = send::header)]
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = request::header)]
     headers: Vec<(HeaderName, HeaderValue)>,
     /// The body of the request: a file's name, `-` for standard input, or the text itself; `@NAME` is always a file
     #[arg(long, value_name = "FILE|-|TEXT", allow_hyphen_values = true)]
@@ -132,7 +132,7 @@ fn captured(args: &Args, streams: &mut Streams<'_>) -> Result<Captured, Failure>
         captured.headers.append(name.clone(), value.clone());
     }
     if let Some(data) = &args.data {
-        let body = send::body(data, streams).map_err(|error| error.exiting(Exit::Usage))?;
+        let body = request::body(data, streams).map_err(|error| error.exiting(Exit::Usage))?;
         captured.body = Some(body.to_vec());
         captured.is_rewritten = false;
     }

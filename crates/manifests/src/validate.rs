@@ -21,12 +21,12 @@ use self::{
     server::{Complaint, DEFAULT_NAMESPACE, Server, Verdict},
     unseen::Accepted,
 };
-use super::{Exit, Failure, Streams};
 use api::{
     Destination, RemediationRule, ZenAgentRemediation,
     remediation::{Action, Verify},
     tenant,
 };
+use command::{Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric validate`.
 #[derive(clap::Args, Debug)]

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::causes::Cause;
-use crate::send::deliver::printable;
+use command::output::printable;
 use gateway::{judge::Step, problem::Kind};
 
 /// Result of verifying a captured request.

@@ -8,12 +8,12 @@ use kube::{Client, Resource as _, ResourceExt as _};
 use secrecy::SecretSlice;
 use serde_json::Value;
 
-use crate::{
+use crate::validate::{Input, documents};
+use api::{Ingestor, ingestor::Auth, paths};
+use command::{
     Failure,
     cluster::{find, list},
-    validate::{Input, documents},
 };
-use api::{Ingestor, ingestor::Auth, paths};
 use ops::kube::failure::Failure as Call;
 use verify::{Descriptor, Request, SecretBytes, Source, Verifier};
 

@@ -108,7 +108,7 @@ impl fmt::Display for Failure {
 }
 
 /// Returns the lines of a table with aligned columns. The first row has the columns' names.
-pub(super) fn table<const N: usize>(rows: &[[String; N]]) -> String {
+pub fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let mut widths = [0; N];
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -123,6 +123,14 @@ pub(super) fn table<const N: usize>(rows: &[[String; N]]) -> String {
         format!("{}\n", cells.join("  ").trim_end())
     };
     rows.iter().map(line).collect()
+}
+
+/// Replaces control characters in a server's answer, which a terminal would obey.
+pub fn printable(text: &str) -> String {
+    text.trim_end()
+        .chars()
+        .map(|c| if c.is_control() && c != '\n' { ' ' } else { c })
+        .collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `zen-fabric contract`: prints the interfaces on which other programs can rely, as files for their tools.
 
-use super::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric contract`, which prints the `OpenAPI` document of the gateway or the JSON Schema of
 /// an Observation.

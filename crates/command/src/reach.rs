@@ -9,7 +9,7 @@ use ops::kube::client;
 
 /// Reason why a subcommand can't connect to any cluster.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
+pub enum Error {
     #[error("no kubeconfig: name one with --kubeconfig, or by the variable KUBECONFIG")]
     NoKubeconfig,
     #[error(transparent)]
@@ -18,7 +18,7 @@ pub(super) enum Error {
 
 /// How a subcommand reaches the cluster: by a kubeconfig, or from within a Pod.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub enum Reach {
     Kubeconfig(PathBuf),
     /// The subcommand runs in a Pod of the cluster, so that it can reach other Pods directly as well.
     Pod,
@@ -26,7 +26,7 @@ pub(super) enum Reach {
 
 /// Returns the way to the cluster that a subcommand uses: by the flag `--kubeconfig`, else by environment
 /// variables, else from within the Pod in which this runs, else by `kubectl`'s default kubeconfig.
-pub(super) fn reach(flag: Option<&Path>, environment: &Environment) -> Option<Reach> {
+pub fn reach(flag: Option<&Path>, environment: &Environment) -> Option<Reach> {
     // KUBECONFIG may name several; what is meant by "current" is in the first.
     let listed = || named(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
     let variable = || named(environment, "ZEN_FABRIC_KUBECONFIG").or_else(listed);
@@ -42,10 +42,7 @@ pub(super) fn reach(flag: Option<&Path>, environment: &Environment) -> Option<Re
 }
 
 /// Connects to the cluster that [`reach`] chooses: that of a kubeconfig, or the one in whose Pod this process runs.
-pub(super) async fn in_reach(
-    flag: Option<&Path>,
-    environment: &Environment,
-) -> Result<Client, Error> {
+pub async fn in_reach(flag: Option<&Path>, environment: &Environment) -> Result<Client, Error> {
     let (client, _) = match reach(flag, environment).ok_or(Error::NoKubeconfig)? {
         Reach::Kubeconfig(path) => client::from_kubeconfig(&path).await?,
         Reach::Pod => client::in_cluster()?,
@@ -54,7 +51,7 @@ pub(super) async fn in_reach(
 }
 
 /// Returns the value of an environment variable that is set and not empty.
-pub(super) fn named<'e>(environment: &'e Environment, wanted: &str) -> Option<&'e str> {
+pub fn named<'e>(environment: &'e Environment, wanted: &str) -> Option<&'e str> {
     let found = environment.iter().find(|(name, _)| name == wanted);
     found
         .map(|(_, value)| value.as_str())

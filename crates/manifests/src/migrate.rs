@@ -16,10 +16,8 @@ use std::{fmt::Write as _, path::PathBuf};
 
 use serde_json::Value;
 
-use super::{
-    Exit, Failure, Streams,
-    validate::{self, Document, Input, Level},
-};
+use super::validate::{self, Document, Input, Level};
+use command::{Exit, Failure, Streams};
 use ops::escaped::is_obeyed;
 
 /// API group of Zen Watcher, the older project whose objects are converted.

@@ -1,0 +1,52 @@
+//! Holds the parts that all subcommands of `zen-fabric` use.
+//!
+//! A subcommand gets the environment and three streams, and gives an [`Exit`] or a [`Failure`] that
+//! is printed with its causes; nothing here prints or exits by itself.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod cluster;
+pub mod output;
+pub mod reach;
+pub mod request;
+
+use std::process::ExitCode;
+
+pub use output::{Failure, Streams};
+
+/// Outcome of a subcommand, as an exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// 0: the subcommand did what was asked.
+    Success,
+    /// 1: the subcommand could not do what was asked, or found something wrong in what it checked.
+    Failure,
+    /// 2: the command line or the configuration is wrong, a file to check can't be read, a drill could not
+    /// be held, or a captured request could not be judged.
+    Usage,
+}
+
+impl Exit {
+    /// Returns the outcome of a subcommand that can find something wrong.
+    #[must_use]
+    pub const fn of(is_well: bool) -> Self {
+        if is_well {
+            Self::Success
+        } else {
+            Self::Failure
+        }
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> Self {
+        match exit {
+            Exit::Success => Self::SUCCESS,
+            Exit::Failure => Self::FAILURE,
+            Exit::Usage => Self::from(2),
+        }
+    }
+}
+
+/// The environment variables of the process, as names and values; what is not UTF-8 is left out.
+pub type Environment = Vec<(String, String)>;

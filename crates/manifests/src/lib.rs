@@ -1,0 +1,10 @@
+//! Implements the subcommands of `zen-fabric` that read or write files and need no running fleet, one file for each.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod contract;
+pub mod crd;
+pub mod migrate;
+pub mod openapi;
+pub mod validate;
+pub mod verify;
