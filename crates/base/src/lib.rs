@@ -12,6 +12,7 @@ pub mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod time;
+pub mod wait;
 
 pub use event::{Event, Key, KeyHash, Letter, Origin, Record};
 pub use ids::{

@@ -10,117 +10,88 @@
 //! status.
 
 mod memory;
-pub(super) mod metrics;
+mod metrics;
 mod report;
 mod run;
 mod status;
 
-use std::{collections::HashMap, pin::pin, sync::Arc};
+use std::{collections::HashMap, ops::ControlFlow, pin::pin, sync::Arc};
 
 use futures::StreamExt as _;
 use kube::{
-    Api, Client,
+    Api,
     core::DeserializeGuard,
     runtime::{WatchStreamExt as _, reflector, watcher::watcher},
 };
 use parking_lot::Mutex;
 
-use self::metrics::Metrics;
-use super::{
-    loops::{LOOK_EVERY, Loops},
-    shared::Shared,
-};
+pub(super) use self::metrics::Metrics;
+use crate::{context::Context, loops::Loops};
 use api::Destination;
-use base::{Bucket, IngestorUid, tasks::Tasks};
+use base::{Bucket, IngestorUid};
 use informer::SharedWatches;
 use ops::kube::{client, trouble::Trouble, waits::Waits};
 
-/// Values that the tasks of all Destinations need, such as the Kubernetes client.
+/// Resources that the loops of all Destinations use together.
 #[derive(Clone)]
-struct Surroundings {
-    shared: Arc<Shared>,
-    client: Client,
-    pod_uid: String,
+struct Common {
     metrics: Metrics,
     watches: SharedWatches,
     /// Size of the Observations in the queues of all Destinations, in bytes.
     queued: Arc<Mutex<usize>>,
 }
 
-struct Manager {
-    with: Surroundings,
-    /// A loop for each Destination, which starts anew with another generation.
-    loops: Loops<IngestorUid, Option<i64>>,
-}
-
-/// Sends Observations for each Destination whose bucket this core owns, until the core begins to shut down.
-pub(super) async fn manage(
-    shared: Arc<Shared>,
-    client: Client,
-    pod_uid: String,
-    metrics: Metrics,
-    tasks: Tasks,
-) {
-    shared.ask_core_account(&client).await;
-    let api: Api<DeserializeGuard<Destination>> = Api::all(client.clone());
-    let (known, writer) = reflector::store();
-    let watching = watcher(api, client::watching()).backoff(Waits::default());
-    let mut watching = pin!(watching.reflect(writer));
+/// Sends Observations for each Destination whose bucket this core owns, until the core begins to shut down. A loop
+/// starts anew with each generation of its Destination.
+pub(super) async fn manage(context: Arc<Context>, metrics: Metrics) {
+    context.load_core_account().await;
+    let api: Api<DeserializeGuard<Destination>> = Api::all(context.client.clone());
+    let (store, writer) = reflector::store();
+    let events = watcher(api, client::watching()).backoff(Waits::default());
+    let mut events = pin!(events.reflect(writer));
     let mut trouble = Trouble::default();
-    let mut manager = Manager {
-        loops: Loops::new("engine: destination", tasks, &shared.stop),
-        with: Surroundings {
-            shared: Arc::clone(&shared),
-            client,
-            pod_uid,
-            metrics,
-            watches: SharedWatches::default(),
-            queued: Arc::default(),
-        },
+    let mut loops = Loops::new("engine: destination", context.tasks.clone(), &context.stop);
+    let common = Common {
+        metrics,
+        watches: SharedWatches::default(),
+        queued: Arc::default(),
     };
-    loop {
-        let event = tokio::select! {
-            () = shared.stop.cancelled() => break,
-            () = shared.draining.cancelled() => break,
-            event = watching.next() => event,
-            () = tokio::time::sleep(LOOK_EVERY) => None,
-        };
+    while let ControlFlow::Continue(event) = context.next_resync(events.next()).await {
         if let Some(Err(error)) = event {
-            let wait = trouble.interrupted("Destinations", &error, shared.clock.instant());
-            shared
-                .stop
-                .run_until_cancelled(tokio::time::sleep(wait))
-                .await;
+            let wait = trouble.interrupted("Destinations", &error, context.clock.instant());
+            let backoff = tokio::time::sleep(wait);
+            context.stop.run_until_cancelled(backoff).await;
         }
-        manager.look(&known.state());
+        let all = store.state();
+        let ours = owned_destinations(&context, &all);
+        let generations = ours
+            .iter()
+            .map(|(uid, it)| (uid.clone(), it.metadata.generation));
+        let now = context.clock.instant();
+        for (uid, generation) in loops.reconcile(generations.collect(), now) {
+            let Some(&destination) = ours.get(&uid) else {
+                continue;
+            };
+            loops.start(uid.clone(), generation, now, |stop, _| {
+                let (context, common) = (Arc::clone(&context), common.clone());
+                Box::pin(run::run(context, common, uid, destination.clone(), stop))
+            });
+        }
     }
 }
 
-impl Manager {
-    fn look(&mut self, all: &[Arc<DeserializeGuard<Destination>>]) {
-        if all.is_empty() && self.loops.len() == 0 {
-            return;
-        }
-        let (_, tenures) = self.with.shared.tenures();
-        let ours = all.iter().filter_map(|destination| {
-            let destination = destination.0.as_ref().ok()?;
-            let uid = IngestorUid(destination.metadata.uid.as_deref()?.into());
-            let is_ours = tenures.contains_key(&Bucket::of(&uid));
-            is_ours.then_some((uid, destination))
-        });
-        let ours: HashMap<IngestorUid, &Destination> = ours.collect();
-        let now = self.with.shared.clock.instant();
-        self.loops.take_ended(now);
-        let generation = |destination: &&Destination| destination.metadata.generation;
-        self.loops.keep(|uid| ours.get(uid).map(generation));
-        for (uid, destination) in ours {
-            if self.loops.version(&uid).is_none() {
-                let (with, seen) = (self.with.clone(), destination.clone());
-                let generation = seen.metadata.generation;
-                self.loops.start(uid.clone(), generation, now, |stop, _| {
-                    Box::pin(run::run(with, uid, seen, stop))
-                });
-            }
-        }
-    }
+/// Returns the Destinations whose buckets this core owns, by UID.
+fn owned_destinations<'a>(
+    context: &Context,
+    all: &'a [Arc<DeserializeGuard<Destination>>],
+) -> HashMap<IngestorUid, &'a Destination> {
+    let owned = context.ownership.owned();
+    let ours = all.iter().filter_map(|destination| {
+        let destination = destination.0.as_ref().ok()?;
+        let uid = IngestorUid(destination.metadata.uid.as_deref()?.into());
+        owned
+            .contains(&Bucket::of(&uid))
+            .then_some((uid, destination))
+    });
+    ours.collect()
 }

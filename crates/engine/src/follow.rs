@@ -12,12 +12,16 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use base::{Bucket, IngestorUid, tasks::Tasks};
+use base::{
+    Bucket, IngestorUid,
+    tasks::Tasks,
+    wait::{optional, sleep_until},
+};
 use journal::{Claim, Fenced, SubscriptionError};
 
 use super::{
     log::{Log, Session, Turn},
-    shared::{Shared, optional, sleep_until},
+    shared::Shared,
     worker::contain,
 };
 

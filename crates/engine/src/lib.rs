@@ -13,6 +13,8 @@
 
 pub mod backlog;
 mod closed;
+mod context;
+mod controllers;
 mod destinations;
 mod events;
 mod exhausted;

@@ -8,13 +8,9 @@ use std::{
 };
 
 use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use base::tasks::Tasks;
-
-/// How often a manager checks which loops this core has to run: buckets (shards) may move between cores. The next core
-/// continues where the former one stopped, so that this delay costs no event.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Minimum time between two starts of a loop that has panicked.
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
@@ -31,7 +27,8 @@ pub(super) struct Loops<K, V> {
 struct Running<V> {
     /// Version of the object for which the loop was started.
     version: V,
-    stop: CancellationToken,
+    /// Stops the loop when it is dropped.
+    _stop: DropGuard,
     wake: Arc<Notify>,
     since: Instant,
     /// Cancelled when the loop's task has ended.
@@ -44,7 +41,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         Self {
             name,
             tasks,
-            stop: stop.child_token(),
+            stop: stop.clone(),
             running: HashMap::new(),
         }
     }
@@ -73,14 +70,15 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
+        let stop = self.stop.child_token();
         let running = Running {
             version,
-            stop: self.stop.child_token(),
+            _stop: stop.clone().drop_guard(),
             wake: Arc::default(),
             since: now,
             ended: CancellationToken::new(),
         };
-        let work = work(running.stop.clone(), Arc::clone(&running.wake));
+        let work = work(stop, Arc::clone(&running.wake));
         let guard = running.ended.clone().drop_guard();
         self.tasks.spawn_contained(self.name, async move {
             let _guard = guard;
@@ -91,22 +89,17 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
 
     /// Stops the loop of an object. Returns whether it had one.
     pub(super) fn stop(&mut self, key: &K) -> bool {
-        let running = self.running.remove(key);
-        running.is_some_and(|running| {
-            running.stop.cancel();
-            true
-        })
+        self.running.remove(key).is_some()
     }
 
-    /// Stops the loops of all objects but those that `wanted` gives in the version for which the loop was started.
-    pub(super) fn keep(&mut self, wanted: impl Fn(&K) -> Option<V>) {
-        self.running.retain(|key, running| {
-            let goes_on = wanted(key).as_ref() == Some(&running.version);
-            if !goes_on {
-                running.stop.cancel();
-            }
-            goes_on
-        });
+    /// Stops all loops but those of the `wanted` objects in their versions. Returns the wanted objects whose loops
+    /// have to be started.
+    pub(super) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
+        self.take_ended(now);
+        self.running
+            .retain(|key, running| wanted.get(key) == Some(&running.version));
+        wanted.retain(|key, _| !self.running.contains_key(key));
+        wanted
     }
 
     /// Forgets the loops that have ended by themselves, as after a panic, and may start again. Returns their objects.
@@ -130,12 +123,6 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         for running in self.running.values() {
             running.wake.notify_one();
         }
-    }
-}
-
-impl<K, V> Drop for Loops<K, V> {
-    fn drop(&mut self) {
-        self.stop.cancel();
     }
 }
 
@@ -166,7 +153,8 @@ mod tests {
         let ended = |key| loops.running[key].ended.clone();
         let ended = ["changed", "gone"].map(ended);
         let wanted = HashMap::from([("same", 1), ("changed", 2)]);
-        loops.keep(|key| wanted.get(key).copied());
+        let to_start = loops.reconcile(wanted, now);
+        assert_eq!(to_start, HashMap::from([("changed", 2)]));
         assert_eq!(loops.keys().collect::<Vec<_>>(), [&"same"]);
         for ended in ended {
             ended.cancelled().await;

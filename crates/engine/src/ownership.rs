@@ -14,11 +14,8 @@ use futures::future::join_all;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use api::{
-    Owner,
-    ingestor::{Followers, Missing, followers, missing},
-};
-use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
+use api::ingestor::{Followers, Missing, followers, missing};
+use base::{Bucket, Epoch, Holder, LogId};
 use journal::{Claim, Fenced, SubscriptionError};
 
 use super::{
@@ -312,17 +309,6 @@ impl Shared {
     /// Returns the epoch (fencing token) for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
         self.owned.lock().epoch(bucket)
-    }
-
-    /// Returns the entry that names this core as the owner in an object's status, such as an Ingestor's. `uid` is
-    /// the object's UID. `None`: this core doesn't own the object's bucket, or may not write just now.
-    pub(super) fn owner(&self, uid: &IngestorUid, pod_uid: &str) -> Option<Owner> {
-        let epoch = self.epoch(Bucket::of(uid)).filter(|_| self.may_start())?;
-        Some(Owner {
-            holder: self.holder()?.0.to_string(),
-            pod_uid: pod_uid.to_owned(),
-            epoch: i64::try_from(epoch.0).unwrap_or(i64::MAX),
-        })
     }
 
     /// Returns the name of this core, and the epoch (fencing token) of each bucket for which it may write.

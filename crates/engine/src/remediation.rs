@@ -18,6 +18,7 @@ mod telling;
 
 use std::{
     collections::HashMap,
+    ops::ControlFlow,
     pin::pin,
     sync::Arc,
     time::{Duration, Instant},
@@ -29,7 +30,7 @@ use futures::{
     stream,
 };
 use kube::{
-    Api, Client,
+    Api,
     core::{DeserializeGuard, PartialObjectMeta},
     runtime::{
         WatchStreamExt as _, reflector,
@@ -39,12 +40,9 @@ use kube::{
 use tracing::info;
 
 use self::namespace::NamespaceRemediations;
-use super::{
-    loops::{LOOK_EVERY, Loops},
-    shared::Shared,
-};
+use crate::{context::Context, loops::Loops};
 use api::{RemediationRule, ZenAgentRemediation};
-use base::{Bucket, IngestorUid, tasks::Tasks};
+use base::{Bucket, IngestorUid};
 use ops::kube::{
     client,
     target::Remediator,
@@ -55,19 +53,10 @@ use ops::kube::{
 /// How often a core that lacks the right to read remediations checks whether it has been granted.
 const OFF: Duration = Duration::from_secs(10);
 
-/// Values that all remediation tasks need, such as the Kubernetes client.
-#[derive(Clone)]
-struct Surroundings {
-    shared: Arc<Shared>,
-    client: Client,
-    pod_uid: String,
-}
-
-impl Surroundings {
-    fn remediator(&self, namespace: String) -> Remediator {
-        let core = self.shared.core_account().cloned();
-        Remediator::new(self.client.clone(), namespace, core)
-    }
+/// Returns the client that reads and changes objects with the rights of a namespace.
+fn remediator(context: &Context, namespace: String) -> Remediator {
+    let core = context.core_account().cloned();
+    Remediator::new(context.client.clone(), namespace, core)
 }
 
 /// Job of one of this core's background tasks for remediations.
@@ -81,7 +70,7 @@ enum Work {
 }
 
 struct Manager {
-    with: Surroundings,
+    context: Arc<Context>,
     /// The background tasks that the remediations and rules of the whole cluster need. This core runs those of
     /// namespaces whose bucket it owns. If a task applies a `RemediationRule`, the rule is the value.
     all: HashMap<Work, Option<RemediationRule>>,
@@ -95,38 +84,28 @@ type Rule = DeserializeGuard<RemediationRule>;
 
 /// Carries out remediations and applies `RemediationRule`s, each in a background task, for the namespaces whose
 /// buckets this core owns. Ends when this core stops.
-pub(super) async fn manage(shared: Arc<Shared>, client: Client, pod_uid: String, tasks: Tasks) {
-    shared.ask_core_account(&client).await;
+pub(super) async fn manage(context: Arc<Context>) {
+    context.load_core_account().await;
     let (remediations, writer) = reflector::store();
     let strip = |one: &mut Meta| one.metadata.managed_fields = None;
-    let api: Api<Meta> = Api::all(client.clone());
+    let api: Api<Meta> = Api::all(context.client.clone());
     let watching = watcher(api, client::watching()).modify(strip);
     let watching = watching.backoff(Waits::default()).reflect(writer);
     let watching = watching.map(|event| event.map(|event| changed(&event)));
-    let watching = steady(watching, &shared);
+    let watching = steady(watching, &context);
     let (rules, writer) = reflector::store();
-    let api: Api<Rule> = Api::all(client.clone());
+    let api: Api<Rule> = Api::all(context.client.clone());
     let others = watcher(api, client::watching()).backoff(Waits::default());
     let others = others.reflect(writer);
     let others = others.map(|event| event.map(|_| Changed::Rules));
-    let others = steady(others, &shared);
+    let others = steady(others, &context);
     let mut watching = pin!(stream::select(watching, others));
     let mut manager = Manager {
-        loops: Loops::new("engine: remediations", tasks, &shared.stop),
-        with: Surroundings {
-            shared: Arc::clone(&shared),
-            client,
-            pod_uid,
-        },
+        loops: Loops::new("engine: remediations", context.tasks.clone(), &context.stop),
+        context: Arc::clone(&context),
         all: HashMap::new(),
     };
-    loop {
-        let event = tokio::select! {
-            () = shared.stop.cancelled() => break,
-            () = shared.draining.cancelled() => break,
-            event = watching.next() => event,
-            () = tokio::time::sleep(LOOK_EVERY) => None,
-        };
+    while let ControlFlow::Continue(event) = context.next_resync(watching.next()).await {
         if event.is_some() {
             manager.all = all(&remediations.state(), &rules.state());
         }
@@ -151,13 +130,13 @@ enum Changed {
 /// Yields the changes that a watch reports. After an error it waits, without delaying the other watches.
 fn steady<'s>(
     watching: impl Stream<Item = watcher::Result<Changed>> + 's,
-    shared: &'s Shared,
+    context: &'s Context,
 ) -> impl Stream<Item = Changed> + 's {
     let mut trouble = Trouble::default();
     watching.filter_map(move |event| match event {
         Ok(changed) => ready(Some(changed)).left_future(),
         Err(error) => {
-            let wait = failed(&error, &mut trouble, shared.clock.instant());
+            let wait = failed(&error, &mut trouble, context.clock.instant());
             tokio::time::sleep(wait).map(|()| None).right_future()
         }
     })
@@ -203,36 +182,28 @@ fn failed(error: &watcher::Error, trouble: &mut Trouble, now: Instant) -> Durati
 impl Manager {
     /// Starts the remediation loops of namespaces whose buckets this core owns, and stops the others.
     fn look(&mut self) {
-        if self.all.is_empty() && self.loops.len() == 0 {
-            return;
-        }
-        let shared = &self.with.shared;
-        let (_, tenures) = shared.tenures();
+        let context = &self.context;
+        let owned = context.ownership.owned();
         let ours = self.all.keys().filter_map(|work| {
             let (Work::Namespace(namespace) | Work::Rule(namespace, ..)) = work;
-            let uid = IngestorUid(shared.namespaces.uid(namespace)?);
-            let is_ours = tenures.contains_key(&Bucket::of(&uid));
+            let uid = IngestorUid(context.namespaces.uid(namespace)?);
+            let is_ours = owned.contains(&Bucket::of(&uid));
             is_ours.then_some((work.clone(), uid))
         });
-        let ours: HashMap<Work, IngestorUid> = ours.collect();
-        let now = shared.clock.instant();
-        self.loops.take_ended(now);
-        self.loops.keep(|work| ours.get(work).cloned());
-        for (work, uid) in ours {
-            if self.loops.version(&work).is_none() {
-                self.start(work, uid, now);
-            }
+        let now = context.clock.instant();
+        for (work, uid) in self.loops.reconcile(ours.collect(), now) {
+            self.start(work, uid, now);
         }
     }
 
     fn start(&mut self, work: Work, uid: IngestorUid, now: Instant) {
-        let (with, owned) = (self.with.clone(), uid.clone());
+        let (context, owned) = (Arc::clone(&self.context), uid.clone());
         let rule = self.all.get(&work).cloned().flatten();
         let (Work::Namespace(namespace) | Work::Rule(namespace, ..)) = work.clone();
         self.loops.start(work, uid, now, |stop, wake| async move {
             let working: BoxFuture<'static, ()> = match rule {
-                Some(rule) => rules::run(with, owned, rule).boxed(),
-                None => NamespaceRemediations::new(with, namespace, owned)
+                Some(rule) => rules::run(context, owned, rule).boxed(),
+                None => NamespaceRemediations::new(context, namespace, owned)
                     .work(wake)
                     .boxed(),
             };

@@ -20,7 +20,6 @@ use std::{
 };
 
 use futures::future::select_all;
-use kube::Client;
 use tokio::sync::watch;
 use tracing::warn;
 
@@ -37,6 +36,7 @@ use ops::kube::{
 };
 
 use super::{
+    context::Context,
     events::Events,
     exhausted::{Exhausted, is_exhausted},
     shared::Shared,
@@ -91,8 +91,7 @@ fn longest_wait(failure: &Failure) -> Duration {
 
 struct Reporter {
     shared: Arc<Shared>,
-    client: Client,
-    pod_uid: String,
+    context: Arc<Context>,
     per_second: u32,
     past: HashMap<IngestorUid, Past>,
     view: View,
@@ -131,15 +130,14 @@ struct Due {
 }
 
 /// Writes the statuses of the owned Ingestors until the engine stops.
-pub(super) async fn run(shared: Arc<Shared>, client: Client, pod_uid: String, per_second: u32) {
+pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: u32) {
     let mut specs = shared.ingestors.changes();
     let stop = shared.stop.clone();
     let mut reporter = Reporter {
         shared,
         exhausted: Exhausted::default(),
-        events: Events::new(client.clone(), pod_uid.clone()),
-        client,
-        pod_uid,
+        events: Events::new(context.client.clone(), context.pod_uid.clone()),
+        context,
         per_second: per_second.max(1),
         past: HashMap::new(),
         view: View::default(),
@@ -326,7 +324,7 @@ impl Reporter {
             change,
             owner: Owner {
                 holder: holder.0.to_string(),
-                pod_uid: self.pod_uid.clone(),
+                pod_uid: self.context.pod_uid.clone(),
                 epoch: i64::try_from(epoch.0).unwrap_or(i64::MAX),
             },
             uid: uid.clone(),
@@ -386,7 +384,7 @@ impl Reporter {
             source: source.as_deref(),
             letter: recent.letter.as_ref(),
             expression: recent.expression.as_ref(),
-            core: self.shared.core_account(),
+            core: self.context.core_account(),
             now: wall,
         });
         if self.prunes {
@@ -420,7 +418,7 @@ impl Reporter {
             uid: due.uid.0.to_string(),
             resource_version: meta.resource_version.clone().unwrap_or_default(),
         };
-        let written = wire::write(&self.client, &target, &due.owner, &due.status);
+        let written = wire::write(&self.context.client, &target, &due.owner, &due.status);
         let outcome = self.shared.writer.call(Verb::Patch, written).await;
         let anothers = match &outcome {
             Err(failure) if matches!(failure.cause.code(), Some(403 | 409 | 422)) => {

@@ -1,10 +1,18 @@
 //! Creates the conditions of kinds that have only `Accepted` and `Ready`, such as Destinations. It does no I/O.
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use crate::status::{LONGEST_MESSAGE, time};
 use api::condition::ConditionType;
 use base::Millis;
+
+/// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
+pub(super) const LONGEST_MESSAGE: usize = 4_096;
+
+/// Rounds a time down to the second, as the Kubernetes API writes times.
+pub(super) fn time(at: Millis) -> Timestamp {
+    Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
+}
 
 /// Status, reason and message of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]

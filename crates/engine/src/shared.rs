@@ -1,17 +1,11 @@
 //! Keeps the state that all parts of an engine share, such as the attached journals and the owned buckets (shards).
 
-use std::{
-    sync::{Arc, atomic::AtomicU64},
-    time::{Duration, Instant},
-};
+use std::sync::{Arc, atomic::AtomicU64};
 
-use futures::future::BoxFuture;
-use kube::Client;
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
-use tokio::sync::{Notify, OnceCell, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
 use base::{BUCKETS, time::Clock};
 
@@ -28,11 +22,7 @@ use super::{
     twins::Twins,
     writer::Writer,
 };
-use ops::kube::accounts::CoreAccount;
 use pacing::{account::Accounts, limiter::Limiter};
-
-/// Pause between two questions for this core's service account.
-const AGAIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -53,14 +43,13 @@ pub(super) struct Shared {
     pub(super) storage: Arc<Storage>,
     pub(super) limiter: Arc<Limiter>,
     pub(super) specs: Specs,
-    pub(super) ingestors: Ingestors,
-    pub(super) namespaces: Namespaces,
+    pub(super) ingestors: Arc<Ingestors>,
+    pub(super) namespaces: Arc<Namespaces>,
     pub(super) accounts: Accounts,
-    pub(super) sources: Sources,
+    pub(super) sources: Arc<Sources>,
     pub(super) metrics: Metrics,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) slots: Slots,
-    core_account: OnceCell<Option<CoreAccount>>,
     /// Cancelled when the engine drains: no new events may be fetched and, soon after, no new writes may begin.
     /// Writes in flight are finished.
     pub(super) draining: CancellationToken,
@@ -75,7 +64,7 @@ pub(super) struct Parts {
     pub(super) storage: Arc<Storage>,
     pub(super) limiter: Arc<Limiter>,
     pub(super) metrics: Metrics,
-    pub(super) sources: Sources,
+    pub(super) sources: Arc<Sources>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) seed: u64,
     pub(super) stop: CancellationToken,
@@ -96,40 +85,17 @@ impl Shared {
             storage: parts.storage,
             limiter: parts.limiter,
             specs: Specs::default(),
-            ingestors: Ingestors::default(),
-            namespaces: Namespaces::default(),
+            ingestors: Arc::default(),
+            namespaces: Arc::default(),
             accounts: Accounts::default(),
             sources: parts.sources,
             metrics: parts.metrics,
             clock: parts.clock,
             slots: Slots::default(),
-            core_account: OnceCell::new(),
             draining: CancellationToken::new(),
             stop: parts.stop,
             random: Mutex::new(StdRng::seed_from_u64(parts.seed)),
         }
-    }
-
-    /// Asks the API server for this core's service account, until it answers or the engine stops. What acts for a
-    /// namespace elsewhere begins after that.
-    pub(super) async fn ask_core_account(&self, client: &Client) {
-        let asking = self.core_account.get_or_init(async || {
-            loop {
-                match CoreAccount::ask(client).await {
-                    Ok(account) => return account,
-                    Err(failure) => {
-                        debug!(%failure, "a core can't ask for its own name; it is tried again");
-                        tokio::time::sleep(AGAIN).await;
-                    }
-                }
-            }
-        });
-        self.stop.run_until_cancelled(asking).await;
-    }
-
-    /// Returns this core's service account; `None` if it has none, or hasn't [asked](Self::ask_core_account) yet.
-    pub(super) fn core_account(&self) -> Option<&CoreAccount> {
-        self.core_account.get()?.as_ref()
     }
 
     /// Returns a random number, uniform in 0..1.
@@ -141,28 +107,5 @@ impl Shared {
     /// Returns whether this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) fn may_start(&self) -> bool {
         *self.gate.borrow()
-    }
-}
-
-/// Waits for an optional future, and clears it when it has finished. Without a future it waits for ever.
-pub(super) async fn optional<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
-    match future {
-        Some(running) => {
-            let value = running.await;
-            *future = None;
-            value
-        }
-        None => std::future::pending().await,
-    }
-}
-
-/// Sleeps until the time `until` of this `clock`; `None`: sleeps for ever.
-pub(super) async fn sleep_until(clock: &dyn Clock, until: Option<Instant>) {
-    match until {
-        Some(until) => {
-            let left = until.saturating_duration_since(clock.instant());
-            tokio::time::sleep(left).await;
-        }
-        None => std::future::pending().await,
     }
 }

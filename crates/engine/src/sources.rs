@@ -20,12 +20,11 @@ mod run;
 mod telling;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap},
     sync::Arc,
 };
 
 use feed::Standing;
-use kube::Client;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -34,16 +33,12 @@ use self::{
     metrics::Metrics,
     named::{Fares, Named},
 };
-use super::{
-    loops::{LOOK_EVERY, Loops},
-    owned::Tenure,
-    shared::Shared,
-};
+use crate::{context::Context, loops::Loops};
 use api::{
     Ingestor,
     ingestor::{Followed, Inside},
 };
-use base::{Bucket, IngestorUid, tasks::Tasks, time::Clock};
+use base::{Bucket, IngestorUid, time::Clock};
 use journal::changes::{Cursor, Since};
 
 #[doc(hidden)]
@@ -123,57 +118,44 @@ impl Sources {
 }
 
 struct Manager {
-    shared: Arc<Shared>,
-    client: Client,
+    context: Arc<Context>,
+    sources: Arc<Sources>,
     /// The sources that this core runs, with the digest of their fields in the Ingestor's spec: a source starts anew
     /// when it changes.
     loops: Loops<IngestorUid, String>,
-    tenures: Arc<BTreeMap<Bucket, Tenure>>,
+    owned: BTreeSet<Bucket>,
     ingestors: Cursor,
 }
 
 /// Follows the objects and logs that Ingestors ask for, if this core owns their buckets, until it stops.
-pub(super) async fn manage(shared: Arc<Shared>, client: Client, tasks: Tasks) {
-    if !shared.listed().await {
-        return;
-    }
-    shared.ask_core_account(&client).await;
+/// The first list of Ingestors must be complete.
+pub(super) async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
+    context.load_core_account().await;
     let mut manager = Manager {
-        shared: Arc::clone(&shared),
-        client,
-        loops: Loops::new("engine: source", tasks, &shared.stop),
-        tenures: Arc::default(),
+        context: Arc::clone(&context),
+        sources,
+        loops: Loops::new("engine: source", context.tasks.clone(), &context.stop),
+        owned: BTreeSet::new(),
         ingestors: Cursor::default(),
     };
-    loop {
+    manager.look();
+    let no_event = std::future::pending::<Option<()>>;
+    while context.next_resync(no_event()).await.is_continue() {
         manager.look();
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            () = shared.draining.cancelled() => return,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
-        }
     }
 }
 
 impl Manager {
     /// Begins or stops to follow objects and logs, for Ingestors that have changed or moved between cores.
     fn look(&mut self) {
-        let (_, tenures) = self.shared.tenures();
-        let before = std::mem::replace(&mut self.tenures, tenures);
-        let moved: BTreeSet<Bucket> = if Arc::ptr_eq(&before, &self.tenures) {
-            BTreeSet::new()
-        } else {
-            let buckets = before.keys().chain(self.tenures.keys());
-            let moved =
-                buckets.filter(|it| before.contains_key(it) != self.tenures.contains_key(it));
-            moved.copied().collect()
-        };
-        let (cursor, changed) = self.shared.ingestors.since(self.ingestors);
+        let before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
+        let moved = &before ^ &self.owned;
+        let (cursor, changed) = self.context.ingestors.since(self.ingestors);
         self.ingestors = cursor;
         let changed = match changed {
             Since::These(uids) => uids,
             Since::All => {
-                let all = self.shared.ingestors.all().into_iter();
+                let all = self.context.ingestors.all().into_iter();
                 let all = all.map(|(uid, _)| uid);
                 all.chain(self.loops.keys().cloned()).collect()
             }
@@ -181,36 +163,36 @@ impl Manager {
         for uid in changed {
             self.place(&uid);
         }
-        for uid in self.shared.ingestors.of_buckets(&moved) {
+        for uid in self.context.ingestors.of_buckets(&moved) {
             self.place(&uid);
         }
-        for uid in self.loops.take_ended(self.shared.clock.instant()) {
+        for uid in self.loops.take_ended(self.context.clock.instant()) {
             self.place(&uid);
         }
         let running = i64::try_from(self.loops.len()).unwrap_or(i64::MAX);
-        self.shared.sources.metrics.running.set(running);
+        self.sources.metrics.running.set(running);
     }
 
     /// Starts or stops the source of an Ingestor on this core, if that is due.
     fn place(&mut self, uid: &IngestorUid) {
-        let ours = self.tenures.contains_key(&Bucket::of(uid));
-        let ingestor = self.shared.ingestors.get(uid).filter(|_| ours);
+        let ours = self.owned.contains(&Bucket::of(uid));
+        let ingestor = self.context.ingestors.get(uid).filter(|_| ours);
         let wanted = ingestor.as_deref().and_then(wanted);
         let of = wanted.map(kept::digest);
         if self.loops.version(uid) == of.as_ref() {
             return;
         }
         if self.loops.stop(uid) {
-            self.shared.sources.forget(uid);
+            self.sources.forget(uid);
         }
         let (Some(ingestor), Some(of)) = (ingestor, of) else {
             return;
         };
-        let (shared, client) = (Arc::clone(&self.shared), self.client.clone());
-        let now = self.shared.clock.instant();
+        let (context, sources) = (Arc::clone(&self.context), Arc::clone(&self.sources));
+        let now = self.context.clock.instant();
         self.loops.start(uid.clone(), of.clone(), now, |stop, _| {
             let of = (&*ingestor, &*of);
-            let source = run::Source::new(shared, client, uid.clone(), of, stop.clone());
+            let source = run::Source::new(context, sources, uid.clone(), of, stop.clone());
             async move {
                 if let Some(source) = source {
                     stop.run_until_cancelled(source.run()).await;

@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use api::{DecisionSpec, Ingestor};
-use base::{Bucket, IngestorUid, SpecDigest};
+use base::{Bucket, IngestorUid, SpecDigest, wait::sleep_until};
 use journal::changes::{Cursor, Since};
 
-use super::shared::{Shared, sleep_until};
+use super::shared::Shared;
 
 /// Maximum number of decision specs (rules for what events become) that are compiled ahead for buckets that this
 /// core may take over. It is half of the cache, so that those in use stay in it.

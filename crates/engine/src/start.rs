@@ -32,12 +32,13 @@ use ops::{
 
 use super::{
     closed::Closed,
-    destinations, follow, load,
+    context::Context,
+    controllers, follow, load,
     log::Log,
     metrics::Metrics,
-    ownership, remediation, report,
+    ownership, report,
     shared::{Parts, Shared},
-    sources::{self, Sources},
+    sources::Sources,
     standby,
     storage::{self, Storage},
     watch,
@@ -136,7 +137,7 @@ impl Engine {
         tasks: &Tasks,
     ) -> Result<Handle, Error> {
         let metrics = Metrics::register(registry)?;
-        let sources = Sources::new(registry, Arc::clone(&ports.clock))?;
+        let sources = Arc::new(Sources::new(registry, Arc::clone(&ports.clock))?);
         let storage = Arc::new(Storage::new(options.max_observations));
         let limiter = Limiter::new(Arc::clone(&ports.clock));
         let writer = Writer::new(
@@ -157,19 +158,10 @@ impl Engine {
             stop: tasks.token().child_token(),
         }));
         registry.register(Box::new(Closed::new(&shared)?))?;
-        let sending = destinations::manage(
-            Arc::clone(&shared),
-            ports.client.clone(),
-            options.pod_uid.clone(),
-            destinations::metrics::Metrics::register(registry)?,
-            tasks.clone(),
-        );
-        tasks.spawn("engine: destinations", sending);
-        let (client, pod_uid) = (ports.client.clone(), options.pod_uid.clone());
-        let remedying = remediation::manage(Arc::clone(&shared), client, pod_uid, tasks.clone());
-        tasks.spawn("engine: remediation", remedying);
+        let pod_uid = options.pod_uid.clone();
+        let context = controllers::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
         let (to, notices) = mpsc::channel(NOTICES);
-        spawn(options, ports.client, &shared, readiness, tasks);
+        spawn(options, context, &shared, readiness, tasks);
         tasks.spawn("engine: notices", ownership::tell(Arc::clone(&shared), to));
         Ok(Handle {
             shared,
@@ -181,25 +173,23 @@ impl Engine {
 
 fn spawn(
     options: Options,
-    client: Client,
+    context: Arc<Context>,
     shared: &Arc<Shared>,
     readiness: &Readiness,
     tasks: &Tasks,
 ) {
     let [list, events] = GATES.map(|name| readiness.gate(name));
-    let watching = watch::ingestors(Arc::clone(shared), client.clone(), list);
+    let watching = watch::ingestors(Arc::clone(shared), context.client.clone(), list);
     tasks.spawn("engine: ingestors", watching);
-    let watching = watch::namespaces(Arc::clone(shared), client.clone());
+    let watching = watch::namespaces(Arc::clone(shared), context.client.clone());
     tasks.spawn("engine: namespaces", watching);
     tasks.spawn("engine: events", serve(Arc::clone(shared), events));
     tasks.spawn("engine: load", load::run(Arc::clone(shared)));
     tasks.spawn("engine: storage", storage::run(Arc::clone(shared)));
     tasks.spawn("engine: releases", releases(Arc::clone(shared)));
     tasks.spawn("engine: standby", standby::run(Arc::clone(shared)));
-    let managing = sources::manage(Arc::clone(shared), client.clone(), tasks.clone());
-    tasks.spawn("engine: sources", managing);
     let writes = options.status_writes_per_second;
-    let reporting = report::run(Arc::clone(shared), client, options.pod_uid, writes);
+    let reporting = report::run(Arc::clone(shared), context, writes);
     tasks.spawn("engine: status", reporting);
     let sweeping = retention::run(
         retention::Sweeper::new(

@@ -18,7 +18,10 @@ pub(super) use self::{
     silence::{silence_lasts, silence_news},
     source::fades,
 };
-use crate::sources::SourceState;
+use crate::{
+    says::{LONGEST_MESSAGE, time},
+    sources::SourceState,
+};
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
@@ -70,9 +73,6 @@ pub struct StatusInputs<'a> {
 
 /// How long the condition `Degraded` reports the last dead letter or failed expression, in milliseconds.
 pub(super) const RECENT: i64 = 10 * 60 * 1_000;
-
-/// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
-pub(super) const LONGEST_MESSAGE: usize = 4_096;
 
 /// A Kubernetes condition without its times.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -418,11 +418,6 @@ impl Says {
                 .map_or_else(|| Time(time(now)), |one| one.last_transition_time.clone()),
         }
     }
-}
-
-/// Rounds a time down to the second, as the Kubernetes API writes times.
-pub(super) fn time(at: Millis) -> Timestamp {
-    Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
 /// Returns the Ingestor's event counters. They never fall: if this core's sums are lower than the numbers in the

@@ -17,7 +17,10 @@ use std::{
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
 
-use base::{IngestorUid, Millis, Position, SpecDigest};
+use base::{
+    IngestorUid, Millis, Position, SpecDigest,
+    wait::{optional, sleep_until},
+};
 use journal::{Ended, FetchLimit, SubscriptionError};
 use ops::kube::failure::Verb;
 
@@ -25,7 +28,7 @@ use self::fetch::Fetched;
 use super::{
     log::ClaimedBucket,
     queue::{Batch, Window},
-    shared::{Shared, optional, sleep_until},
+    shared::Shared,
     writer::Written,
 };
 use pacing::{

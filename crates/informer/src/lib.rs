@@ -48,7 +48,7 @@ use std::{fmt, time::Instant};
 
 pub use shared::SharedWatches;
 
-use base::time::Clock;
+use base::{time::Clock, wait::optional};
 use feed::{Ask, Change, Failure, Feed, Now, Object, Trouble, object};
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::client::Body;
@@ -210,19 +210,6 @@ fn now(clock: &dyn Clock) -> Now {
     Now {
         instant: clock.instant(),
         wall: clock.now(),
-    }
-}
-
-/// Waits for the API server's answer, if a request is under way, and clears the request. Without one it waits for
-/// ever.
-async fn optional<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
-    match future {
-        Some(running) => {
-            let value = running.await;
-            *future = None;
-            value
-        }
-        None => std::future::pending().await,
     }
 }
 

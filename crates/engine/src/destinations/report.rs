@@ -37,7 +37,7 @@ impl Run {
             known.behind.get_or_insert(now.wall);
             known.ready = Says::new(false, "SourceUnavailable", unread(&trouble));
         }
-        self.with.metrics.behind(&self.name, known.behind);
+        self.common.metrics.behind(&self.name, known.behind);
         let status = known.status(&self.stored, now.wall);
         let is_chat = matches!(Way::of(&self.stored.spec), Way::Digest(_));
         self.not_before = now.instant + LOOK_EVERY;
@@ -45,16 +45,21 @@ impl Run {
         if at > now.instant {
             return Some(at);
         }
-        let Some(owner) = self.with.shared.owner(&self.uid, &self.with.pod_uid) else {
+        let Some(owner) = self.context.status_owner(&self.uid) else {
             return Some(self.not_before);
         };
-        let writing = write(self.with.client.clone(), self.stored.clone(), owner, status);
+        let writing = write(
+            self.context.client.clone(),
+            self.stored.clone(),
+            owner,
+            status,
+        );
         self.writing = Some(writing.boxed());
         None
     }
 
     pub(super) fn wrote(&mut self, written: Result<Destination, Failure>) {
-        let now = self.now().instant;
+        let now = self.context.now().instant;
         self.written = now;
         match written {
             Ok(stored) => self.stored = stored,
@@ -68,12 +73,17 @@ impl Run {
     /// Writes into the Destination's status how far its Observations have been sent. The core that owns the bucket
     /// next continues from there.
     pub(super) async fn end(self) {
-        self.with.metrics.behind(&self.name, None);
-        let status = self.known.status(&self.stored, self.now().wall);
-        if let Some(owner) = self.with.shared.owner(&self.uid, &self.with.pod_uid)
+        self.common.metrics.behind(&self.name, None);
+        let status = self.known.status(&self.stored, self.context.now().wall);
+        if let Some(owner) = self.context.status_owner(&self.uid)
             && due(self.stored.status.as_ref(), &status, false).is_some()
         {
-            let writing = write(self.with.client.clone(), self.stored.clone(), owner, status);
+            let writing = write(
+                self.context.client.clone(),
+                self.stored.clone(),
+                owner,
+                status,
+            );
             // If it fails, some Observations come again.
             drop(tokio::time::timeout(LAST_WRITE, writing).await);
         }

@@ -17,15 +17,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    Surroundings,
+    Common,
     memory::Share,
     metrics::Name,
     status::{Reached, SendingState},
 };
 use crate::{
-    log::Log,
+    context::Context,
     says::Says,
-    shared::{optional, sleep_until},
     sources::{ACCOUNT, gateway_choice::GatewayChoice},
 };
 use api::{
@@ -33,8 +32,11 @@ use api::{
     destination::{ANSWER, Refusals},
     observation::Severity,
 };
-use base::{Bucket, IngestorUid, Millis};
-use informer::{Heard, Informer};
+use base::{
+    Bucket, IngestorUid, LogId, Millis,
+    wait::{optional, sleep_until},
+};
+use informer::{Heard, Informer, SharedWatches};
 use journal::{
     batch::NotTaken,
     outgoing::{Answer, NotSent, Sending},
@@ -58,10 +60,11 @@ pub(super) const WRITE_AGAIN: Duration = Duration::from_secs(1);
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
 const TOLD_FROM: u32 = 3;
 
-type Sent = (Arc<Log>, u64, Result<Answer, NotSent>);
+type Sent = (LogId, u64, Result<Answer, NotSent>);
 
 pub(super) struct Run {
-    pub(super) with: Surroundings,
+    pub(super) context: Arc<Context>,
+    pub(super) common: Common,
     pub(super) uid: IngestorUid,
     pub(super) name: Name,
     /// The Destination as it was last read or written.
@@ -88,7 +91,8 @@ pub(super) struct Run {
 
 /// Sends the Observations of one Destination until `stop` is cancelled.
 pub(super) async fn run(
-    with: Surroundings,
+    context: Arc<Context>,
+    common: Common,
     uid: IngestorUid,
     seen: Destination,
     stop: CancellationToken,
@@ -98,13 +102,13 @@ pub(super) async fn run(
     let name = [text(&meta.namespace), text(&meta.name)];
     // The watch may not show yet what the core before this one has written.
     let stored = loop {
-        match call::get::<Destination>(&with.client, Some(&name[0]), &name[1]).await {
+        match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
             Ok(stored) => break stored,
             Err(_) if stop.is_cancelled() => return,
             Err(_) => tokio::time::sleep(WRITE_AGAIN).await,
         }
     };
-    let mut run = Run::new(with, uid, name, stored);
+    let mut run = Run::new(context, common, uid, name, stored);
     stop.run_until_cancelled(run.follow()).await;
     Box::pin(run.end()).await;
 }
@@ -112,7 +116,8 @@ pub(super) async fn run(
 /// Creates an informer for the Observations after the position in the Destination's status. Where possible, the API
 /// server leaves out the Observations of too low a severity.
 fn informer(
-    with: &Surroundings,
+    context: &Context,
+    watches: SharedWatches,
     namespace: &str,
     known: &SendingState,
     spec: &DestinationSpec,
@@ -140,13 +145,16 @@ fn informer(
         ..Which::default()
     };
     let (objects, scope) = if spec.all_namespaces {
-        let users = accounts::users(with.shared.core_account(), ACCOUNT, namespace);
+        let users = accounts::users(context.core_account(), ACCOUNT, namespace);
         (
-            Objects::new(with.client.clone(), which, users),
+            Objects::new(context.client.clone(), which, users),
             Scope::Everywhere,
         )
     } else {
-        (Objects::own(with.client.clone(), which), Scope::Namespace)
+        (
+            Objects::own(context.client.clone(), which),
+            Scope::Namespace,
+        )
     };
     let following = Following {
         initial: Initial::Skip,
@@ -154,11 +162,17 @@ fn informer(
         deletions: false,
     };
     let feed = Feed::new(following, known.reached.progress.clone());
-    Informer::new(feed, objects).sharing(with.watches.clone())
+    Informer::new(feed, objects).sharing(watches)
 }
 
 impl Run {
-    fn new(with: Surroundings, uid: IngestorUid, name: Name, stored: Destination) -> Self {
+    fn new(
+        context: Arc<Context>,
+        common: Common,
+        uid: IngestorUid,
+        name: Name,
+        stored: Destination,
+    ) -> Self {
         let mut known = SendingState::of(&stored);
         let rules = match Rules::new(&stored.spec) {
             Ok(rules) if stored.spec.enabled => Some(rules),
@@ -177,11 +191,17 @@ impl Run {
                 None
             }
         };
-        let now = with.shared.clock.instant();
+        let now = context.clock.instant();
         Self {
-            informer: informer(&with, &name[0], &known, &stored.spec),
+            informer: informer(
+                &context,
+                common.watches.clone(),
+                &name[0],
+                &known,
+                &stored.spec,
+            ),
             outbox: Outbox::new(Way::of(&stored.spec)),
-            share: Share::new(Arc::clone(&with.queued)),
+            share: Share::new(Arc::clone(&common.queued)),
             choice: GatewayChoice::new(uid.clone(), known.log),
             newest: known.reached.newest,
             before_list: None,
@@ -190,7 +210,8 @@ impl Run {
             writing: None,
             written: now,
             not_before: now,
-            with,
+            context,
+            common,
             uid,
             name,
             stored,
@@ -200,9 +221,9 @@ impl Run {
     }
 
     async fn follow(&mut self) {
-        let clock = Arc::clone(&self.with.shared.clock);
+        let clock = Arc::clone(&self.context.clock);
         loop {
-            let now = self.now();
+            let now = self.context.now();
             let is_open = self.rules.is_some();
             let free = self.share.update(self.outbox.bytes());
             let room = is_open && self.outbox.has_room(free);
@@ -232,17 +253,10 @@ impl Run {
         }
     }
 
-    pub(super) fn now(&self) -> Now {
-        Now {
-            instant: self.with.shared.clock.instant(),
-            wall: self.with.shared.clock.now(),
-        }
-    }
-
     // === from the API server ===
 
     fn heard(&mut self, heard: Heard) {
-        let now = self.now();
+        let now = self.context.now();
         let is_list = matches!(heard, Heard::Answer(objects::Answer::Listed(..)));
         if is_list {
             self.before_list.get_or_insert(self.newest);
@@ -252,7 +266,7 @@ impl Run {
             Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
             other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
         };
-        self.informer.take(heard, now, self.with.shared.jitter());
+        self.informer.take(heard, now, rand::random());
         let first = match &self.informer.feed.progress().place {
             Some(Place::Within(list)) => list.first,
             Some(Place::After(_)) | None => None,
@@ -326,13 +340,13 @@ impl Run {
         if self.sending.is_some() || !is_due {
             return checks.filter(|at| *at > now);
         }
-        let shared = Arc::clone(&self.with.shared);
-        let epoch = shared.epoch(Bucket::of(&self.uid));
-        let (Some(holder), Some(epoch), true) = (shared.holder(), epoch, shared.may_start()) else {
+        let ownership = &self.context.ownership;
+        let owner = ownership.owner(Bucket::of(&self.uid));
+        let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
             return Some(now + LOOK_EVERY);
         };
-        let log = match self.choice.choose(&shared, || true) {
-            Ok(log) => log,
+        let gateway = match self.choice.choose(&self.context, || true) {
+            Ok(gateway) => gateway,
             Err(trouble) => {
                 self.no_gateway(trouble);
                 return Some(now + LOOK_EVERY);
@@ -351,10 +365,10 @@ impl Run {
             others: digest.others,
             observations: digest.shown.iter().map(|item| item.body.clone()).collect(),
         };
-        self.known.log = Some(log.id);
+        self.known.log = Some(gateway.log());
         let sending = async move {
-            let sent = log.intake.send(sending).await;
-            (log, digest.len(), sent)
+            let sent = gateway.send(sending).await;
+            (gateway.log(), digest.len(), sent)
         };
         self.sending = Some(sending.boxed());
         None
@@ -378,12 +392,12 @@ impl Run {
     }
 
     fn falls_behind(&mut self) {
-        let now = self.now().wall;
+        let now = self.context.now().wall;
         self.known.behind.get_or_insert(now);
     }
 
     fn sent(&mut self, (log, count, sent): Sent) {
-        let now = self.now().instant;
+        let now = self.context.now().instant;
         let is_check = count == 0;
         let (verdict, asked, says) = match sent {
             Ok(answer) => {
@@ -405,7 +419,7 @@ impl Run {
                     | NotSent::Unreachable(_)) => NotTaken::Unreachable(other.to_string()),
                 };
                 // What it says is about sources.
-                drop(self.choice.refused(&self.with.shared, log.id, &as_log));
+                drop(self.choice.refused(&self.context, log, &as_log));
                 let says = Says::new(false, "GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, says)
             }
@@ -427,7 +441,7 @@ impl Run {
             self.check.0 = None;
             self.known.behind = None;
             self.known.sent += i64::try_from(count).unwrap_or_default();
-            self.with.metrics.sent.inc_by(count);
+            self.common.metrics.sent.inc_by(count);
         } else {
             self.falls_behind();
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ::delivery::answer::Verdict;
 use ::feed::{Place, Progress};
 
-use crate::{says::Says, sources::kept, status::time};
+use crate::{says::Says, says::time, sources::kept};
 use api::{
     Destination, DestinationStatus, condition::ConditionType, destination::Refusals,
     ingestor::Followed,

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use super::{Surroundings, target::Stop};
-use crate::{says::Says, status::time};
+use super::{remediator, target::Stop};
+use crate::{context::Context, says::Says, says::time};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
 use ops::kube::{
@@ -31,7 +31,7 @@ const IDLE: Duration = Duration::from_mins(10);
 const STEPS: usize = 8;
 
 pub(super) struct NamespaceRemediations {
-    pub(super) with: Surroundings,
+    pub(super) context: Arc<Context>,
     pub(super) namespace: String,
     /// UID of the Namespace. Its type is that of Ingestors' UIDs, since it determines the bucket in the same way.
     uid: IngestorUid,
@@ -54,10 +54,10 @@ pub(super) enum Done {
 }
 
 impl NamespaceRemediations {
-    pub(super) fn new(with: Surroundings, namespace: String, uid: IngestorUid) -> Self {
+    pub(super) fn new(context: Arc<Context>, namespace: String, uid: IngestorUid) -> Self {
         Self {
-            remediator: with.remediator(namespace.clone()),
-            with,
+            remediator: remediator(&context, namespace.clone()),
+            context,
             namespace,
             uid,
             all: BTreeMap::new(),
@@ -69,7 +69,7 @@ impl NamespaceRemediations {
     /// since the next core continues from the remediations' statuses.
     pub(super) async fn work(mut self, wake: Arc<Notify>) {
         loop {
-            let wait = match call::list(&self.with.client, &self.namespace).await {
+            let wait = match call::list(&self.context.client, &self.namespace).await {
                 Ok(all) => self.pass(all).await,
                 Err(failure) => {
                     debug!(%failure, "remediations can't be read; it is tried again");
@@ -151,7 +151,7 @@ impl NamespaceRemediations {
     }
 
     pub(super) fn now(&self) -> Millis {
-        self.with.shared.clock.now()
+        self.context.clock.now()
     }
 
     async fn step(&self, one: &ZenAgentRemediation, step: Step) -> Result<Done, Stop> {
@@ -280,7 +280,7 @@ impl NamespaceRemediations {
             format!("{path}/{}", target.name),
         )
         .with(options.to_string());
-        match call::send(&self.with.client, call).await {
+        match call::send(&self.context.client, call).await {
             Err(failure) if failure.cause.code() != Some(404) => Err(Stop::Later(failure)),
             Ok(_) | Err(_) => Ok(Done::Removed),
         }
@@ -314,14 +314,14 @@ impl NamespaceRemediations {
         self.tell(one, &status).await?;
         let target = Target::of(&one.metadata);
         let statuses = (one.status.as_ref(), &status);
-        let stored = replace(&self.with.client, &target, &owner, statuses).await;
+        let stored = replace(&self.context.client, &target, &owner, statuses).await;
         stored
             .map(|stored| Done::Stored(Box::new(stored)))
             .map_err(Stop::Unwritten)
     }
 
     fn owner(&self) -> Option<api::Owner> {
-        self.with.shared.owner(&self.uid, &self.with.pod_uid)
+        self.context.status_owner(&self.uid)
     }
 
     /// Returns the current time in the format of statuses.

@@ -3,15 +3,18 @@
 
 mod jobs;
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use ::feed::{Change, Feed, Following, Initial, Now, Object, Place, Scope, Standing, Trouble};
+use ::feed::{Change, Feed, Following, Initial, Object, Place, Scope, Standing, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource as _;
 use tracing::{debug, warn};
 
-use super::{Surroundings, target::Stop};
-use crate::{says::Says, sources::kept};
+use super::{remediator, target::Stop};
+use crate::{context::Context, says::Says, sources::kept};
 use api::{
     Observation, RemediationRule, RemediationRuleStatus, ZenAgentRemediation,
     annotations::INGESTOR_UID, condition::ConditionType, decision::Identity,
@@ -50,7 +53,7 @@ const OLDEST: Duration = Duration::from_hours(24);
 const OF: &str = "rule";
 
 struct Run {
-    with: Surroundings,
+    context: Arc<Context>,
     /// UID of the rule's namespace, in the type of Ingestors' UIDs: it determines the bucket in the same way.
     uid: IngestorUid,
     /// The rule as it was last read or written.
@@ -74,21 +77,21 @@ struct Run {
 
 /// Runs the loop of a `RemediationRule`, which creates remediations, until it is dropped.
 #[expect(clippy::infinite_loop, reason = "its caller drops it")]
-pub(super) async fn run(with: Surroundings, uid: IngestorUid, seen: RemediationRule) {
+pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, seen: RemediationRule) {
     let target = Target::of(&seen.metadata);
     // The watch may not show yet what the core before this one has written.
     let stored: RemediationRule = loop {
-        match call::get(&with.client, Some(&target.namespace), &target.name).await {
+        match call::get(&context.client, Some(&target.namespace), &target.name).await {
             Ok(stored) => break stored,
             Err(failure) => tokio::time::sleep(Stop::wait(&failure)).await,
         }
     };
     let rule = Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
-    let now = with.shared.clock.instant();
+    let now = context.clock.instant();
     let mut run = Run {
-        informer: informer(&with, &stored),
+        informer: informer(&context, &stored),
         status: stored.status.clone().unwrap_or_default(),
-        with,
+        context,
         uid,
         rule,
         is_cluster_wide: None,
@@ -101,7 +104,7 @@ pub(super) async fn run(with: Surroundings, uid: IngestorUid, seen: RemediationR
     };
     loop {
         run.write().await;
-        let now = run.now();
+        let now = run.context.now();
         if run.rule.is_ok() {
             run.informer.ask(now.instant);
         }
@@ -120,7 +123,7 @@ pub(super) async fn run(with: Surroundings, uid: IngestorUid, seen: RemediationR
 
 /// Creates an informer for the Observations in the rule's namespace that have its event type. A new rule begins with
 /// those that are made after it.
-fn informer(with: &Surroundings, rule: &RemediationRule) -> Informer {
+fn informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
     let which = Which {
         group: "zen.watcher.io".to_owned(),
@@ -147,31 +150,24 @@ fn informer(with: &Surroundings, rule: &RemediationRule) -> Informer {
     };
     Informer::new(
         Feed::new(following, progress),
-        Objects::own(with.client.clone(), which),
+        Objects::own(context.client.clone(), which),
     )
 }
 
 impl Run {
-    fn now(&self) -> Now {
-        Now {
-            instant: self.with.shared.clock.instant(),
-            wall: self.with.shared.clock.now(),
-        }
-    }
-
     async fn heard(&mut self, heard: Heard) {
         // Only a new Observation counts, and not one that has changed.
         let heard = match heard {
             Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
             other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
         };
-        let jitter = self.with.shared.jitter();
-        self.informer.take(heard, self.now(), jitter);
+        let jitter = rand::random();
+        self.informer.take(heard, self.context.now(), jitter);
         if let Some(objects) = self.informer.feed.batch() {
             self.before = Some(self.status.clone());
             self.look(objects).await;
             self.before = None;
-            let now = self.now();
+            let now = self.context.now();
             self.informer.feed.appended(now, 0);
         }
     }
@@ -199,7 +195,7 @@ impl Run {
                 Some(known) => known,
                 None => self.list().await,
             };
-            let now = self.now().wall;
+            let now = self.context.now().wall;
             let name = self.name_for(&observation);
             if known
                 .iter()
@@ -228,7 +224,7 @@ impl Run {
             kind: target.kind.clone(),
             ..Wanted::default()
         };
-        let remediator = self.with.remediator(String::new());
+        let remediator = remediator(&self.context, String::new());
         loop {
             match remediator.find(&any).await {
                 Ok(found) => {
@@ -246,7 +242,7 @@ impl Run {
         let meta = &observation.metadata;
         let made = meta.creation_timestamp.as_ref()?.0;
         let own = self.stored.metadata.creation_timestamp.as_ref()?.0;
-        let is_old = later(Millis(made.as_millisecond()), OLDEST) < self.now().wall;
+        let is_old = later(Millis(made.as_millisecond()), OLDEST) < self.context.now().wall;
         // One that has waited too long for its Job is counted.
         if made < own || is_old && self.stored.spec.action.run.is_none() {
             return None;
@@ -277,7 +273,7 @@ impl Run {
             &self.stored.metadata.namespace,
             &self.stored.spec.matches.ingestor,
         );
-        let all = self.with.shared.ingestors.all().into_iter();
+        let all = self.context.ingestors.all().into_iter();
         let mut found = all.filter(|(_, one)| {
             one.metadata.namespace == *home && one.metadata.name.as_ref() == Some(name)
         });
@@ -292,7 +288,7 @@ impl Run {
             .as_deref()
             .unwrap_or_default();
         loop {
-            match call::list(&self.with.client, home).await {
+            match call::list(&self.context.client, home).await {
                 Ok(all) => return all,
                 Err(failure) => Self::again("read remediations", &failure).await,
             }
@@ -334,16 +330,11 @@ impl Run {
         )
         .with(serde_json::to_vec(&one).unwrap_or_default());
         loop {
-            if self
-                .with
-                .shared
-                .owner(&self.uid, &self.with.pod_uid)
-                .is_none()
-            {
+            if self.context.status_owner(&self.uid).is_none() {
                 tokio::time::sleep(LOOK_EVERY).await;
                 continue;
             }
-            match call::send_for(&self.with.client, call.clone()).await {
+            match call::send_for(&self.context.client, call.clone()).await {
                 Ok(made) => {
                     self.status.made += 1;
                     return Some(made);
@@ -362,7 +353,7 @@ impl Run {
 
     /// Writes the status of the `RemediationRule` if it has changed: conditions at once, and counts after a while.
     async fn write(&mut self) {
-        let now = self.now();
+        let now = self.context.now();
         let mut status = self.before.as_ref().unwrap_or(&self.status).clone();
         let generation = self.stored.metadata.generation;
         let (accepted, ready) = self.says();
@@ -387,12 +378,12 @@ impl Run {
             Some(old) if count(old) != count(&status) => COUNTS_EVERY,
             Some(_) => IDLE_EVERY,
         };
-        let owner = self.with.shared.owner(&self.uid, &self.with.pod_uid);
+        let owner = self.context.status_owner(&self.uid);
         let Some(owner) = owner.filter(|_| now.instant >= self.written + wait) else {
             return;
         };
         let target = Target::of(&self.stored.metadata);
-        let client = &self.with.client;
+        let client = &self.context.client;
         let written = match replace(client, &target, &owner, (old, &status)).await {
             Err(failure) if failure.cause.code() == Some(409) => {
                 call::get(client, Some(&target.namespace), &target.name).await

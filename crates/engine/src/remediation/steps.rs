@@ -83,7 +83,7 @@ impl NamespaceRemediations {
     pub(super) async fn ask_rule(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
         let name = one.spec.rule.as_ref().map(|rule| &*rule.name);
         let name = name.unwrap_or_default();
-        let rule = call::get::<RemediationRule>(&self.with.client, Some(&self.namespace), name);
+        let rule = call::get::<RemediationRule>(&self.context.client, Some(&self.namespace), name);
         let rule = match rule.await {
             Ok(rule) => Some(rule),
             Err(failure) if failure.cause.code() == Some(404) => None,
@@ -96,7 +96,7 @@ impl NamespaceRemediations {
         }
         // Anybody could write the rule before the policy was in force.
         if let Some(rule) = &rule {
-            match is_checked(&self.with.client, &rule.metadata).await {
+            match is_checked(&self.context.client, &rule.metadata).await {
                 Err(Stop::Never(refusal)) => {
                     let why = format!("rule {name}: {}", refusal.message);
                     let says = self.waits(one, "ApprovalRequired", &why);
@@ -117,7 +117,7 @@ impl NamespaceRemediations {
         approved: &str,
         by: Option<&str>,
     ) -> Result<Done, Stop> {
-        is_checked(&self.with.client, &one.metadata).await?;
+        is_checked(&self.context.client, &one.metadata).await?;
         let plan = self.plan(one).await?;
         if is_busy(uid(&plan.object), self.all.values()) {
             if let Some(by) = by {
@@ -224,7 +224,7 @@ impl NamespaceRemediations {
                 "only a patch that was made can be undone, and the approval must name its plan";
             return self.keep(one, Refusal::new("CannotUndo", why)).await;
         }
-        is_checked(&self.with.client, &one.metadata).await?;
+        is_checked(&self.context.client, &one.metadata).await?;
         let found = self.find(one).await?;
         let Some(object) = self.read(one, &found).await? else {
             let why = format!("{} is gone, or was made anew", found.title);

@@ -83,7 +83,7 @@ impl NamespaceRemediations {
             Vec::new()
         };
         // Nobody can approve without the policy.
-        let approvals = fence::approvals(&self.with.client).await;
+        let approvals = fence::approvals(&self.context.client).await;
         let key = match approvals.map_err(Stop::Later)? {
             Approvals::CheckedSince { policy, .. } => Some(policy),
             Approvals::Unchecked => None,
@@ -167,7 +167,7 @@ impl NamespaceRemediations {
         };
         rights::grant(
             &format!("{verb} {kind} {place}"),
-            (home, ACCOUNT, self.with.shared.core_account()),
+            (home, ACCOUNT, self.context.core_account()),
             &format!("{ACCOUNT}-{needed}-{kind}"),
             namespace.as_deref(),
             &rules,

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{namespace::NamespaceRemediations, target::Stop};
-use crate::{notice, status::time};
+use crate::{notice, says::time};
 use api::{RemediationStatus, ZenAgentRemediation, remediation::Phase};
 use remedy::steps::BY_RULE;
 
@@ -42,7 +42,7 @@ impl NamespaceRemediations {
         let target = &one.spec.target;
         let spec = json!({
             "source": "zen-fabric", "category": "operations", "severity": severity, "eventType": event,
-            "detectedAt": time(self.with.shared.clock.now()).to_string(),
+            "detectedAt": time(self.context.clock.now()).to_string(),
             "resource": {
                 "apiVersion": target.api_version, "kind": target.kind, "name": target.name,
                 "namespace": target.namespace.as_ref().unwrap_or(&self.namespace),
@@ -52,7 +52,7 @@ impl NamespaceRemediations {
             },
             "ttlSecondsAfterCreation": notice::KEPT,
         });
-        let told = notice::create(&self.with.client, &one.metadata, &id, &spec).await;
+        let told = notice::create(&self.context.client, &one.metadata, &id, &spec).await;
         told.map_err(Stop::Later)
     }
 }

@@ -27,6 +27,6 @@ impl Reporter {
         let Some((id, spec)) = silence_news(&due.ingestor, &due.status, now) else {
             return Ok(());
         };
-        notice::create(&self.client, &due.ingestor.metadata, &id, &spec).await
+        notice::create(&self.context.client, &due.ingestor.metadata, &id, &spec).await
     }
 }

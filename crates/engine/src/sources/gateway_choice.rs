@@ -12,7 +12,7 @@ use decide::names;
 use feed::{Object, Trouble, tails::Line};
 
 use super::kept;
-use crate::{log::Log, shared::Shared};
+use crate::context::{Context, Gateway};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
@@ -39,7 +39,7 @@ const LINE_KNOWN_FOR: Duration = Duration::from_mins(10);
 const CHANGE: &str = "change";
 
 #[derive(Debug)]
-pub(in super::super) struct GatewayChoice {
+pub(crate) struct GatewayChoice {
     uid: IngestorUid,
     /// Id of the journal that has the Ingestor's objects or log lines so far; `None`: no journal has any.
     log: Option<LogId>,
@@ -52,7 +52,7 @@ pub(in super::super) struct GatewayChoice {
 }
 
 impl GatewayChoice {
-    pub(in super::super) fn new(uid: IngestorUid, log: Option<LogId>) -> Self {
+    pub(crate) fn new(uid: IngestorUid, log: Option<LogId>) -> Self {
         Self {
             uid,
             log,
@@ -62,33 +62,27 @@ impl GatewayChoice {
         }
     }
 
-    pub(in super::super) const fn log(&self) -> Option<LogId> {
+    pub(crate) const fn log(&self) -> Option<LogId> {
         self.log
     }
 
     /// Returns the journal that gets the next events from the objects or logs that an Ingestor follows. It is
     /// another one than before only if `may_move` confirms that the Ingestor's status says how far these were read.
     /// Otherwise the second journal could get events that the first one has.
-    pub(in super::super) fn choose(
+    pub(crate) fn choose(
         &mut self,
-        shared: &Shared,
+        context: &Context,
         may_move: impl FnOnce() -> bool,
-    ) -> Result<Arc<Log>, Trouble> {
-        let now = shared.clock.instant();
+    ) -> Result<Arc<dyn Gateway>, Trouble> {
+        let now = context.clock.instant();
         self.left_alone.retain(|_, until| *until > now);
-        let bucket = Bucket::of(&self.uid);
-        let logs = shared.logs.all();
-        let can = |log: &Arc<Log>| {
-            log.claimed(bucket).is_some()
-                && !log.is_unreachable()
-                && !self.left_alone.contains_key(&log.id)
-        };
-        let mut there: Vec<Arc<Log>> = logs.into_iter().filter(can).collect();
-        if let Some(same) = there.iter().find(|log| Some(log.id) == self.log) {
+        let mut there = context.ownership.gateways(Bucket::of(&self.uid));
+        there.retain(|gateway| !self.left_alone.contains_key(&gateway.log()));
+        if let Some(same) = there.iter().find(|it| Some(it.log()) == self.log) {
             self.away = None;
             return Ok(Arc::clone(same));
         }
-        there.sort_by_key(|log| names::digest(&[self.uid.0.as_bytes(), &log.id.0.to_be_bytes()]));
+        there.sort_by_key(|it| names::digest(&[self.uid.0.as_bytes(), &it.log().0.to_be_bytes()]));
         let Some(other) = there.pop() else {
             return Err(if self.old {
                 Trouble::OldGateway(NotTaken::Unsupported.to_string())
@@ -104,18 +98,13 @@ impl GatewayChoice {
                 return Err(Trouble::NoGateway(why.to_owned()));
             }
         }
-        (self.log, self.away) = (Some(other.id), None);
+        (self.log, self.away) = (Some(other.log()), None);
         Ok(other)
     }
 
     /// Processes a journal's refusal of the source's events, and returns what the source has to wait for.
-    pub(in super::super) fn refused(
-        &mut self,
-        shared: &Shared,
-        log: LogId,
-        error: &NotTaken,
-    ) -> Trouble {
-        let until = shared.clock.instant() + LEFT_ALONE;
+    pub(crate) fn refused(&mut self, context: &Context, log: LogId, error: &NotTaken) -> Trouble {
+        let until = context.clock.instant() + LEFT_ALONE;
         self.old = matches!(error, NotTaken::Unsupported);
         match error {
             NotTaken::Unsupported | NotTaken::Closing => {
@@ -138,8 +127,8 @@ impl GatewayChoice {
 
 /// Returns whether a gateway knows the Ingestor's current spec. If the Ingestor now follows other objects, their
 /// events must not become Observations by the rules for the former ones.
-pub(super) fn is_up_to_date(log: &Log, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
-    let Some(facts) = log.standing.facts(uid) else {
+pub(super) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
+    let Some(facts) = gateway.facts(uid) else {
         return false;
     };
     match &facts.refused {
@@ -152,28 +141,23 @@ pub(super) fn is_up_to_date(log: &Log, uid: &IngestorUid, ingestor: &Ingestor) -
 
 /// Sends objects or log lines to a journal as events of an Ingestor, with this core's epoch (fencing token).
 pub(super) async fn append(
-    shared: Arc<Shared>,
-    log: Arc<Log>,
+    context: &Context,
+    gateway: &dyn Gateway,
     uid: IngestorUid,
     events: Vec<Sourced>,
 ) -> Result<Taken, NotTaken> {
-    let (Some(holder), Some(epoch)) = (shared.holder(), shared.epoch(Bucket::of(&uid))) else {
+    let Some((holder, epoch)) = context.ownership.owner(Bucket::of(&uid)) else {
         let why = "the Ingestor has come to another core";
         return Err(NotTaken::Unreachable(why.to_owned()));
     };
     let batch = Batch {
         holder,
         epoch,
-        accepted_at: shared.clock.now(),
+        accepted_at: context.clock.now(),
         events,
         ingestor: uid,
     };
-    let _question = log.ask(shared.clock.instant());
-    let taken = log.intake.append_all(batch).await;
-    if taken.is_ok() {
-        log.answered(shared.clock.instant());
-    }
-    taken
+    gateway.append(batch, &*context.clock).await
 }
 
 /// Returns the event that a version of a Kubernetes object becomes.

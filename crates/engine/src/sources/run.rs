@@ -5,25 +5,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Feed, Now, Progress, Standing, Trouble};
+use ::feed::{Feed, Progress, Standing, Trouble};
 use futures::{FutureExt as _, future::BoxFuture};
-use kube::Client;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    ACCOUNT,
+    ACCOUNT, Sources,
     gateway_choice::{self, GatewayChoice},
     kept,
     logs::{self, Logs},
     telling::{Far, Telling},
 };
-use crate::{
-    log::Log,
-    shared::{Shared, optional, sleep_until},
-};
+use crate::context::{Context, Gateway};
 use api::{Ingestor, ingestor::Inside};
-use base::IngestorUid;
+use base::{
+    IngestorUid, LogId,
+    wait::{optional, sleep_until},
+};
 use informer::{Heard, Informer};
 use journal::batch::{NotTaken, Sourced, Taken};
 use ops::kube::{
@@ -37,10 +36,11 @@ use ops::kube::{
 const HOLD: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
-type Appending = BoxFuture<'static, (Arc<Log>, Result<Taken, NotTaken>)>;
+type Appending = BoxFuture<'static, (LogId, Result<Taken, NotTaken>)>;
 
 pub(super) struct Source {
-    shared: Arc<Shared>,
+    context: Arc<Context>,
+    sources: Arc<Sources>,
     uid: IngestorUid,
     /// Follows the Kubernetes objects of the source or, for a source of logs, the Pods.
     informer: Informer,
@@ -63,15 +63,16 @@ impl Source {
     /// Creates the source of an Ingestor, which continues from where the Ingestor's status says. `of` is the digest
     /// of the source's fields: if the status has another one, the source begins anew.
     pub(super) fn new(
-        shared: Arc<Shared>,
-        client: Client,
+        context: Arc<Context>,
+        sources: Arc<Sources>,
         uid: IngestorUid,
         (ingestor, of): (&Ingestor, &str),
         stop: CancellationToken,
     ) -> Option<Self> {
         let source = ingestor.spec.source.inside()?;
         let namespace = ingestor.metadata.namespace.clone()?;
-        let core = shared.core_account();
+        let client = context.client.clone();
+        let core = context.core_account();
         let core = core.filter(|_| source.watched().all_namespaces);
         let users = accounts::users(core, ACCOUNT, &namespace);
         let status = ingestor.status.as_ref();
@@ -87,7 +88,7 @@ impl Source {
             Inside::Lines(wanted) => {
                 let lines = kept::lines(stored, of);
                 let settled = lines.is_some();
-                let lines = lines.unwrap_or_else(|| kept::beginning(shared.clock.now()));
+                let lines = lines.unwrap_or_else(|| kept::beginning(context.clock.now()));
                 let missed = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
@@ -98,27 +99,35 @@ impl Source {
         let which = which(source, namespace);
         let log = stored.and_then(|stored| stored.log.as_deref());
         let log = log.and_then(|log| u32::from_str_radix(log, 16).ok());
-        let now = shared.clock.instant();
+        let now = context.clock.instant();
         Some(Self {
             settled,
-            telling: Telling::new(Arc::clone(&shared), &uid, (ingestor, of), missed, stop),
+            telling: Telling::new(
+                Arc::clone(&sources),
+                &uid,
+                (ingestor, of),
+                missed,
+                now,
+                stop,
+            ),
             informer: Informer::new(feed, Objects::new(client, which, users)),
             logs,
-            choice: GatewayChoice::new(uid.clone(), log.map(base::LogId)),
+            choice: GatewayChoice::new(uid.clone(), log.map(LogId)),
             appending: None,
             waiting: None,
             read: None,
             sent: now,
-            shared,
+            context,
+            sources,
             uid,
         })
     }
 
     /// Follows the source's objects or logs, and sends events to a journal, until it is dropped.
     pub(super) async fn run(mut self) {
-        let clock = Arc::clone(&self.shared.clock);
+        let clock = Arc::clone(&self.context.clock);
         loop {
-            let now = self.now();
+            let now = self.context.now();
             // Before anything is told: a quiet watch counts only after some time.
             self.informer.feed.passes(now.instant);
             if let Some(logs) = &mut self.logs {
@@ -142,16 +151,9 @@ impl Source {
             tokio::select! {
                 heard = self.informer.next(room) => self.answered(heard),
                 heard = logs::next(&mut self.logs), if hears => self.heard(heard),
-                (log, taken) = optional(&mut self.appending) => self.appended(&log, taken),
+                (log, taken) = optional(&mut self.appending) => self.appended(log, taken),
                 () = sleep_until(&*clock, wakes) => {}
             }
-        }
-    }
-
-    fn now(&self) -> Now {
-        Now {
-            instant: self.shared.clock.instant(),
-            wall: self.shared.clock.now(),
         }
     }
 
@@ -159,14 +161,14 @@ impl Source {
 
     fn answered(&mut self, heard: Heard) {
         if let Heard::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = heard {
-            self.shared.sources.metrics.lists.inc();
+            self.sources.metrics.lists.inc();
         }
-        let (now, jitter) = (self.now(), self.shared.jitter());
+        let (now, jitter) = (self.context.now(), rand::random());
         self.informer.take(heard, now, jitter);
     }
 
     fn heard(&mut self, heard: logs::LogEvent) {
-        let (now, jitter) = (self.now(), self.shared.jitter());
+        let (now, jitter) = (self.context.now(), rand::random());
         if let Some(logs) = &mut self.logs {
             logs.heard(now, heard, jitter);
         }
@@ -202,7 +204,7 @@ impl Source {
 
     /// Sends the next changes as events to a gateway's journal, if one takes them and this core may write now.
     fn append(&mut self) {
-        let now = self.shared.clock.instant();
+        let now = self.context.clock.instant();
         if self.appending.is_none() && self.waiting.is_none() {
             self.waiting = self.batch().map(|events| (events, now));
             if self.waiting.is_some() {
@@ -213,11 +215,11 @@ impl Source {
             return;
         };
         let trouble = match self.choice() {
-            Ok(log) => {
-                let (shared, uid) = (Arc::clone(&self.shared), self.uid.clone());
+            Ok(gateway) => {
+                let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
                 let appending = async move {
-                    let taken = gateway_choice::append(shared, Arc::clone(&log), uid, events).await;
-                    (log, taken)
+                    let taken = gateway_choice::append(&context, &*gateway, uid, events).await;
+                    (gateway.log(), taken)
                 };
                 self.appending = Some(appending.boxed());
                 return;
@@ -232,37 +234,37 @@ impl Source {
     }
 
     /// Returns the gateway's journal that takes events at the moment, or the reason why there is none.
-    fn choice(&mut self) -> Result<Arc<Log>, Trouble> {
+    fn choice(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
         let none = |why: &str| Trouble::NoGateway(why.to_owned());
-        if !self.shared.may_start() {
+        if !self.context.ownership.may_write() {
             return Err(none("this core may not write now"));
         }
-        let Some(ingestor) = self.shared.ingestors.get(&self.uid) else {
+        let Some(ingestor) = self.context.ingestors.get(&self.uid) else {
             return Err(none("the Ingestor is gone"));
         };
         let stored = ingestor.status.as_ref();
         let stored = stored.and_then(|status| status.source.as_ref());
         let may_move = || self.telling.is_kept(stored);
-        let log = self.choice.choose(&self.shared, may_move)?;
-        if !self.settled && !gateway_choice::is_up_to_date(&log, &self.uid, &ingestor) {
+        let gateway = self.choice.choose(&self.context, may_move)?;
+        if !self.settled && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor) {
             let why = "the gateway has no mapping for this source yet";
             return Err(Trouble::NoMapping(why.to_owned()));
         }
-        Ok(log)
+        Ok(gateway)
     }
 
     /// Returns when to check again whether a journal takes the waiting events; `None` if no events wait.
     fn looks_at(&self) -> Option<Instant> {
         let waits = self.waiting.is_some();
-        waits.then(|| self.shared.clock.instant() + LOOK_AGAIN)
+        waits.then(|| self.context.clock.instant() + LOOK_AGAIN)
     }
 
-    fn appended(&mut self, log: &Log, taken: Result<Taken, NotTaken>) {
-        let now = self.now();
+    fn appended(&mut self, log: LogId, taken: Result<Taken, NotTaken>) {
+        let now = self.context.now();
         match taken {
             Ok(taken) => {
                 let after = now.instant.saturating_duration_since(self.sent);
-                self.shared.sources.metrics.taken(taken, after);
+                self.sources.metrics.taken(taken, after);
                 if taken.too_large > 0 {
                     warn!(ingestor = %self.uid, events = taken.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
@@ -273,8 +275,8 @@ impl Source {
                 }
             }
             Err(error) => {
-                debug!(ingestor = %self.uid, log = %log.id, %error, "a journal accepts no events of a source");
-                let trouble = self.choice.refused(&self.shared, log.id, &error);
+                debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
+                let trouble = self.choice.refused(&self.context, log, &error);
                 self.not_appended(trouble);
             }
         }
@@ -282,8 +284,8 @@ impl Source {
 
     fn not_appended(&mut self, trouble: Trouble) {
         (self.waiting, self.read) = (None, None);
-        let jitter = self.shared.jitter();
-        let now = self.now();
+        let jitter = rand::random();
+        let now = self.context.now();
         match &mut self.logs {
             Some(logs) => {
                 logs.close();
@@ -296,7 +298,7 @@ impl Source {
     // === the status ===
 
     fn tell(&mut self) {
-        let now = self.now();
+        let now = self.context.now();
         let (standing, far) = match &self.logs {
             None => (
                 self.informer.feed.standing(),

@@ -8,8 +8,8 @@ use std::{
 use feed::{Gap, Now, Progress, Standing, tails::Lines};
 use tokio_util::sync::CancellationToken;
 
-use super::{SourceState, kept, named::Fares};
-use crate::{shared::Shared, status::time};
+use super::{SourceState, Sources, kept, named::Fares};
+use crate::says::time;
 use api::{Ingestor, ingestor::Followed};
 use base::{IngestorUid, LogId, Millis};
 
@@ -32,7 +32,7 @@ pub(super) enum Far<'a> {
 }
 
 pub(super) struct Telling {
-    shared: Arc<Shared>,
+    sources: Arc<Sources>,
     uid: IngestorUid,
     /// Digest of the fields in the Ingestor's spec that say which objects or logs it follows.
     of: String,
@@ -81,17 +81,18 @@ impl Telling {
     /// Creates the part that reports for the status and metrics how an Ingestor's objects or logs are followed.
     /// `gaps` is how many periods with missed changes the status counts already, and `gap` is the last one.
     pub(super) fn new(
-        shared: Arc<Shared>,
+        sources: Arc<Sources>,
         uid: &IngestorUid,
         (ingestor, of): (&Ingestor, &str),
         (gaps, gap): (u64, Option<Gap>),
+        now: Instant,
         stop: CancellationToken,
     ) -> Self {
         let meta = &ingestor.metadata;
         let name = |name: &Option<String>| name.as_deref().unwrap_or_default().into();
         Self {
-            at: shared.clock.instant(),
-            shared,
+            at: now,
+            sources,
             uid: uid.clone(),
             of: of.to_owned(),
             told: None,
@@ -143,7 +144,7 @@ impl Telling {
     fn count_gaps(&mut self, (gaps, gap): (u64, Option<Gap>)) {
         if let Some(gap) = gap {
             if gaps > self.gaps {
-                self.shared.sources.metrics.missed(gap.missed);
+                self.sources.metrics.missed(gap.missed);
             }
             self.fares.missed.insert(gap.missed, gap.until);
         }
@@ -168,7 +169,7 @@ impl Telling {
         let is_behind = behind_since.is_some();
         let was_behind = std::mem::replace(&mut self.counts_as_behind, is_behind);
         if is_behind != was_behind {
-            let metrics = &self.shared.sources.metrics;
+            let metrics = &self.sources.metrics;
             metrics.behind.add(if is_behind { 1 } else { -1 });
         }
         let is_news = is_behind != was_behind || far.gaps().0 != self.gaps;
@@ -212,8 +213,8 @@ impl Telling {
         self.fares.seen = self.looked.map_or(0, |(_, seen, _)| seen);
         self.fares.behind = self.behind.filter(|_| self.counts_as_behind).map(|it| it.0);
         let fares = self.fares.clone();
-        let sources = &self.shared.sources;
-        sources.tell(&self.uid, news.clone(), fares, &self.stop);
+        self.sources
+            .tell(&self.uid, news.clone(), fares, &self.stop);
         self.told = Some(news);
     }
 }
@@ -228,7 +229,7 @@ fn moment(now: Now, at: Millis) -> Instant {
 impl Drop for Telling {
     fn drop(&mut self) {
         if self.counts_as_behind {
-            self.shared.sources.metrics.behind.dec();
+            self.sources.metrics.behind.dec();
         }
     }
 }

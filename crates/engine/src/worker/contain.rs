@@ -10,9 +10,9 @@ use tracing::error;
 use super::Queue;
 use crate::{
     log::{ClaimedBucket, Turn},
-    shared::{Shared, sleep_until},
+    shared::Shared,
 };
-use base::{IngestorUid, LogId};
+use base::{IngestorUid, LogId, wait::sleep_until};
 use pacing::hold::{Failed, HoldReason, Holds};
 
 /// Message for the Ingestor's status when processing one of its events has panicked. The panic itself is in the

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use super::{LOOK_EVERY, OLDEST, Run, Stop};
 use crate::{
-    remediation::target::{forbidden, is_checked},
+    remediation::{
+        remediator,
+        target::{forbidden, is_checked},
+    },
     says::Says,
     status::rights,
 };
@@ -33,7 +36,7 @@ impl Run {
         let made = observation.metadata.creation_timestamp.as_ref();
         let made = Millis(made.map_or(0, |at| at.0.as_millisecond()));
         let mut pause = COUNTS.0;
-        while later(made, OLDEST) >= self.now().wall {
+        while later(made, OLDEST) >= self.context.now().wall {
             let (says, wait) = match self.start_now(observation, cron_job, run).await {
                 Ok(true) => {
                     self.status.made += 1;
@@ -81,7 +84,7 @@ impl Run {
         let never = |why: String| Stop::Never(Refusal::new("ExpressionErrors", why));
         let compiled = self.rule.as_ref().map_err(|why| never(why.clone()))?;
         let variables = compiled.variables(&observation.spec).map_err(never)?;
-        is_checked(&self.with.client, &self.stored.metadata)
+        is_checked(&self.context.client, &self.stored.metadata)
             .await
             .map_err(|stop| match stop {
                 // The Observation waits until there is a new rule.
@@ -91,7 +94,7 @@ impl Run {
         let home = self.stored.metadata.namespace.clone().unwrap_or_default();
         let rule = self.stored.metadata.name.clone().unwrap_or_default();
         let stopped = |failure| stopped(failure, &home);
-        let remediator = self.with.remediator(home.clone());
+        let remediator = remediator(&self.context, home.clone());
         let found = remediator.batch("cronjobs", cron_job);
         let template = match remediator.read(&found).await {
             Err(failure) if failure.cause.code() == Some(404) => {
@@ -120,7 +123,7 @@ impl Run {
             let why = format!("{unfinished} Jobs run; Observations wait since {since}");
             return Err(Stop::Needs(Refusal::new(LIMIT, why)));
         }
-        let owner = self.with.shared.owner(&self.uid, &self.with.pod_uid);
+        let owner = self.context.status_owner(&self.uid);
         if owner.is_none() {
             // Another core may start Jobs.
             self.unfinished = None;

@@ -1,0 +1,28 @@
+//! Provides branches for `select!` that never finish while there is nothing to wait for.
+
+use std::time::Instant;
+
+use crate::time::Clock;
+
+/// Waits for an optional future, and clears it when it has finished. Without a future it waits for ever.
+pub async fn optional<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
+    match future {
+        Some(running) => {
+            let value = running.await;
+            *future = None;
+            value
+        }
+        None => std::future::pending().await,
+    }
+}
+
+/// Sleeps until the time `until` of this `clock`; `None`: sleeps for ever.
+pub async fn sleep_until(clock: &dyn Clock, until: Option<Instant>) {
+    match until {
+        Some(until) => {
+            let left = until.saturating_duration_since(clock.instant());
+            tokio::time::sleep(left).await;
+        }
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,109 @@
+//! Starts the controllers of sources, Destinations and remediations, and tells them what this core owns.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures::{FutureExt as _, future::BoxFuture};
+use kube::Client;
+use prometheus::Registry;
+use tokio::sync::OnceCell;
+
+use crate::{
+    context::{Context, Gateway, Ownership},
+    destinations, remediation, sources,
+};
+use crate::{log::Log, shared::Shared};
+use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
+use journal::{
+    batch::{Batch, NotTaken, Taken},
+    facts::Facts,
+    outgoing::{Answer, NotSent, Sending},
+};
+
+/// Starts all controllers, and returns what they know of this core.
+///
+/// # Errors
+/// Their metrics are registered already.
+pub(super) fn spawn(
+    shared: &Arc<Shared>,
+    client: Client,
+    pod_uid: String,
+    registry: &Registry,
+    tasks: &Tasks,
+) -> prometheus::Result<Arc<Context>> {
+    let context = Arc::new(Context {
+        ownership: Arc::clone(shared) as _,
+        ingestors: Arc::clone(&shared.ingestors),
+        namespaces: Arc::clone(&shared.namespaces),
+        client,
+        clock: Arc::clone(&shared.clock),
+        pod_uid,
+        account: OnceCell::new(),
+        tasks: tasks.clone(),
+        draining: shared.draining.clone(),
+        stop: shared.stop.clone(),
+    });
+    let metrics = destinations::Metrics::register(registry)?;
+    let destinations = destinations::manage(Arc::clone(&context), metrics);
+    tasks.spawn("engine: destinations", destinations);
+    let remediation = remediation::manage(Arc::clone(&context));
+    tasks.spawn("engine: remediation", remediation);
+    let sources = sources::manage(Arc::clone(&context), Arc::clone(&shared.sources));
+    let shared = Arc::clone(shared);
+    tasks.spawn("engine: sources", async move {
+        if shared.listed().await {
+            sources.await;
+        }
+    });
+    Ok(context)
+}
+
+impl Ownership for Shared {
+    fn owned(&self) -> BTreeSet<Bucket> {
+        self.tenures().1.keys().copied().collect()
+    }
+
+    fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
+        let owned = self.owned.lock();
+        owned.holder().cloned().zip(owned.epoch(bucket))
+    }
+
+    fn may_write(&self) -> bool {
+        self.may_start()
+    }
+
+    fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
+        let logs = self.logs.all().into_iter();
+        let serving = logs.filter(|log| log.claimed(bucket).is_some() && !log.is_unreachable());
+        serving.map(|log| log as _).collect()
+    }
+}
+
+impl Gateway for Log {
+    fn log(&self) -> LogId {
+        self.id
+    }
+
+    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+        self.standing.facts(ingestor)
+    }
+
+    fn append<'a>(
+        &'a self,
+        batch: Batch,
+        clock: &'a dyn Clock,
+    ) -> BoxFuture<'a, Result<Taken, NotTaken>> {
+        async move {
+            let _question = self.ask(clock.instant());
+            let taken = self.intake.append_all(batch).await;
+            if taken.is_ok() {
+                self.answered(clock.instant());
+            }
+            taken
+        }
+        .boxed()
+    }
+
+    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+        self.intake.send(sending)
+    }
+}
