@@ -288,9 +288,9 @@ fn every_reason_of_a_destination_is_explained() {
     let reason = Regex::new(r#"(?:Says::new\(\s*\w+,\s*|held\()"([A-Z][A-Za-z]+)""#).unwrap();
     let mut found = BTreeSet::new();
     for file in [
-        "crates/engine/src/destinations/report.rs",
-        "crates/engine/src/destinations/run.rs",
-        "crates/engine/src/destinations/status.rs",
+        "crates/controllers/src/destinations/report.rs",
+        "crates/controllers/src/destinations/run.rs",
+        "crates/controllers/src/destinations/status.rs",
         "crates/gateway/src/send/request.rs",
     ] {
         let code = fs::read_to_string(root().join(file)).unwrap();

@@ -1,143 +1,106 @@
-//! Defines all that controllers know of the core in which they run: the buckets (shards) that it owns, each under an
-//! epoch (fencing token), and the gateways that serve them.
+//! Starts the controllers of sources, Destinations and remediations, and tells them what this core owns.
 
-use std::{collections::BTreeSet, fmt, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
-use feed::Now;
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 use kube::Client;
+use prometheus::Registry;
 use tokio::sync::OnceCell;
-use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
-use crate::ingestors::{Ingestors, Namespaces};
-use api::Owner;
+use crate::{log::Log, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
+use controllers::{Context, Gateway, Ownership, destinations, remediation, sources};
 use journal::{
     batch::{Batch, NotTaken, Taken},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending},
 };
-use ops::kube::accounts::CoreAccount;
 
-/// How often a controller checks which loops this core has to run: buckets may move between cores. The next core
-/// continues where the former one stopped, so that this delay costs no event.
-const RESYNC_EVERY: Duration = Duration::from_millis(250);
-
-/// Pause between two questions for this core's service account.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// Says which objects are this core's to work on. An object is in the bucket that follows from its UID.
-pub trait Ownership: Send + Sync {
-    /// Returns the buckets that this core owns.
-    fn owned(&self) -> BTreeSet<Bucket>;
-
-    /// Returns this core's name, and the epoch under which it owns a bucket; `None`: it doesn't own it.
-    fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)>;
-
-    /// Returns whether writes may begin now. They may not while the core is unsure of its buckets.
-    fn may_write(&self) -> bool;
-
-    /// Returns the gateways that can be reached, and have accepted this core as the owner of a bucket.
-    fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>>;
+/// Starts all controllers, and returns what they know of this core.
+///
+/// # Errors
+/// Their metrics are registered already.
+pub(super) fn spawn(
+    shared: &Arc<Shared>,
+    client: Client,
+    pod_uid: String,
+    registry: &Registry,
+    tasks: &Tasks,
+) -> prometheus::Result<Arc<Context>> {
+    let context = Arc::new(Context {
+        ownership: Arc::clone(shared) as _,
+        ingestors: Arc::clone(&shared.ingestors),
+        namespaces: Arc::clone(&shared.namespaces),
+        client,
+        clock: Arc::clone(&shared.clock),
+        pod_uid,
+        account: OnceCell::new(),
+        tasks: tasks.clone(),
+        draining: shared.draining.clone(),
+        stop: shared.stop.clone(),
+    });
+    let metrics = destinations::Metrics::register(registry)?;
+    let destinations = destinations::manage(Arc::clone(&context), metrics);
+    tasks.spawn("engine: destinations", destinations);
+    let remediation = remediation::manage(Arc::clone(&context));
+    tasks.spawn("engine: remediation", remediation);
+    let sources = sources::manage(Arc::clone(&context), Arc::clone(&shared.sources));
+    let shared = Arc::clone(shared);
+    tasks.spawn("engine: sources", async move {
+        if shared.listed().await {
+            sources.await;
+        }
+    });
+    Ok(context)
 }
 
-/// A gateway, which stores the events of sources and sends to the receivers of Destinations.
-pub trait Gateway: Send + Sync {
-    /// Returns the id of its journal.
-    fn log(&self) -> LogId;
+impl Ownership for Shared {
+    fn owned(&self) -> BTreeSet<Bucket> {
+        self.tenures().1.keys().copied().collect()
+    }
 
-    /// Returns what it has last reported about an Ingestor.
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+    fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
+        let owned = self.owned.lock();
+        owned.holder().cloned().zip(owned.epoch(bucket))
+    }
 
-    /// Stores the events of a source in its journal.
+    fn may_write(&self) -> bool {
+        self.may_start()
+    }
+
+    fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
+        let logs = self.logs.all().into_iter();
+        let serving = logs.filter(|log| log.claimed(bucket).is_some() && !log.is_unreachable());
+        serving.map(|log| log as _).collect()
+    }
+}
+
+impl Gateway for Log {
+    fn log(&self) -> LogId {
+        self.id
+    }
+
+    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+        self.standing.facts(ingestor)
+    }
+
     fn append<'a>(
         &'a self,
         batch: Batch,
         clock: &'a dyn Clock,
-    ) -> BoxFuture<'a, Result<Taken, NotTaken>>;
-
-    /// Sends Observations to the receiver of a Destination.
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
-}
-
-/// The core as its controllers see it.
-pub struct Context {
-    pub ownership: Arc<dyn Ownership>,
-    pub ingestors: Arc<Ingestors>,
-    pub namespaces: Arc<Namespaces>,
-    pub client: Client,
-    pub clock: Arc<dyn Clock>,
-    /// UID of this core's Pod, which statuses name beside the core's name.
-    pub pod_uid: String,
-    /// This core's service account. It is empty at first: the controllers ask for it.
-    pub account: OnceCell<Option<CoreAccount>>,
-    pub tasks: Tasks,
-    /// Cancelled when the core begins to shut down.
-    pub draining: CancellationToken,
-    /// Cancelled when all work has to end at once.
-    pub stop: CancellationToken,
-}
-
-impl fmt::Debug for Context {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Context").finish_non_exhaustive()
-    }
-}
-
-impl Context {
-    /// Asks the API server for this core's service account, until it answers or the core stops. Work for a namespace
-    /// outside of it begins after that.
-    pub(crate) async fn load_core_account(&self) {
-        let asking = self.account.get_or_init(async || {
-            loop {
-                match CoreAccount::ask(&self.client).await {
-                    Ok(account) => return account,
-                    Err(failure) => {
-                        debug!(%failure, "a core can't ask for its own name; it is tried again");
-                        tokio::time::sleep(RETRY_AFTER).await;
-                    }
-                }
+    ) -> BoxFuture<'a, Result<Taken, NotTaken>> {
+        async move {
+            let _question = self.ask(clock.instant());
+            let taken = self.intake.append_all(batch).await;
+            if taken.is_ok() {
+                self.answered(clock.instant());
             }
-        });
-        self.stop.run_until_cancelled(asking).await;
-    }
-
-    /// Returns this core's service account; `None` if it has none, or doesn't know it yet.
-    pub fn core_account(&self) -> Option<&CoreAccount> {
-        self.account.get()?.as_ref()
-    }
-
-    /// Returns the entry that names this core as the owner in the status of the object with this UID. `None`: this
-    /// core doesn't own the object's bucket, or may not write just now.
-    pub(crate) fn status_owner(&self, uid: &IngestorUid) -> Option<Owner> {
-        let owner = self.ownership.owner(Bucket::of(uid));
-        let (holder, epoch) = owner.filter(|_| self.ownership.may_write())?;
-        Some(Owner {
-            holder: holder.0.to_string(),
-            pod_uid: self.pod_uid.clone(),
-            epoch: i64::try_from(epoch.0).unwrap_or(i64::MAX),
-        })
-    }
-
-    pub(crate) fn now(&self) -> Now {
-        Now {
-            instant: self.clock.instant(),
-            wall: self.clock.now(),
+            taken
         }
+        .boxed()
     }
 
-    /// Waits until a controller has to check its loops: for `event`, or else for a moment. Breaks when the core
-    /// shuts down.
-    pub(crate) async fn next_resync<T>(
-        &self,
-        event: impl Future<Output = Option<T>>,
-    ) -> ControlFlow<(), Option<T>> {
-        tokio::select! {
-            () = self.stop.cancelled() => ControlFlow::Break(()),
-            () = self.draining.cancelled() => ControlFlow::Break(()),
-            event = event => ControlFlow::Continue(event),
-            () = tokio::time::sleep(RESYNC_EVERY) => ControlFlow::Continue(None),
-        }
+    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+        self.intake.send(sending)
     }
 }

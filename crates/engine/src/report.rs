@@ -36,13 +36,13 @@ use ops::kube::{
 };
 
 use super::{
-    context::Context,
     events::Events,
     exhausted::{Exhausted, is_exhausted},
     shared::Shared,
     status::{StatusChange, StatusInputs, change, fades, project, silence_lasts},
     verdict::{Verdict, verdict},
 };
+use controllers::Context;
 use journal::totals;
 use pacing::hold::backoff;
 

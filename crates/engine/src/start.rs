@@ -23,6 +23,7 @@ pub use super::owned::Notice;
 use crate::retention;
 use api::ingestor::{Followers, Missing};
 use base::{Bucket, Epoch, Holder, LogId, tasks::Tasks, time::Clock};
+use controllers::{Context, sources::Sources};
 use journal::Source;
 use ops::{
     admin::fleet::StoredObservations,
@@ -32,13 +33,11 @@ use ops::{
 
 use super::{
     closed::Closed,
-    context::Context,
-    controllers, follow, load,
+    context, follow, load,
     log::Log,
     metrics::Metrics,
     ownership, report,
     shared::{Parts, Shared},
-    sources::Sources,
     standby,
     storage::{self, Storage},
     watch,
@@ -159,7 +158,7 @@ impl Engine {
         }));
         registry.register(Box::new(Closed::new(&shared)?))?;
         let pod_uid = options.pod_uid.clone();
-        let context = controllers::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
+        let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
         let (to, notices) = mpsc::channel(NOTICES);
         spawn(options, context, &shared, readiness, tasks);
         tasks.spawn("engine: notices", ownership::tell(Arc::clone(&shared), to));

@@ -1,7 +1,6 @@
 //! Computes an Ingestor's status from the facts that the owning core and the gateways know. It does no I/O.
 
 mod refused;
-pub(crate) mod rights;
 mod silence;
 mod source;
 pub mod waiting;
@@ -18,10 +17,6 @@ pub(super) use self::{
     silence::{silence_lasts, silence_news},
     source::fades,
 };
-use crate::{
-    says::{LONGEST_MESSAGE, time},
-    sources::SourceState,
-};
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
@@ -29,6 +24,10 @@ use api::{
     paths,
 };
 use base::Millis;
+use controllers::{
+    conditions::{LONGEST_MESSAGE, time},
+    sources::SourceState,
+};
 use journal::{
     Tally,
     facts::{Facts, Refusal, SecretState, Unused},

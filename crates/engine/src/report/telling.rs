@@ -1,10 +1,8 @@
 //! Notifies people of what changes in an Ingestor's status.
 
 use super::{Due, Reporter};
-use crate::{
-    notice,
-    status::{news, silence_news},
-};
+use crate::status::{news, silence_news};
+use controllers::notification;
 use ops::kube::failure::Failure;
 
 impl Reporter {
@@ -27,6 +25,6 @@ impl Reporter {
         let Some((id, spec)) = silence_news(&due.ingestor, &due.status, now) else {
             return Ok(());
         };
-        notice::create(&self.context.client, &due.ingestor.metadata, &id, &spec).await
+        notification::create(&self.context.client, &due.ingestor.metadata, &id, &spec).await
     }
 }

@@ -6,13 +6,13 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp}
 use serde_json::{Value, json};
 
 use super::{Says, StatusInputs, time};
-use crate::notice;
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
     duration,
 };
 use base::Millis;
+use controllers::notification;
 
 /// Longest time that senders get to come back after an outage of all gateways, or of the core.
 const COMES_BACK: Duration = Duration::from_hours(1);
@@ -95,7 +95,7 @@ pub(crate) fn silence_news(
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "name": name, "namespace": meta.namespace,
         },
         "details": { "summary": format!("{name}: {text}") },
-        "ttlSecondsAfterCreation": notice::KEPT,
+        "ttlSecondsAfterCreation": notification::KEPT,
     });
     Some((id, spec))
 }

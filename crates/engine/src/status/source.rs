@@ -5,14 +5,17 @@ use std::time::Duration;
 use feed::{Standing, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{RECENT, Says, StatusInputs, reason, rights};
-use crate::sources::{ACCOUNT, SourceState};
+use super::{RECENT, Says, StatusInputs, reason};
 use api::{
     Ingestor,
     condition::{ConditionType, Reason},
     ingestor::{Followed, Gap, Inside, Missed},
 };
 use base::Millis;
+use controllers::{
+    rights,
+    sources::{ACCOUNT, SourceState},
+};
 use journal::facts::Refusal;
 
 /// Returns how far the objects or logs that the Ingestor follows were read. Before this core has a report of that,

@@ -10,13 +10,13 @@ use decide::names;
 use ops::kube::{failure::Failure, observations::Observations};
 
 /// TTL of these Observations, in seconds: as long as a finished remediation is kept.
-pub(crate) const KEPT: u32 = 7 * 24 * 3_600;
+pub const KEPT: u32 = 7 * 24 * 3_600;
 
 /// Creates an Observation about an object, unless that was done before under the same `id`.
 ///
 /// # Errors
 /// The API server doesn't answer, or is overloaded: a later try may succeed.
-pub(crate) async fn create(
+pub async fn create(
     client: &Client,
     about: &ObjectMeta,
     id: &str,

@@ -8,7 +8,7 @@ use feed::{
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kube::client::Body;
 
-use super::kept;
+use super::cursor;
 use ops::kube::{
     lines::{self, Lines},
     logs::Logs as Reader,
@@ -50,7 +50,7 @@ impl Logs {
         let gap = feed.progress().gap.map(|gap| gap.missed);
         if matches!(gap, Some(Missed::Deletions | Missed::Restored)) {
             // Nobody can say which Pods have gone, so that all are listed anew.
-            *feed = Feed::new(kept::PODS, Progress::default());
+            *feed = Feed::new(cursor::PODS, Progress::default());
             self.tails.recount();
         }
         match feed.standing() {

@@ -7,7 +7,7 @@ use kube::{Client, core::ObjectMeta};
 use serde_json::Value;
 
 use super::namespace::NamespaceRemediations;
-use crate::status::rights;
+use crate::rights;
 use api::{ZenAgentRemediation, remediation::Change};
 use base::Millis;
 use ops::kube::{

@@ -7,23 +7,23 @@ use api::condition::ConditionType;
 use base::Millis;
 
 /// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
-pub(super) const LONGEST_MESSAGE: usize = 4_096;
+pub const LONGEST_MESSAGE: usize = 4_096;
 
 /// Rounds a time down to the second, as the Kubernetes API writes times.
-pub(super) fn time(at: Millis) -> Timestamp {
+pub fn time(at: Millis) -> Timestamp {
     Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
 /// Status, reason and message of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Says {
-    pub(super) holds: bool,
-    pub(super) reason: String,
-    pub(super) message: String,
+pub struct Says {
+    pub holds: bool,
+    pub reason: String,
+    pub message: String,
 }
 
 impl Says {
-    pub(super) fn new(holds: bool, reason: &str, message: impl Into<String>) -> Self {
+    pub fn new(holds: bool, reason: &str, message: impl Into<String>) -> Self {
         Self {
             holds,
             reason: reason.to_owned(),
@@ -33,7 +33,7 @@ impl Says {
 
     /// Returns the Kubernetes condition. `old` are the conditions that the object has: the time of the last
     /// transition stays while the condition's status stays.
-    pub(super) fn condition(
+    pub fn condition(
         &self,
         kind: ConditionType,
         old: &[Condition],

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::{LOOK_EVERY, OLDEST, Run, Stop};
 use crate::{
+    conditions::Says,
     remediation::{
         remediator,
         target::{forbidden, is_checked},
     },
-    says::Says,
-    status::rights,
+    rights,
 };
 use api::{Observation, rule::RunJob};
 use base::Millis;

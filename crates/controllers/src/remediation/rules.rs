@@ -14,7 +14,7 @@ use kube::Resource as _;
 use tracing::{debug, warn};
 
 use super::{remediator, target::Stop};
-use crate::{context::Context, says::Says, sources::kept};
+use crate::{Context, conditions::Says, sources::cursor};
 use api::{
     Observation, RemediationRule, RemediationRuleStatus, ZenAgentRemediation,
     annotations::INGESTOR_UID, condition::ConditionType, decision::Identity,
@@ -137,7 +137,7 @@ fn informer(context: &Context, rule: &RemediationRule) -> Informer {
         .status
         .as_ref()
         .and_then(|status| status.source.as_ref());
-    let mut progress = kept::progress(source, OF);
+    let mut progress = cursor::progress(source, OF);
     if progress.place.is_none() {
         let version = rule.metadata.resource_version.as_ref();
         let version = version.and_then(|version| version.parse().ok());
@@ -366,7 +366,7 @@ impl Run {
         .map(|(kind, says)| says.condition(kind, conditions, generation, now.wall))
         .into();
         status.observed_generation = generation;
-        status.source = Some(kept::followed(self.informer.feed.progress(), OF));
+        status.source = Some(cursor::followed(self.informer.feed.progress(), OF));
         status.owner = old.and_then(|status| status.owner.clone());
         let count =
             |status: &RemediationRuleStatus| (status.made, status.passed_over, status.failed);

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{namespace::NamespaceRemediations, target::Stop};
-use crate::{notice, says::time};
+use crate::{conditions::time, notification};
 use api::{RemediationStatus, ZenAgentRemediation, remediation::Phase};
 use remedy::steps::BY_RULE;
 
@@ -50,9 +50,9 @@ impl NamespaceRemediations {
             "details": {
                 "change": new.change, "summary": new.conditions.first().map(|ready| &ready.message),
             },
-            "ttlSecondsAfterCreation": notice::KEPT,
+            "ttlSecondsAfterCreation": notification::KEPT,
         });
-        let told = notice::create(&self.context.client, &one.metadata, &id, &spec).await;
+        let told = notification::create(&self.context.client, &one.metadata, &id, &spec).await;
         told.map_err(Stop::Later)
     }
 }

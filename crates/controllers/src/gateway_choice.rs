@@ -11,8 +11,7 @@ use bytes::Bytes;
 use decide::names;
 use feed::{Object, Trouble, tails::Line};
 
-use super::kept;
-use crate::context::{Context, Gateway};
+use crate::{Context, Gateway, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
@@ -127,7 +126,7 @@ impl GatewayChoice {
 
 /// Returns whether a gateway knows the Ingestor's current spec. If the Ingestor now follows other objects, their
 /// events must not become Observations by the rules for the former ones.
-pub(super) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
+pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
     let Some(facts) = gateway.facts(uid) else {
         return false;
     };
@@ -140,7 +139,7 @@ pub(super) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: 
 }
 
 /// Sends objects or log lines to a journal as events of an Ingestor, with this core's epoch (fencing token).
-pub(super) async fn append(
+pub(crate) async fn append(
     context: &Context,
     gateway: &dyn Gateway,
     uid: IngestorUid,
@@ -161,7 +160,7 @@ pub(super) async fn append(
 }
 
 /// Returns the event that a version of a Kubernetes object becomes.
-pub(super) fn object(uid: &IngestorUid, object: Object) -> Sourced {
+pub(crate) fn object(uid: &IngestorUid, object: Object) -> Sourced {
     let change = object.gone.then(|| (CHANGE.into(), "deleted".into()));
     let kind = ("content-type".into(), "application/json".into());
     let headers = std::iter::once(kind).chain(change);
@@ -169,9 +168,9 @@ pub(super) fn object(uid: &IngestorUid, object: Object) -> Sourced {
 }
 
 /// Returns the event that a line of a container's log becomes.
-pub(super) fn line(uid: &IngestorUid, line: Line) -> Sourced {
+pub(crate) fn line(uid: &IngestorUid, line: Line) -> Sourced {
     let id = line.id();
-    let time = kept::nanos(line.mark.nanos);
+    let time = cursor::nanos(line.mark.nanos);
     let mut headers = vec![
         ("content-type".into(), "text/plain".into()),
         ("pod".into(), line.pod),

@@ -1,6 +1,6 @@
 //! Caches the current Ingestors and namespaces, from the events of their watches. It does no I/O.
 
-mod known;
+mod index;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::warn;
 
-use self::known::KnownIngestors;
+use self::index::KnownIngestors;
 use api::{Ingestor, paths::Owner};
 use base::{Bucket, IngestorUid};
 use journal::changes::{Cursor, Since};

@@ -11,13 +11,12 @@
 //! before, on another core: it goes on from the cursor in the status, and the journal knows what was
 //! appended since.
 
-pub(super) mod gateway_choice;
-pub mod kept;
+pub mod cursor;
+mod ingestor_metrics;
 mod logs;
 pub mod metrics;
-mod named;
+mod reporter;
 mod run;
-mod telling;
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -30,10 +29,10 @@ use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    ingestor_metrics::{Fares, Named},
     metrics::Metrics,
-    named::{Fares, Named},
 };
-use crate::{context::Context, loops::Loops};
+use crate::{Context, loops::Loops};
 use api::{
     Ingestor,
     ingestor::{Followed, Inside},
@@ -42,7 +41,7 @@ use base::{Bucket, IngestorUid, time::Clock};
 use journal::changes::{Cursor, Since};
 
 #[doc(hidden)]
-pub use self::SourceState as Told;
+pub use self::{SourceState as Told, cursor as kept};
 
 /// Name of the service account with which Ingestors read Kubernetes objects and logs. Each namespace has its own,
 /// and its rights determine what can be read.
@@ -57,8 +56,8 @@ pub struct SourceState {
 
 /// Reports and metrics of the sources, which follow objects or logs, that run on this core.
 #[derive(Debug)]
-pub(super) struct Sources {
-    pub(super) metrics: Metrics,
+pub struct Sources {
+    metrics: Metrics,
     named: Named,
     told: Mutex<Table>,
 }
@@ -75,7 +74,7 @@ impl Sources {
     ///
     /// # Errors
     /// A metric with one of these names is registered already.
-    pub(super) fn new(registry: &Registry, clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
+    pub fn new(registry: &Registry, clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
         let named = Named::new(clock)?;
         registry.register(Box::new(named.clone()))?;
         Ok(Self {
@@ -87,12 +86,12 @@ impl Sources {
 
     /// Returns how far an Ingestor has followed its objects or logs, and whether that works. `None`: this core
     /// doesn't do it, or has only just begun.
-    pub(super) fn told(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
+    pub fn told(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
         self.told.lock().by_uid.get(uid).cloned()
     }
 
     /// Returns the Ingestors with new progress or trouble in following objects or logs since the last call.
-    pub(super) fn news(&self) -> BTreeSet<IngestorUid> {
+    pub fn news(&self) -> BTreeSet<IngestorUid> {
         std::mem::take(&mut self.told.lock().news)
     }
 
@@ -129,7 +128,7 @@ struct Manager {
 
 /// Follows the objects and logs that Ingestors ask for, if this core owns their buckets, until it stops.
 /// The first list of Ingestors must be complete.
-pub(super) async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
+pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
     context.load_core_account().await;
     let mut manager = Manager {
         context: Arc::clone(&context),
@@ -178,7 +177,7 @@ impl Manager {
         let ours = self.owned.contains(&Bucket::of(uid));
         let ingestor = self.context.ingestors.get(uid).filter(|_| ours);
         let wanted = ingestor.as_deref().and_then(wanted);
-        let of = wanted.map(kept::digest);
+        let of = wanted.map(cursor::digest);
         if self.loops.version(uid) == of.as_ref() {
             return;
         }

@@ -11,13 +11,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    ACCOUNT, Sources,
-    gateway_choice::{self, GatewayChoice},
-    kept,
+    ACCOUNT, Sources, cursor,
     logs::{self, Logs},
-    telling::{Far, Telling},
+    reporter::{Far, Telling},
 };
-use crate::context::{Context, Gateway};
+use crate::{
+    Context, Gateway,
+    gateway_choice::{self, GatewayChoice},
+};
 use api::{Ingestor, ingestor::Inside};
 use base::{
     IngestorUid, LogId,
@@ -79,20 +80,20 @@ impl Source {
         let stored = status.and_then(|status| status.source.as_ref());
         let (feed, logs, settled, missed) = match source {
             Inside::Objects(informer) => {
-                let progress = kept::progress(stored, of);
+                let progress = cursor::progress(stored, of);
                 let settled = progress != Progress::default();
                 let missed = (progress.gaps, progress.gap);
-                let feed = Feed::new(kept::following(informer), progress);
+                let feed = Feed::new(cursor::following(informer), progress);
                 (feed, None, settled, missed)
             }
             Inside::Lines(wanted) => {
-                let lines = kept::lines(stored, of);
+                let lines = cursor::lines(stored, of);
                 let settled = lines.is_some();
-                let lines = lines.unwrap_or_else(|| kept::beginning(context.clock.now()));
+                let lines = lines.unwrap_or_else(|| cursor::beginning(context.clock.now()));
                 let missed = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
-                let feed = Feed::new(kept::PODS, Progress::default());
+                let feed = Feed::new(cursor::PODS, Progress::default());
                 (feed, Some(logs), settled, missed)
             }
         };

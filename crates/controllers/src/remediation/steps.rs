@@ -9,7 +9,7 @@ use super::{
     namespace::{Done, NamespaceRemediations},
     target::{Plan, Stop, is_checked, uid},
 };
-use crate::says::Says;
+use crate::conditions::Says;
 
 use api::{
     RemediationRule, RemediationStatus, ZenAgentRemediation, annotations::FORMER_VALUES, duration,

@@ -15,7 +15,7 @@ const NAMED: usize = 100;
 pub(crate) type Name = [String; 2];
 
 #[derive(Clone, Debug)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     pub(crate) sent: IntCounter,
     behind: IntGaugeVec,
     named: Arc<Mutex<HashSet<Name>>>,
@@ -26,7 +26,7 @@ impl Metrics {
     ///
     /// # Errors
     /// A metric with one of these names is registered already.
-    pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Registrar(registry);
         let help = "Since when a Destination's receiver has taken nothing, in Unix seconds; absent: it is up to date.";
         let behind = Opts::new("destination_behind_since_timestamp_seconds", help);

@@ -8,8 +8,8 @@ use std::{
 use feed::{Gap, Now, Progress, Standing, tails::Lines};
 use tokio_util::sync::CancellationToken;
 
-use super::{SourceState, Sources, kept, named::Fares};
-use crate::says::time;
+use super::{SourceState, Sources, cursor, ingestor_metrics::Fares};
+use crate::conditions::time;
 use api::{Ingestor, ingestor::Followed};
 use base::{IngestorUid, LogId, Millis};
 
@@ -71,8 +71,8 @@ impl Far<'_> {
 
     fn followed(self, of: &str) -> Followed {
         match self {
-            Self::Objects(progress) => kept::followed(progress, of),
-            Self::Lines(lines) => kept::followed_lines(lines, of),
+            Self::Objects(progress) => cursor::followed(progress, of),
+            Self::Lines(lines) => cursor::followed_lines(lines, of),
         }
     }
 }
@@ -99,7 +99,7 @@ impl Telling {
             looked: None,
             is_late: false,
             behind: None,
-            behind_before: kept::behind(ingestor, of),
+            behind_before: cursor::behind(ingestor, of),
             counts_as_behind: false,
             gaps,
             stop,
@@ -124,7 +124,7 @@ impl Telling {
     /// Returns whether the Ingestor's status (`stored`) says how far its objects or logs were read by now.
     pub(super) fn is_kept(&self, stored: Option<&Followed>) -> bool {
         let told = self.told.as_ref().filter(|_| !self.is_late);
-        told.is_some_and(|told| kept::is_kept(&told.followed, stored))
+        told.is_some_and(|told| cursor::is_kept(&told.followed, stored))
     }
 
     /// Returns since when changes are read late, if that has lasted for at least `BEHIND_AFTER`.

@@ -12,7 +12,7 @@ use super::{
     run::{LOOK_EVERY, Run, WRITE_AGAIN},
     status::due,
 };
-use crate::says::Says;
+use crate::conditions::Says;
 use api::{Destination, DestinationStatus, Owner};
 use ops::kube::{
     call,

@@ -6,7 +6,7 @@ use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::{remediator, target::Stop};
-use crate::{context::Context, says::Says, says::time};
+use crate::{Context, conditions::Says, conditions::time};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
 use ops::kube::{

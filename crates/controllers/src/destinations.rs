@@ -25,8 +25,8 @@ use kube::{
 };
 use parking_lot::Mutex;
 
-pub(super) use self::metrics::Metrics;
-use crate::{context::Context, loops::Loops};
+pub use self::metrics::Metrics;
+use crate::{Context, loops::Loops};
 use api::Destination;
 use base::{Bucket, IngestorUid};
 use informer::SharedWatches;
@@ -43,7 +43,7 @@ struct Common {
 
 /// Sends Observations for each Destination whose bucket this core owns, until the core begins to shut down. A loop
 /// starts anew with each generation of its Destination.
-pub(super) async fn manage(context: Arc<Context>, metrics: Metrics) {
+pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     context.load_core_account().await;
     let api: Api<DeserializeGuard<Destination>> = Api::all(context.client.clone());
     let (store, writer) = reflector::store();

@@ -8,7 +8,7 @@ use feed::{
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::says::time;
+use crate::conditions::time;
 use api::{
     Ingestor,
     ingestor::{self, Followed, Gap, Informer, Inside, LastLine, Listed, LoggedLines},

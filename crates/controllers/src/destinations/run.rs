@@ -22,11 +22,7 @@ use super::{
     metrics::Name,
     status::{Reached, SendingState},
 };
-use crate::{
-    context::Context,
-    says::Says,
-    sources::{ACCOUNT, gateway_choice::GatewayChoice},
-};
+use crate::{Context, conditions::Says, gateway_choice::GatewayChoice, sources::ACCOUNT};
 use api::{
     Destination, DestinationSpec,
     destination::{ANSWER, Refusals},

@@ -16,7 +16,7 @@ use base::tasks::Tasks;
 const AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// The loops that run, by the objects that they work on. They stop when this value is dropped.
-pub(super) struct Loops<K, V> {
+pub(crate) struct Loops<K, V> {
     name: &'static str,
     tasks: Tasks,
     /// Stops all loops.
@@ -37,7 +37,7 @@ struct Running<V> {
 
 impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     /// Creates an empty set of loops, which all stop when `stop` is cancelled. Their tasks have this name.
-    pub(super) fn new(name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
+    pub(crate) fn new(name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
         Self {
             name,
             tasks,
@@ -46,22 +46,22 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         }
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.running.len()
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = &K> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
         self.running.keys()
     }
 
     /// Returns the version of the object for which its loop was started. `None`: it has no loop.
-    pub(super) fn version(&self, key: &K) -> Option<&V> {
+    pub(crate) fn version(&self, key: &K) -> Option<&V> {
         Some(&self.running.get(key)?.version)
     }
 
     /// Runs `work` until it ends. `work` gets the token that is cancelled when the loop has to stop, and what
     /// [`Self::wake`] notifies.
-    pub(super) fn start<F>(
+    pub(crate) fn start<F>(
         &mut self,
         key: K,
         version: V,
@@ -88,13 +88,13 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     }
 
     /// Stops the loop of an object. Returns whether it had one.
-    pub(super) fn stop(&mut self, key: &K) -> bool {
+    pub(crate) fn stop(&mut self, key: &K) -> bool {
         self.running.remove(key).is_some()
     }
 
     /// Stops all loops but those of the `wanted` objects in their versions. Returns the wanted objects whose loops
     /// have to be started.
-    pub(super) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
+    pub(crate) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
         self.take_ended(now);
         self.running
             .retain(|key, running| wanted.get(key) == Some(&running.version));
@@ -103,7 +103,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     }
 
     /// Forgets the loops that have ended by themselves, as after a panic, and may start again. Returns their objects.
-    pub(super) fn take_ended(&mut self, now: Instant) -> Vec<K> {
+    pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
         let is_due = |running: &Running<V>| {
             let age = now.saturating_duration_since(running.since);
             running.ended.is_cancelled() && age >= AGAIN_AFTER
@@ -113,13 +113,13 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     }
 
     /// Wakes the loop of an object, if it has one.
-    pub(super) fn wake(&self, key: &K) {
+    pub(crate) fn wake(&self, key: &K) {
         if let Some(running) = self.running.get(key) {
             running.wake.notify_one();
         }
     }
 
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         for running in self.running.values() {
             running.wake.notify_one();
         }

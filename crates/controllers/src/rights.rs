@@ -6,7 +6,7 @@ use api::ingestor::{Inside, Watched};
 use ops::kube::accounts::CoreAccount;
 
 /// Returns the resource name with its group, such as `deployments.apps`, of the kind that a source follows.
-pub(super) fn resource(source: Inside<'_>) -> String {
+pub fn resource(source: Inside<'_>) -> String {
     let Watched {
         group, resource, ..
     } = source.watched();
@@ -15,7 +15,7 @@ pub(super) fn resource(source: Inside<'_>) -> String {
 }
 
 /// Returns in words in which namespaces a source looks for objects or logs.
-pub(super) fn place(source: Inside<'_>, namespace: &str) -> String {
+pub fn place(source: Inside<'_>, namespace: &str) -> String {
     if source.watched().all_namespaces {
         "in all namespaces".to_owned()
     } else {
@@ -54,12 +54,7 @@ fn quoted(namespace: &str) -> String {
 
 /// Returns the YAML that grants the rights of an Ingestor's source in this namespace. It begins with a comment that
 /// says which right is missing. The API server has checked all names, so they can't add anything else to the YAML.
-pub(super) fn yaml(
-    source: Inside<'_>,
-    namespace: &str,
-    verb: &str,
-    core: Option<&CoreAccount>,
-) -> String {
+pub fn yaml(source: Inside<'_>, namespace: &str, verb: &str, core: Option<&CoreAccount>) -> String {
     let (kind, place) = (resource(source), place(source, namespace));
     let watched = source.watched();
     let part = watched.subresource;

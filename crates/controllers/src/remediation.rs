@@ -11,10 +11,10 @@
 //! The pure crate `remedy` decides on the next step, from stored objects alone.
 
 mod namespace;
+mod notify;
 mod rules;
 mod steps;
 mod target;
-mod telling;
 
 use std::{
     collections::HashMap,
@@ -40,7 +40,7 @@ use kube::{
 use tracing::info;
 
 use self::namespace::NamespaceRemediations;
-use crate::{context::Context, loops::Loops};
+use crate::{Context, loops::Loops};
 use api::{RemediationRule, ZenAgentRemediation};
 use base::{Bucket, IngestorUid};
 use ops::kube::{
@@ -84,7 +84,7 @@ type Rule = DeserializeGuard<RemediationRule>;
 
 /// Carries out remediations and applies `RemediationRule`s, each in a background task, for the namespaces whose
 /// buckets this core owns. Ends when this core stops.
-pub(super) async fn manage(context: Arc<Context>) {
+pub async fn manage(context: Arc<Context>) {
     context.load_core_account().await;
     let (remediations, writer) = reflector::store();
     let strip = |one: &mut Meta| one.metadata.managed_fields = None;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ::delivery::answer::Verdict;
 use ::feed::{Place, Progress};
 
-use crate::{says::Says, says::time, sources::kept};
+use crate::{conditions::Says, conditions::time, sources::cursor};
 use api::{
     Destination, DestinationStatus, condition::ConditionType, destination::Refusals,
     ingestor::Followed,
@@ -74,7 +74,7 @@ impl SendingState {
         let made = Millis(made.map_or(0, |at| at.0.as_millisecond()));
         let source = status.source.as_ref();
         let scope = source.map_or("", |source| &source.of);
-        let mut progress = kept::progress(source, scope);
+        let mut progress = cursor::progress(source, scope);
         // A `resourceVersion` holds for all scopes, but the token for the next page of a list doesn't.
         if scope != of(destination)
             && let Some(Place::Within(list)) = &progress.place
@@ -148,7 +148,7 @@ impl SendingState {
                 // What a source calls a gap is a list here, which leaves nothing out.
                 gaps: 0,
                 last_gap: None,
-                ..kept::followed(&self.reached.progress, of(destination))
+                ..cursor::followed(&self.reached.progress, of(destination))
             }),
             newest: Some(time(self.reached.newest).to_string()),
             owner: before.and_then(|status| status.owner.clone()),
