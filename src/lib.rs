@@ -70,8 +70,14 @@ pub mod journal {
         pub use base::disk;
     }
 }
+/// Calls to the Kubernetes API: the client, and a reader or writer for each kind.
+pub mod kube {
+    pub use ::ops::kube::*;
+    pub use resources::*;
+}
 /// Services that every process needs: admin port, metrics, logs, clock, disk and tasks.
 pub mod ops {
+    pub use crate::kube;
     pub use ::ops::*;
     pub use base::{disk, tasks, time};
 }
@@ -79,5 +85,5 @@ pub mod roles;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use ::{config, embedded, ops::kube, peer, region};
+pub use ::{config, embedded, peer, region};
 pub use ::engine::retention;

@@ -288,7 +288,7 @@ fn every_adr_that_is_cited_exists() {
 
 /// The only source file that may write an Ingestor's status. With each write, its code also sets `status.owner` to
 /// the replica that writes, and the write fails if the Ingestor has changed since it was read.
-const STATUS_WRITER: &str = "crates/ops/src/kube/status.rs";
+const STATUS_WRITER: &str = "crates/resources/src/status.rs";
 
 /// Texts that code contains if it writes an object's status: the end of the API path, or a method of the Kubernetes
 /// client.

@@ -9,7 +9,7 @@ use feed::{Feed, Following, Initial, Progress, Scope, Standing};
 use informer::{Informer, SharedWatches};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, client::Body};
-use ops::kube::objects::{Objects, Which};
+use resources::objects::{Objects, Which};
 use serde_json::{Value, json};
 use zen_fabric::ops::time::SystemClock;
 

@@ -7,7 +7,8 @@ use tracing::warn;
 
 use api::decision::Identity;
 use decide::names;
-use ops::kube::{failure::Failure, observations::Observations};
+use ops::kube::failure::Failure;
+use resources::observations::Observations;
 
 /// TTL of these Observations, in seconds: as long as a finished remediation is kept.
 pub const KEPT: u32 = 7 * 24 * 3_600;

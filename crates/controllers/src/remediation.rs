@@ -45,10 +45,10 @@ use api::{RemediationRule, ZenAgentRemediation};
 use base::{Bucket, IngestorUid};
 use ops::kube::{
     client,
-    target::Remediator,
     trouble::{self, Trouble},
     waits::Waits,
 };
+use resources::target::Remediator;
 
 /// How often a core that lacks the right to read remediations checks whether it has been granted.
 const OFF: Duration = Duration::from_secs(10);

@@ -30,10 +30,8 @@ use self::{
 };
 use api::{Ingestor, IngestorStatus, Owner};
 use base::{Bucket, Epoch, Holder, IngestorUid};
-use ops::kube::{
-    failure::{Failure, Verb},
-    status::{self as wire, Target},
-};
+use ops::kube::failure::{Failure, Verb};
+use resources::status::{self as wire, Target};
 
 use super::{
     events::Events,

@@ -26,11 +26,9 @@ use tracing::warn;
 use crate::{metrics::Metrics, writer::Writer};
 use api::annotations::INGESTOR_UID;
 use base::{BUCKETS, IngestorUid, LogId, Millis, RecordId, time::Clock};
-use ops::kube::{
-    failure::{Cause, Failure, Verb},
-    observations::Aging,
-};
+use ops::kube::failure::{Cause, Failure, Verb};
 use pacing::limiter::Limiter;
+use resources::observations::Aging;
 
 use self::due::{Due, due};
 

@@ -27,9 +27,9 @@ use controllers::{Context, sources::Sources};
 use journal::Source;
 use ops::{
     admin::fleet::StoredObservations,
-    kube::observations::Observations,
     ready::{Gate, Readiness},
 };
+use resources::observations::Observations;
 
 use super::{
     closed::Closed,

@@ -14,12 +14,10 @@ use api::{
 };
 use base::{Letter, time::Clock};
 use ops::{
-    kube::{
-        failure::{Cause, Failure, Verb},
-        observations::{Observations, Stored},
-    },
+    kube::failure::{Cause, Failure, Verb},
     telemetry::context,
 };
+use resources::observations::{Observations, Stored};
 
 use super::{
     metrics::Metrics,

@@ -10,7 +10,7 @@
 //! use base::time::{Clock, SystemClock};
 //! use feed::{Feed, Following, Initial, Progress, Scope, Standing};
 //! use zen_fabric_informer::Informer;
-//! use ops::kube::objects::{Objects, Which};
+//! use resources::objects::{Objects, Which};
 //!
 //! # async fn handle(_: feed::Object) -> Result<(), String> { Ok(()) }
 //! # async fn follow(client: kube::Client, stored: Progress) {
@@ -55,10 +55,8 @@ use kube::client::Body;
 use tracing::debug;
 
 use self::shared::Reader;
-use ops::kube::{
-    lines::Lines,
-    objects::{Answer, Objects},
-};
+use ops::kube::lines::Lines;
+use resources::objects::{Answer, Objects};
 
 /// Follows the Kubernetes objects of one kind. Its [`Feed`] decides what to request from the API server; the
 /// informer sends the requests, and passes the answers to the feed.

@@ -11,7 +11,8 @@ use kube::client::Body;
 use tokio::sync::watch;
 
 use super::{Heard, read};
-use ops::kube::{lines::Lines, objects::Objects};
+use ops::kube::lines::Lines;
+use resources::objects::Objects;
 
 /// Minimum time that a watch must still stay open for another informer to read it. When a watch ends without a change,
 /// its reader takes for granted that it was told of all that had changed before it began to read.

@@ -19,11 +19,8 @@ use api::{
 use base::time::SystemClock;
 use command::{Environment, Exit, Failure, Streams, cluster::list, reach::in_reach};
 use engine::status::waiting::WRITTEN;
-use ops::kube::{
-    FIELD_MANAGER, date,
-    failure::Failure as Refused,
-    status::{self, Target},
-};
+use ops::kube::{FIELD_MANAGER, date, failure::Failure as Refused};
+use resources::status::{self, Target};
 
 /// Time for which a gateway must have been missing before the user can give up the events in its journal. In the
 /// first five minutes ([`WRITTEN`]), cores may still write into the statuses of Ingestors how many events wait in

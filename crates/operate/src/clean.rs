@@ -17,10 +17,8 @@ use base::{
 };
 use command::{Environment, Exit, Failure, Streams, cluster::escaped, reach::in_reach};
 use engine::retention::due::window_is_open;
-use ops::kube::{
-    failure::Failure as Refused,
-    observations::{Aging, Observations, Page},
-};
+use ops::kube::failure::Failure as Refused;
+use resources::observations::{Aging, Observations, Page};
 
 /// Number of Observations on one page of a list.
 const PAGE: u32 = 500;

@@ -1,4 +1,4 @@
-//! Calls the Kubernetes API: with one client, one way to make a call, and one writer for each kind.
+//! Calls the Kubernetes API: with one client, and one way to make a call.
 //!
 //! The client's own retry is off and every failure comes back as a [`failure::Failure`] with the
 //! server's code, reason and `Retry-After`: what a failure means is decided in one place, the
@@ -11,11 +11,6 @@ pub mod date;
 pub mod failure;
 pub mod fence;
 pub mod lines;
-pub mod logs;
-pub mod objects;
-pub mod observations;
-pub mod status;
-pub mod target;
 pub mod trouble;
 pub mod waits;
 

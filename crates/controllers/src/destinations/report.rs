@@ -14,11 +14,8 @@ use super::{
 };
 use crate::conditions::Says;
 use api::{Destination, DestinationStatus, Owner};
-use ops::kube::{
-    call,
-    failure::Failure,
-    status::{Target, replace},
-};
+use ops::kube::{call, failure::Failure};
+use resources::status::{Target, replace};
 
 /// Time limit for writing a Destination's status a last time when this core stops sending for the Destination.
 const LAST_WRITE: Duration = Duration::from_secs(2);

@@ -37,11 +37,8 @@ use journal::{
     batch::NotTaken,
     outgoing::{Answer, NotSent, Sending},
 };
-use ops::kube::{
-    accounts, call,
-    failure::Failure,
-    objects::{self, Objects, Which},
-};
+use ops::kube::{accounts, call, failure::Failure};
+use resources::objects::{self, Objects, Which};
 
 /// Longest time between an Observation's creation timestamp and its appearance in a list of the API server.
 /// Validating webhooks hold a write for 30 s at most.

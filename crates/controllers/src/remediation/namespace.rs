@@ -12,12 +12,14 @@ use base::{IngestorUid, Millis};
 use ops::kube::{
     call::{self, Call},
     failure::Verb,
-    status::{Target, replace},
-    target::Remediator,
 };
 use remedy::{
     Refusal,
     steps::{Step, later, next, reason_to_wait, why_ended},
+};
+use resources::{
+    status::{Target, replace},
+    target::Remediator,
 };
 
 /// How long a remediation waits before a step that lacks something: a right, a policy, or this core's permission to

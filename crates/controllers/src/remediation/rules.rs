@@ -27,12 +27,14 @@ use ops::kube::{
     FIELD_MANAGER,
     call::{self, Call},
     failure::{Failure, Verb},
-    objects::{Objects, Which},
-    status::{Target, replace},
 };
 use remedy::{
     rules::{self, Rule},
     steps::later,
+};
+use resources::{
+    objects::{Objects, Which},
+    status::{Target, replace},
 };
 
 /// How often a rule's status is written while it creates no remediation. The status has the `resourceVersion` from

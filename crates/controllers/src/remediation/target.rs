@@ -13,9 +13,9 @@ use base::Millis;
 use ops::kube::{
     failure::Failure,
     fence::{self, Approvals},
-    target::{ACCOUNT, Found},
 };
 use remedy::{Refusal, plan, verify};
+use resources::target::{ACCOUNT, Found};
 
 /// How long a remediation waits after a failed call to the API server, if no answer says how long.
 const AGAIN: Duration = Duration::from_secs(5);

@@ -9,10 +9,8 @@ use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::Futures
 use kube::client::Body;
 
 use super::cursor;
-use ops::kube::{
-    lines::{self, Lines},
-    logs::Logs as Reader,
-};
+use ops::kube::lines::{self, Lines};
+use resources::logs::Logs as Reader;
 
 /// Result of opening, reading or checking the log of a container.
 pub(super) enum LogEvent {

@@ -26,8 +26,8 @@ use base::{
 };
 use informer::{Heard, Informer};
 use journal::batch::{NotTaken, Sourced, Taken};
-use ops::kube::{
-    accounts,
+use ops::kube::accounts;
+use resources::{
     logs::Logs as Reader,
     objects::{Answer, Objects, Which},
 };

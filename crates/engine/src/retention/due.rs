@@ -8,7 +8,7 @@ use api::{
     observation::Applied,
 };
 use base::{LogId, Millis, Position, RecordId};
-use ops::kube::observations::Aging;
+use resources::observations::Aging;
 
 /// Time after the end of an Observation's deduplication window, in milliseconds, from which no journal gets an
 /// event of that window any more. The window counts the time when a gateway accepted the event: it stores the event

@@ -194,7 +194,7 @@ async fn exchange(
 
 /// Sends a request, and impersonates the first of these users who may do it, if any are given. Returns whatever the
 /// server answers, with the body unread.
-pub(super) async fn begin(
+pub async fn begin(
     client: &Client,
     call: &Call,
     users: &[String],
@@ -237,13 +237,13 @@ async fn begin_as(
 }
 
 /// Reads the rest of the body of an API server's answer.
-pub(super) async fn read(body: Body) -> Result<Bytes, Cause> {
+async fn read(body: Body) -> Result<Bytes, Cause> {
     let body = body.collect().await.map_err(unreachable)?;
     Ok(body.to_bytes())
 }
 
 /// Reads the rest of the body of an API server's answer. Returns `None` if it is longer than `most` bytes.
-pub(super) async fn read_within(mut body: Body, most: usize) -> Result<Option<Bytes>, Cause> {
+pub async fn read_within(mut body: Body, most: usize) -> Result<Option<Bytes>, Cause> {
     let mut whole = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(unreachable)?.into_data() else {
@@ -292,7 +292,8 @@ fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
-pub(super) fn retry_after(headers: &HeaderMap) -> Option<u64> {
+/// Returns the seconds in an answer's header `Retry-After`.
+pub fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let value = headers.get(header::RETRY_AFTER)?;
     value.to_str().ok()?.trim().parse().ok()
 }

@@ -14,11 +14,9 @@ use crate::{
 };
 use api::{Observation, rule::RunJob};
 use base::Millis;
-use ops::kube::{
-    failure::{Cause, Failure},
-    target::ACCOUNT,
-};
+use ops::kube::failure::{Cause, Failure};
 use remedy::{Refusal, jobs, steps::later};
+use resources::target::ACCOUNT;
 
 /// How long an Observation waits for something that only people can do, such as granting a right.
 const NEEDS: Duration = Duration::from_secs(10);

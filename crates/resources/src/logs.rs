@@ -7,7 +7,7 @@ use http::StatusCode;
 use jiff::Timestamp;
 use kube::{Client, client::Body};
 
-use super::{
+use ops::kube::{
     call::{self, Call, percent},
     failure::{Cause, Verb},
     lines::Lines,

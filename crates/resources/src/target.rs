@@ -6,13 +6,13 @@ use kube::Client;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{
+use api::{annotations::RULE_LABEL, remediation};
+use ops::kube::{
     FIELD_MANAGER,
     accounts::{self, CoreAccount},
     call::{self, Call, JSON, MERGE_PATCH},
     failure::{Cause, Failure, Verb},
 };
-use api::{annotations::RULE_LABEL, remediation};
 
 /// Name of the service account that remediations use to change objects. Each namespace has its own, and its rights
 /// decide what remediations may change there.

@@ -6,7 +6,7 @@ use http::{HeaderMap, Response, StatusCode};
 use kube::{Client, client::Body, core::Status};
 use serde::Deserialize;
 
-use super::{
+use ops::kube::{
     call::{self, Call, TIME_LIMIT, percent},
     failure::{Cause, Verb},
     lines::Lines,

@@ -15,7 +15,7 @@ use serde_json::json;
 use api::{Ingestor, Observation, observation::Applied};
 use base::Millis;
 
-use super::{
+use ops::kube::{
     FIELD_MANAGER,
     call::{self, Call, percent},
     failure::{Failure, Verb},

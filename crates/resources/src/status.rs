@@ -15,7 +15,7 @@ use api::{
     ingestor::{Followed, Waiting},
 };
 
-use super::{
+use ops::kube::{
     FIELD_MANAGER,
     call::{self, Call, MERGE_PATCH},
     failure::{Failure, Verb},

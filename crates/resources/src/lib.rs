@@ -1,0 +1,10 @@
+//! Reads and writes the Kubernetes objects that cores work on, with one module for each use. All calls go through
+//! [`ops::kube::call`].
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod logs;
+pub mod objects;
+pub mod observations;
+pub mod status;
+pub mod target;
