@@ -50,6 +50,13 @@ const CRATES: [(&str, &str); 5] = [
     ("zen_fabric::", "zen_fabric_"),
 ];
 
+/// Crates whose log lines a filter also selects if it names the module or crate that offers their work.
+const PARTS: [(&str, &str); 3] = [
+    ("zen_fabric_engine", "zen_fabric_controllers"),
+    ("zen_fabric_ops::kube", "zen_fabric_resources"),
+    ("zen_fabric_ops=", "zen_fabric_resources="),
+];
+
 /// The receiver of the process's spans and log events, which writes or sends them.
 type Sink = Box<dyn Subscriber + Send + Sync>;
 
@@ -109,8 +116,11 @@ impl Telemetry {
         let crates = CRATES.iter().fold(named.clone(), |filter, (module, name)| {
             filter.replace(module, name)
         });
+        let parts = PARTS.iter().fold(crates.clone(), |filter, (whole, part)| {
+            filter.replace(whole, part)
+        });
         let filter = EnvFilter::builder()
-            .parse(format!("{TWICE}=off,{named},{crates},{TRACES}=off"))
+            .parse(format!("{TWICE}=off,{named},{crates},{parts},{TRACES}=off"))
             .map_err(Error::Filter)?;
         let provider = provider(config)?;
         let subscriber: Sink = match &provider {

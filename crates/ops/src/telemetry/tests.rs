@@ -84,7 +84,9 @@ fn json_lines_are_one_object_each() {
 #[test]
 fn a_filter_names_modules_of_the_library() {
     let mut filtered = config(config::LogFormat::Human);
-    filtered.log_filter = "info,zen_fabric::gateway=debug,zen_fabric::kube=warn".to_owned();
+    filtered.log_filter =
+        "info,zen_fabric::gateway=debug,zen_fabric::kube=warn,zen_fabric::engine::sources=debug"
+            .to_owned();
     let lines = Lines::default();
     let writer = lines.clone();
     let (subscriber, _telemetry) = Telemetry::build(&filtered, move || writer.clone()).unwrap();
@@ -93,10 +95,20 @@ fn a_filter_names_modules_of_the_library() {
         debug!(target: "zen_fabric_engine::worker", "fetched");
         info!(target: "zen_fabric_ops::kube::call", "called");
         info!(target: "zen_fabric_ops::admin", "listening");
+        info!(target: "zen_fabric_resources::status", "patched");
+        debug!(target: "zen_fabric_controllers::sources::run", "followed");
     });
     let text = lines.text();
-    let has = ["refused", "fetched", "called", "listening"].map(|line| text.contains(line));
-    assert_eq!(has, [true, false, false, true], "{text}");
+    let has = [
+        "refused",
+        "fetched",
+        "called",
+        "listening",
+        "patched",
+        "followed",
+    ]
+    .map(|line| text.contains(line));
+    assert_eq!(has, [true, false, false, true, false, true], "{text}");
 }
 
 #[test]
