@@ -1,7 +1,7 @@
-//! Creates the conditions of kinds that have only `Accepted` and `Ready`, such as Destinations. It does no I/O.
+//! Creates the conditions of statuses, and converts the times in them. It does no I/O.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
 use api::condition::ConditionType;
 use base::Millis;
@@ -12,6 +12,18 @@ pub const LONGEST_MESSAGE: usize = 4_096;
 /// Rounds a time down to the second, as the Kubernetes API writes times.
 pub fn time(at: Millis) -> Timestamp {
     Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
+}
+
+/// Parses a time in a status.
+pub fn parse_time(text: &str) -> Option<Millis> {
+    let time: Timestamp = text.parse().ok()?;
+    Some(Millis(time.as_millisecond()))
+}
+
+/// Returns when an object was created; 1970 if its metadata don't say so.
+pub(crate) fn created_at(meta: &ObjectMeta) -> Millis {
+    let created = meta.creation_timestamp.as_ref();
+    Millis(created.map_or(0, |at| at.0.as_millisecond()))
 }
 
 /// Status, reason and message of a Kubernetes condition.

@@ -13,6 +13,7 @@ mod gateway_choice;
 pub mod ingestors;
 mod loops;
 pub mod notification;
+mod observations;
 pub mod remediation;
 pub mod rights;
 pub mod sources;

@@ -105,6 +105,28 @@ where
     send(client, target, &patch).await
 }
 
+/// Replaces a status as [`replace`] does. If the object has changed meanwhile, returns its current version instead.
+///
+/// # Errors
+/// The API server refuses the write for another reason, or the object can't be read.
+pub async fn replace_or_get<K, S>(
+    client: &Client,
+    target: &Target,
+    owner: &Owner,
+    statuses: (Option<&S>, &S),
+) -> Result<K, Failure>
+where
+    K: Resource<DynamicType = ()> + DeserializeOwned,
+    S: Serialize,
+{
+    match replace(client, target, owner, statuses).await {
+        Err(failure) if failure.cause.code() == Some(409) => {
+            call::get(client, Some(&target.namespace), &target.name).await
+        }
+        written => written,
+    }
+}
+
 /// Returns the merge patch that turns the status `before` into `after`. Fields that are absent from `after` are
 /// `null` in it, so that they are removed.
 fn instead(before: &Value, after: Value) -> Value {

@@ -14,8 +14,8 @@ use super::{
 };
 use crate::conditions::Says;
 use api::{Destination, DestinationStatus, Owner};
-use ops::kube::{call, failure::Failure};
-use resources::status::{Target, replace};
+use ops::kube::failure::Failure;
+use resources::status::{Target, replace_or_get};
 
 /// Time limit for writing a Destination's status a last time when this core stops sending for the Destination.
 const LAST_WRITE: Duration = Duration::from_secs(2);
@@ -96,12 +96,7 @@ async fn write(
 ) -> Result<Destination, Failure> {
     let target = Target::of(&stored.metadata);
     let statuses = (stored.status.as_ref(), &status);
-    match replace(&client, &target, &owner, statuses).await {
-        Err(failure) if failure.cause.code() == Some(409) => {
-            call::get(&client, Some(&target.namespace), &target.name).await
-        }
-        written => written,
-    }
+    replace_or_get(&client, &target, &owner, statuses).await
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.

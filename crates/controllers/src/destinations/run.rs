@@ -10,7 +10,7 @@ use ::delivery::{
     Choice, Item, Outbox, Rejection, Rules, Way,
     answer::{Verdict, postponed, verdict, wait},
 };
-use ::feed::{Change, Feed, Following, Initial, Now, Place, Scope, Trouble};
+use ::feed::{Place, Scope, Trouble};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,9 @@ use super::{
     metrics::Name,
     status::{Reached, SendingState},
 };
-use crate::{Context, conditions::Says, gateway_choice::GatewayChoice, sources::ACCOUNT};
+use crate::{
+    Context, conditions::Says, gateway_choice::GatewayChoice, observations, sources::ACCOUNT,
+};
 use api::{
     Destination, DestinationSpec,
     destination::{ANSWER, Refusals},
@@ -38,7 +40,7 @@ use journal::{
     outgoing::{Answer, NotSent, Sending},
 };
 use ops::kube::{accounts, call, failure::Failure};
-use resources::objects::{self, Objects, Which};
+use resources::objects::{self, Objects};
 
 /// Longest time between an Observation's creation timestamp and its appearance in a list of the API server.
 /// Validating webhooks hold a write for 30 s at most.
@@ -129,14 +131,8 @@ fn informer(
     let fields: Vec<String> = less
         .map(|(_, word)| format!("spec.severity!={word}"))
         .collect();
-    let which = Which {
-        group: "zen.watcher.io".to_owned(),
-        version: "v1".to_owned(),
-        resource: "observations".to_owned(),
-        namespace: (!spec.all_namespaces).then(|| namespace.to_owned()),
-        fields: fields.join(","),
-        ..Which::default()
-    };
+    let namespace_only = (!spec.all_namespaces).then(|| namespace.to_owned());
+    let which = observations::selector(namespace_only, fields.join(","));
     let (objects, scope) = if spec.all_namespaces {
         let users = accounts::users(context.core_account(), ACCOUNT, namespace);
         (
@@ -149,12 +145,7 @@ fn informer(
             Scope::Namespace,
         )
     };
-    let following = Following {
-        initial: Initial::Skip,
-        scope,
-        deletions: false,
-    };
-    let feed = Feed::new(following, known.reached.progress.clone());
+    let feed = observations::feed(scope, known.reached.progress.clone());
     Informer::new(feed, objects).sharing(watches)
 }
 
@@ -254,11 +245,7 @@ impl Run {
         if is_list {
             self.before_list.get_or_insert(self.newest);
         }
-        let heard = match heard {
-            // An Observation is sent when it is made, and not when it changes.
-            Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
-            other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
-        };
+        let heard = observations::ignore_updates(heard);
         self.informer.take(heard, now, rand::random());
         let first = match &self.informer.feed.progress().place {
             Some(Place::Within(list)) => list.first,

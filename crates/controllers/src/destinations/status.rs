@@ -5,16 +5,16 @@ use std::time::Duration;
 use ::delivery::answer::Verdict;
 use ::feed::{Place, Progress};
 
-use crate::{conditions::Says, conditions::time, sources::cursor};
+use crate::{
+    conditions::{Says, created_at, parse_time, time},
+    observations::{self, IDLE_EVERY},
+    sources::cursor,
+};
 use api::{
     Destination, DestinationStatus, condition::ConditionType, destination::Refusals,
     ingestor::Followed,
 };
 use base::{LogId, Millis};
-
-/// How often a Destination's status is updated while nothing is sent. It has the `resourceVersion` from which the
-/// next core goes on, which must stay recent: an API server forgets changes after 75 seconds.
-const IDLE_EVERY: Duration = Duration::from_mins(1);
 
 /// How often a Destination's status records which Observations were sent, while some are being sent. If the gateway
 /// and the core end at once, those sent since the last record are sent again.
@@ -59,19 +59,13 @@ pub(super) struct SendingState {
     receiver_fails: bool,
 }
 
-fn read(time: Option<&String>) -> Option<Millis> {
-    let time: jiff::Timestamp = time?.parse().ok()?;
-    Some(Millis(time.as_millisecond()))
-}
-
 impl SendingState {
     /// Reads from a Destination's status how far sending to it has come. A new Destination begins with the
     /// Observations that are made after it.
     pub(super) fn of(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
-        let made = meta.creation_timestamp.as_ref();
-        let made = Millis(made.map_or(0, |at| at.0.as_millisecond()));
+        let made = created_at(meta);
         let source = status.source.as_ref();
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
@@ -82,13 +76,9 @@ impl SendingState {
             progress.place = list.above.map(Place::After);
         }
         if progress.place.is_none() {
-            let version = meta.resource_version.as_ref();
-            let version = version.and_then(|version| version.parse().ok());
-            progress.place = version.map(Place::After);
+            progress.place = observations::position_of(meta);
             progress.time = Some(made);
         }
-        let log = source.and_then(|source| source.log.as_deref());
-        let log = log.and_then(|log| u32::from_str_radix(log, 16).ok());
         // The condition of the core before this one holds until a gateway says something else. The condition of
         // another spec doesn't.
         let ready = status.conditions.iter();
@@ -98,15 +88,21 @@ impl SendingState {
         let reason = ready.as_ref().map_or("", |ready| &ready.reason);
         Self {
             receiver_fails: FAILED.contains(&reason),
-            behind: read(source.and_then(|source| source.behind_since.as_ref())),
+            behind: source
+                .and_then(|source| source.behind_since.as_deref())
+                .and_then(parse_time),
             reached: Reached {
                 progress,
-                newest: read(status.newest.as_ref()).unwrap_or(made),
+                newest: status
+                    .newest
+                    .as_deref()
+                    .and_then(parse_time)
+                    .unwrap_or(made),
             },
             to: status.to,
             sent: status.sent,
             refused: status.refused,
-            log: log.map(LogId),
+            log: cursor::stored_log(source),
             accepted: Says::new(true, "AsExpected", "the spec is in force"),
             ready: ready
                 .unwrap_or_else(|| Says::new(false, "Pending", "no gateway has looked at it yet")),

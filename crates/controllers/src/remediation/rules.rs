@@ -8,13 +8,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Change, Feed, Following, Initial, Object, Place, Scope, Standing, Trouble};
+use ::feed::{Object, Scope, Standing, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource as _;
 use tracing::{debug, warn};
 
 use super::{remediator, target::Stop};
-use crate::{Context, conditions::Says, sources::cursor};
+use crate::{
+    Context,
+    conditions::Says,
+    observations::{self, IDLE_EVERY},
+    sources::cursor,
+};
 use api::{
     Observation, RemediationRule, RemediationRuleStatus, ZenAgentRemediation,
     annotations::INGESTOR_UID, condition::ConditionType, decision::Identity,
@@ -33,13 +38,9 @@ use remedy::{
     steps::later,
 };
 use resources::{
-    objects::{Objects, Which},
-    status::{Target, replace},
+    objects::Objects,
+    status::{Target, replace_or_get},
 };
-
-/// How often a rule's status is written while it creates no remediation. The status has the `resourceVersion` from
-/// which another core continues to read Observations; API servers forget changes after 75 seconds.
-const IDLE_EVERY: Duration = Duration::from_mins(1);
 
 /// How often a rule's status is updated if only counts have changed, such as that of the created remediations.
 const COUNTS_EVERY: Duration = Duration::from_secs(5);
@@ -127,42 +128,23 @@ pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, seen: Remediati
 /// those that are made after it.
 fn informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
-    let which = Which {
-        group: "zen.watcher.io".to_owned(),
-        version: "v1".to_owned(),
-        resource: "observations".to_owned(),
-        namespace: rule.metadata.namespace.clone(),
-        labels: String::new(),
-        fields: event_type.map_or_else(String::new, |it| format!("spec.eventType={it}")),
-    };
+    let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
+    let which = observations::selector(rule.metadata.namespace.clone(), fields);
     let source = rule
         .status
         .as_ref()
         .and_then(|status| status.source.as_ref());
     let mut progress = cursor::progress(source, OF);
     if progress.place.is_none() {
-        let version = rule.metadata.resource_version.as_ref();
-        let version = version.and_then(|version| version.parse().ok());
-        progress.place = version.map(Place::After);
+        progress.place = observations::position_of(&rule.metadata);
     }
-    let following = Following {
-        initial: Initial::Skip,
-        scope: Scope::Namespace,
-        deletions: false,
-    };
-    Informer::new(
-        Feed::new(following, progress),
-        Objects::own(context.client.clone(), which),
-    )
+    let feed = observations::feed(Scope::Namespace, progress);
+    Informer::new(feed, Objects::own(context.client.clone(), which))
 }
 
 impl Run {
     async fn heard(&mut self, heard: Heard) {
-        // Only a new Observation counts, and not one that has changed.
-        let heard = match heard {
-            Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
-            other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
-        };
+        let heard = observations::ignore_updates(heard);
         let jitter = rand::random();
         self.informer.take(heard, self.context.now(), jitter);
         if let Some(objects) = self.informer.feed.batch() {
@@ -386,13 +368,7 @@ impl Run {
         };
         let target = Target::of(&self.stored.metadata);
         let client = &self.context.client;
-        let written = match replace(client, &target, &owner, (old, &status)).await {
-            Err(failure) if failure.cause.code() == Some(409) => {
-                call::get(client, Some(&target.namespace), &target.name).await
-            }
-            written => written,
-        };
-        match written {
+        match replace_or_get(client, &target, &owner, (old, &status)).await {
             Ok(stored) => (self.stored, self.written) = (stored, now.instant),
             Err(failure) => Self::again("write its status", &failure).await,
         }

@@ -7,9 +7,8 @@ use kube::{Client, core::ObjectMeta};
 use serde_json::Value;
 
 use super::namespace::NamespaceRemediations;
-use crate::rights;
+use crate::{conditions::created_at, rights};
 use api::{ZenAgentRemediation, remediation::Change};
-use base::Millis;
 use ops::kube::{
     failure::Failure,
     fence::{self, Approvals},
@@ -203,8 +202,7 @@ pub(super) fn forbidden(failure: &Failure, grant: impl FnOnce() -> String) -> Op
 
 /// Fails unless an admission policy checks who approves a remediation, and was in force when the object was created.
 pub(super) async fn is_checked(client: &Client, meta: &ObjectMeta) -> Result<(), Stop> {
-    let made = meta.creation_timestamp.as_ref();
-    let made = Millis(made.map_or(0, |at| at.0.as_millisecond()));
+    let made = created_at(meta);
     match fence::approvals(client).await {
         Ok(Approvals::CheckedSince { since, .. }) if made >= since => Ok(()),
         Ok(Approvals::CheckedSince { .. }) => Err(Stop::Never(Refusal::new(

@@ -1,6 +1,6 @@
 //! Converts the cursor of a source to and from the fields of its Ingestor's status. It does no I/O.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::collections::BTreeMap;
 
 use feed::{
     Following, Initial, List, Missed, Place, Progress, Scope,
@@ -8,12 +8,12 @@ use feed::{
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::conditions::time;
+use crate::conditions::{parse_time, time};
 use api::{
     Ingestor,
     ingestor::{self, Followed, Gap, Informer, Inside, LastLine, Listed, LoggedLines},
 };
-use base::Millis;
+use base::{LogId, Millis};
 
 /// Returns the digest of an Ingestor's settings about the objects or logs that it follows. A stored reading
 /// position is valid only for the settings with which it was reached.
@@ -22,12 +22,9 @@ pub fn digest(source: Inside<'_>) -> String {
     // Fields in their order, and without those that have their default, so that a field that comes later
     // changes no digest.
     let text = serde_json::to_vec(&source).unwrap_or_default();
-    let mut digest = String::new();
-    for byte in Sha256::digest(&text).iter().take(8) {
-        // Writing to a String can't fail.
-        write!(digest, "{byte:02x}").ok();
-    }
-    digest
+    let digest = Sha256::digest(&text);
+    let bytes = digest.iter().take(8);
+    bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the settings of a source that change how its objects are followed.
@@ -77,10 +74,10 @@ const fn from_missed(missed: Missed) -> ingestor::Missed {
     }
 }
 
-/// Parses a time in an Ingestor's status.
-fn read(time: &str) -> Option<Millis> {
-    let time: jiff::Timestamp = time.parse().ok()?;
-    Some(Millis(time.as_millisecond()))
+/// Reads from a status to which gateway's journal a loop has last sent.
+pub(crate) fn stored_log(followed: Option<&Followed>) -> Option<LogId> {
+    let log = followed?.log.as_deref()?;
+    u32::from_str_radix(log, 16).ok().map(LogId)
 }
 
 /// Reads from an Ingestor's status how far the objects that it follows were read. The result is empty if the status
@@ -101,7 +98,7 @@ pub fn progress(followed: Option<&Followed>, of: &str) -> Progress {
     };
     Progress {
         place,
-        time: followed.time.as_deref().and_then(read),
+        time: followed.time.as_deref().and_then(parse_time),
         told: u64::try_from(followed.seen).unwrap_or_default(),
         gaps: u64::try_from(followed.gaps).unwrap_or_default(),
         gap: gap(followed),
@@ -114,15 +111,15 @@ pub fn progress(followed: Option<&Followed>, of: &str) -> Progress {
 pub fn behind(ingestor: &Ingestor, of: &str) -> Option<Millis> {
     let followed = ingestor.status.as_ref()?.source.as_ref();
     let followed = followed.filter(|followed| followed.of == of)?;
-    followed.behind_since.as_deref().and_then(read)
+    followed.behind_since.as_deref().and_then(parse_time)
 }
 
 fn gap(followed: &Followed) -> Option<feed::Gap> {
     let gap = followed.last_gap.as_ref()?;
     Some(feed::Gap {
         missed: missed(gap.missed),
-        since: read(&gap.since)?,
-        until: read(&gap.until)?,
+        since: parse_time(&gap.since)?,
+        until: parse_time(&gap.until)?,
     })
 }
 
@@ -152,7 +149,7 @@ pub fn lines(followed: Option<&Followed>, of: &str) -> Option<Lines> {
         Some((Container { pod, name }, restarts.parse().ok()?))
     });
     Some(Lines {
-        since: read(&logged.since)?,
+        since: parse_time(&logged.since)?,
         last: last.collect(),
         ended: ended.collect(),
         told: u64::try_from(followed.seen).unwrap_or_default(),

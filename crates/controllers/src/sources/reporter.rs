@@ -9,13 +9,9 @@ use feed::{Gap, Now, Progress, Standing, tails::Lines};
 use tokio_util::sync::CancellationToken;
 
 use super::{SourceState, Sources, cursor, ingestor_metrics::Fares};
-use crate::conditions::time;
+use crate::{conditions::time, observations::IDLE_EVERY};
 use api::{Ingestor, ingestor::Followed};
 use base::{IngestorUid, LogId, Millis};
-
-/// How often an Ingestor's status is updated with how far its objects or logs were read, while there are no events.
-/// An API server forgets changes after 75 seconds; the next core would have to list all objects.
-const IDLE_EVERY: Duration = Duration::from_mins(1);
 
 /// Time without a working watch after which an Ingestor's changes count as read late. A new watch opens faster.
 const BEHIND_AFTER: Duration = Duration::from_secs(5);

@@ -98,8 +98,6 @@ impl Source {
             }
         };
         let which = which(source, namespace);
-        let log = stored.and_then(|stored| stored.log.as_deref());
-        let log = log.and_then(|log| u32::from_str_radix(log, 16).ok());
         let now = context.clock.instant();
         Some(Self {
             settled,
@@ -113,7 +111,7 @@ impl Source {
             ),
             informer: Informer::new(feed, Objects::new(client, which, users)),
             logs,
-            choice: GatewayChoice::new(uid.clone(), log.map(LogId)),
+            choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
             appending: None,
             waiting: None,
             read: None,

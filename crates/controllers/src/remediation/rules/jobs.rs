@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{LOOK_EVERY, OLDEST, Run, Stop};
 use crate::{
-    conditions::Says,
+    conditions::{Says, created_at},
     remediation::{
         remediator,
         target::{forbidden, is_checked},
@@ -13,7 +13,6 @@ use crate::{
     rights,
 };
 use api::{Observation, rule::RunJob};
-use base::Millis;
 use ops::kube::failure::{Cause, Failure};
 use remedy::{Refusal, jobs, steps::later};
 use resources::target::ACCOUNT;
@@ -31,8 +30,7 @@ impl Run {
     /// Starts the Job for an Observation as soon as that is possible, or counts the Observation as passed over after
     /// a day. Meanwhile the status says what is missing.
     pub(super) async fn start(&mut self, observation: &Observation, cron_job: &str, run: &RunJob) {
-        let made = observation.metadata.creation_timestamp.as_ref();
-        let made = Millis(made.map_or(0, |at| at.0.as_millisecond()));
+        let made = created_at(&observation.metadata);
         let mut pause = COUNTS.0;
         while later(made, OLDEST) >= self.context.now().wall {
             let (says, wait) = match self.start_now(observation, cron_job, run).await {

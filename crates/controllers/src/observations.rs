@@ -1,0 +1,50 @@
+//! Holds what the loops of Destinations and of remediation rules have in common: they follow new Observations, and
+//! keep their position in their object's status.
+
+use std::time::Duration;
+
+use feed::{Change, Feed, Following, Initial, Place, Progress, Scope};
+use informer::Heard;
+use kube::core::ObjectMeta;
+use resources::objects::Which;
+
+/// How often a status is written while nothing happens. It has the `resourceVersion` from which the next core goes
+/// on, which must stay recent: an API server forgets changes after 75 seconds.
+pub(crate) const IDLE_EVERY: Duration = Duration::from_mins(1);
+
+/// Selects the Observations that match a field selector, in one namespace or in all.
+pub(crate) fn selector(namespace: Option<String>, fields: String) -> Which {
+    Which {
+        group: "zen.watcher.io".to_owned(),
+        version: "v1".to_owned(),
+        resource: "observations".to_owned(),
+        namespace,
+        labels: String::new(),
+        fields,
+    }
+}
+
+/// Creates a feed of the Observations after `progress`.
+pub(crate) fn feed(scope: Scope, progress: Progress) -> Feed {
+    let following = Following {
+        initial: Initial::Skip,
+        scope,
+        deletions: false,
+    };
+    Feed::new(following, progress)
+}
+
+/// Returns the position of an object's last change. A new loop begins with the Observations that are made after it.
+pub(crate) fn position_of(meta: &ObjectMeta) -> Option<Place> {
+    let version = meta.resource_version.as_ref()?;
+    version.parse().ok().map(Place::After)
+}
+
+/// Turns the update of an Observation into a bookmark: an Observation counts when it is made, and not when it
+/// changes.
+pub(crate) fn ignore_updates(event: Heard) -> Heard {
+    match event {
+        Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
+        other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
+    }
+}
