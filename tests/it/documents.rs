@@ -285,7 +285,8 @@ fn troubleshooting_explains_every_reason_of_a_condition_and_of_a_dead_letter() {
 #[test]
 fn every_reason_of_a_destination_is_explained() {
     let page = fs::read_to_string(root().join("docs/destinations.md")).unwrap();
-    let reason = Regex::new(r#"(?:Says::new\(\s*\w+,\s*|held\()"([A-Z][A-Za-z]+)""#).unwrap();
+    let reason =
+        Regex::new(r#"(?:ConditionState::new\(\s*\w+,\s*|held\()"([A-Z][A-Za-z]+)""#).unwrap();
     let mut found = BTreeSet::new();
     for file in [
         "crates/controllers/src/destinations/report.rs",

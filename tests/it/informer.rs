@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use feed::{Feed, Following, Initial, Progress, Scope, Standing};
+use feed::{Feed, FeedState, Following, Initial, Progress, Scope};
 use informer::{Informer, SharedWatches};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, client::Body};
@@ -59,7 +59,7 @@ async fn each_change_comes_until_it_is_handled_and_the_next_process_goes_on_afte
     one.done(&SystemClock);
     create(&world, "second").await;
     assert_eq!(names(&mut one).await, ["second"]);
-    assert_eq!(one.feed.standing(), Standing::Follows);
+    assert_eq!(one.feed.standing(), FeedState::Follows);
     one.done(&SystemClock);
     let stored = one.feed.progress().clone();
     drop(one);

@@ -28,16 +28,16 @@ pub(crate) fn created_at(meta: &ObjectMeta) -> Millis {
 
 /// Status, reason and message of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Says {
-    pub holds: bool,
+pub struct ConditionState {
+    pub is_true: bool,
     pub reason: String,
     pub message: String,
 }
 
-impl Says {
-    pub fn new(holds: bool, reason: &str, message: impl Into<String>) -> Self {
+impl ConditionState {
+    pub fn new(is_true: bool, reason: &str, message: impl Into<String>) -> Self {
         Self {
-            holds,
+            is_true,
             reason: reason.to_owned(),
             message: message.into(),
         }
@@ -45,14 +45,14 @@ impl Says {
 
     /// Returns the Kubernetes condition. `old` are the conditions that the object has: the time of the last
     /// transition stays while the condition's status stays.
-    pub fn condition(
+    pub fn to_condition(
         &self,
         kind: ConditionType,
         old: &[Condition],
         generation: Option<i64>,
         now: Millis,
     ) -> Condition {
-        let status = if self.holds { "True" } else { "False" };
+        let status = if self.is_true { "True" } else { "False" };
         let end = self.message.floor_char_boundary(LONGEST_MESSAGE);
         let same = old
             .iter()
@@ -75,8 +75,8 @@ mod tests {
 
     #[test]
     fn a_long_message_is_cut_since_the_api_server_would_refuse_the_status() {
-        let says = Says::new(false, "Refused", "ä".repeat(40_000));
-        let condition = says.condition(ConditionType::Ready, &[], None, Millis(0));
+        let says = ConditionState::new(false, "Refused", "ä".repeat(40_000));
+        let condition = says.to_condition(ConditionType::Ready, &[], None, Millis(0));
         assert_eq!(condition.message.len(), LONGEST_MESSAGE);
     }
 }

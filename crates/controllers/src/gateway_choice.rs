@@ -21,18 +21,18 @@ use journal::{
 
 /// How long to wait for the gateway that has an Ingestor's objects or log lines so far, before another one gets
 /// them. After a broken connection or the start of this core, it takes less than that to reach the gateway.
-const PATIENCE: Duration = Duration::from_secs(10);
+const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 
 /// How long to send no objects or log lines to a gateway that is stopping, or whose release is too old for them.
-const LEFT_ALONE: Duration = Duration::from_secs(30);
+const AVOID_FOR: Duration = Duration::from_secs(30);
 
 /// How long a journal recognises a Kubernetes object that it gets again in the same version. A core that was away
 /// for a weekend continues from where it had stopped reading.
-const KNOWN_FOR: Duration = Duration::from_hours(7 * 24);
+const OBJECT_KEY_WINDOW: Duration = Duration::from_hours(7 * 24);
 
 /// How long a journal recognises a repeated log line. That is short, since there may be a thousand lines a second.
 /// A core that takes over repeats only those of the last seconds.
-const LINE_KNOWN_FOR: Duration = Duration::from_mins(10);
+const LINE_KEY_WINDOW: Duration = Duration::from_mins(10);
 
 /// Name of the header that marks the event of a deleted Kubernetes object.
 const CHANGE: &str = "change";
@@ -43,11 +43,11 @@ pub(crate) struct GatewayChoice {
     /// Id of the journal that has the Ingestor's objects or log lines so far; `None`: no journal has any.
     log: Option<LogId>,
     /// Since when the journal in `log` can't be reached.
-    away: Option<Instant>,
+    unreachable_since: Option<Instant>,
     /// Gateways that accept no objects or log lines at present, and until when not to ask them.
-    left_alone: HashMap<LogId, Instant>,
+    avoided: HashMap<LogId, Instant>,
     /// Whether the last gateway that refused objects or log lines is of a release that is too old for them.
-    old: bool,
+    is_too_old: bool,
 }
 
 impl GatewayChoice {
@@ -55,9 +55,9 @@ impl GatewayChoice {
         Self {
             uid,
             log,
-            away: None,
-            left_alone: HashMap::new(),
-            old: false,
+            unreachable_since: None,
+            avoided: HashMap::new(),
+            is_too_old: false,
         }
     }
 
@@ -74,41 +74,47 @@ impl GatewayChoice {
         may_move: impl FnOnce() -> bool,
     ) -> Result<Arc<dyn Gateway>, Trouble> {
         let now = context.clock.instant();
-        self.left_alone.retain(|_, until| *until > now);
-        let mut there = context.ownership.gateways(Bucket::of(&self.uid));
-        there.retain(|gateway| !self.left_alone.contains_key(&gateway.log()));
-        if let Some(same) = there.iter().find(|it| Some(it.log()) == self.log) {
-            self.away = None;
+        self.avoided.retain(|_, until| *until > now);
+        let mut candidates = context.ownership.gateways(Bucket::of(&self.uid));
+        candidates.retain(|gateway| !self.avoided.contains_key(&gateway.log()));
+        if let Some(same) = candidates.iter().find(|it| Some(it.log()) == self.log) {
+            self.unreachable_since = None;
             return Ok(Arc::clone(same));
         }
-        there.sort_by_key(|it| names::digest(&[self.uid.0.as_bytes(), &it.log().0.to_be_bytes()]));
-        let Some(other) = there.pop() else {
-            return Err(if self.old {
+        candidates
+            .sort_by_key(|it| names::digest(&[self.uid.0.as_bytes(), &it.log().0.to_be_bytes()]));
+        let Some(other) = candidates.pop() else {
+            return Err(if self.is_too_old {
                 Trouble::OldGateway(NotTaken::Unsupported.to_string())
             } else {
                 Trouble::NoGateway("no gateway that can be reached accepts events".to_owned())
             });
         };
         if self.log.is_some() {
-            let since = *self.away.get_or_insert(now);
-            let waits = now.saturating_duration_since(since) < PATIENCE;
+            let since = *self.unreachable_since.get_or_insert(now);
+            let waits = now.saturating_duration_since(since) < FAILOVER_AFTER;
             if waits || !may_move() {
                 let why = "the gateway that has the source's events can't be reached";
                 return Err(Trouble::NoGateway(why.to_owned()));
             }
         }
-        (self.log, self.away) = (Some(other.log()), None);
+        (self.log, self.unreachable_since) = (Some(other.log()), None);
         Ok(other)
     }
 
     /// Processes a journal's refusal of the source's events, and returns what the source has to wait for.
-    pub(crate) fn refused(&mut self, context: &Context, log: LogId, error: &NotTaken) -> Trouble {
-        let until = context.clock.instant() + LEFT_ALONE;
-        self.old = matches!(error, NotTaken::Unsupported);
+    pub(crate) fn on_rejection(
+        &mut self,
+        context: &Context,
+        log: LogId,
+        error: &NotTaken,
+    ) -> Trouble {
+        let until = context.clock.instant() + AVOID_FOR;
+        self.is_too_old = matches!(error, NotTaken::Unsupported);
         match error {
             NotTaken::Unsupported | NotTaken::Closing => {
-                self.left_alone.insert(log, until);
-                if self.old {
+                self.avoided.insert(log, until);
+                if self.is_too_old {
                     // It has none of the events.
                     self.log = None;
                     return Trouble::OldGateway(error.to_string());
@@ -138,7 +144,7 @@ pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: 
     }
 }
 
-/// Sends objects or log lines to a journal as events of an Ingestor, with this core's epoch (fencing token).
+/// Sends objects or log lines to a journal as events of an Ingestor, with this core's epoch.
 pub(crate) async fn append(
     context: &Context,
     gateway: &dyn Gateway,
@@ -160,15 +166,21 @@ pub(crate) async fn append(
 }
 
 /// Returns the event that a version of a Kubernetes object becomes.
-pub(crate) fn object(uid: &IngestorUid, object: Object) -> Sourced {
+pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
     let change = object.gone.then(|| (CHANGE.into(), "deleted".into()));
     let kind = ("content-type".into(), "application/json".into());
     let headers = std::iter::once(kind).chain(change);
-    event(uid, object.id(), KNOWN_FOR, headers.collect(), object.body)
+    event(
+        uid,
+        object.id(),
+        OBJECT_KEY_WINDOW,
+        headers.collect(),
+        object.body,
+    )
 }
 
 /// Returns the event that a line of a container's log becomes.
-pub(crate) fn line(uid: &IngestorUid, line: Line) -> Sourced {
+pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     let id = line.id();
     let time = cursor::nanos(line.mark.nanos);
     let mut headers = vec![
@@ -180,7 +192,7 @@ pub(crate) fn line(uid: &IngestorUid, line: Line) -> Sourced {
     if line.is_cut {
         headers.push(("cut".into(), "true".into()));
     }
-    event(uid, id, LINE_KNOWN_FOR, headers, line.text)
+    event(uid, id, LINE_KEY_WINDOW, headers, line.text)
 }
 
 fn event(

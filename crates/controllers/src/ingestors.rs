@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::warn;
 
-use self::index::KnownIngestors;
+use self::index::IngestorIndex;
 use api::{Ingestor, paths::Owner};
 use base::{Bucket, IngestorUid};
 use journal::changes::{Cursor, Since};
@@ -24,13 +24,13 @@ use journal::changes::{Cursor, Since};
 /// Cache of the Ingestors that the watch has shown. Readers never wait for the watch.
 #[derive(Debug)]
 pub struct Ingestors {
-    index: RwLock<Index>,
+    index: RwLock<Cache>,
     version: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Index {
-    known: KnownIngestors,
+struct Cache {
+    known: IngestorIndex,
     /// Ingestors of a list that is being received. They replace the known ones when the list is complete.
     listing: Option<BTreeMap<IngestorUid, Arc<Ingestor>>>,
     /// UIDs of all Ingestors in the list that is being received, also of those whose fields can't be parsed.
@@ -92,7 +92,7 @@ impl Ingestors {
         })
     }
 
-    /// Returns the Ingestors that belong to some buckets (shards), bucket by bucket.
+    /// Returns the Ingestors that belong to some buckets, bucket by bucket.
     #[must_use]
     pub fn of_buckets(&self, buckets: &BTreeSet<Bucket>) -> Vec<IngestorUid> {
         self.read(|index| index.known.of_buckets(buckets).cloned().collect())
@@ -122,12 +122,12 @@ impl Ingestors {
         self.version.subscribe()
     }
 
-    fn read<T>(&self, look: impl FnOnce(&Index) -> T) -> T {
+    fn read<T>(&self, look: impl FnOnce(&Cache) -> T) -> T {
         look(&self.index.read())
     }
 }
 
-impl Index {
+impl Cache {
     fn apply(&mut self, event: Event<DeserializeGuard<Ingestor>>) -> Vec<IngestorUid> {
         match event {
             Event::Init => {
@@ -139,7 +139,7 @@ impl Index {
                 self.put(object);
                 Vec::new()
             }
-            Event::InitDone => self.listed_all(),
+            Event::InitDone => self.finish_list(),
             Event::Apply(object) => self.put(object).into_iter().collect(),
             Event::Delete(object) => {
                 let uid = match object.0 {
@@ -183,7 +183,7 @@ impl Index {
         }
     }
 
-    fn listed_all(&mut self) -> Vec<IngestorUid> {
+    fn finish_list(&mut self) -> Vec<IngestorUid> {
         self.complete = true;
         let Some(listing) = self.listing.take() else {
             return Vec::new();

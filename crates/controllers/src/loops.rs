@@ -13,7 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use base::tasks::Tasks;
 
 /// Minimum time between two starts of a loop that has panicked.
-const AGAIN_AFTER: Duration = Duration::from_secs(10);
+const RESTART_AFTER: Duration = Duration::from_secs(10);
 
 /// The loops that run, by the objects that they work on. They stop when this value is dropped.
 pub(crate) struct Loops<K, V> {
@@ -106,7 +106,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
         let is_due = |running: &Running<V>| {
             let age = now.saturating_duration_since(running.since);
-            running.ended.is_cancelled() && age >= AGAIN_AFTER
+            running.ended.is_cancelled() && age >= RESTART_AFTER
         };
         let ended = self.running.extract_if(|_, running| is_due(running));
         ended.map(|(key, _)| key).collect()
@@ -139,7 +139,7 @@ mod tests {
         loops.start("b", 1, now, |stop, _| async move { stop.cancelled().await });
         loops.running["a"].ended.cancelled().await;
         assert!(loops.take_ended(now).is_empty());
-        assert_eq!(loops.take_ended(now + AGAIN_AFTER), ["a"]);
+        assert_eq!(loops.take_ended(now + RESTART_AFTER), ["a"]);
         assert_eq!(loops.version(&"b"), Some(&1));
     }
 

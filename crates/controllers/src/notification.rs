@@ -11,7 +11,7 @@ use ops::kube::failure::Failure;
 use resources::observations::Observations;
 
 /// TTL of these Observations, in seconds: as long as a finished remediation is kept.
-pub const KEPT: u32 = 7 * 24 * 3_600;
+pub const TTL_SECONDS: u32 = 7 * 24 * 3_600;
 
 /// Creates an Observation about an object, unless that was done before under the same `id`.
 ///

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use feed::{Change, Feed, Following, Initial, Place, Progress, Scope};
-use informer::Heard;
+use feed::{Feed, Following, Initial, Progress, Scope, WatchEvent, WatchPosition};
+use informer::InformerEvent;
 use kube::core::ObjectMeta;
 use resources::objects::Which;
 
@@ -35,16 +35,21 @@ pub(crate) fn feed(scope: Scope, progress: Progress) -> Feed {
 }
 
 /// Returns the position of an object's last change. A new loop begins with the Observations that are made after it.
-pub(crate) fn position_of(meta: &ObjectMeta) -> Option<Place> {
+pub(crate) fn position_of(meta: &ObjectMeta) -> Option<WatchPosition> {
     let version = meta.resource_version.as_ref()?;
-    version.parse().ok().map(Place::After)
+    version.parse().ok().map(WatchPosition::After)
 }
 
 /// Turns the update of an Observation into a bookmark: an Observation counts when it is made, and not when it
 /// changes.
-pub(crate) fn ignore_updates(event: Heard) -> Heard {
+pub(crate) fn ignore_updates(event: InformerEvent) -> InformerEvent {
     match event {
-        Heard::Change(Change::Put(object)) => Heard::Change(Change::Bookmark(object.version)),
-        other @ (Heard::Answer(_) | Heard::Change(_) | Heard::End | Heard::Failed(_)) => other,
+        InformerEvent::Change(WatchEvent::Put(object)) => {
+            InformerEvent::Change(WatchEvent::Bookmark(object.version))
+        }
+        other @ (InformerEvent::Answer(_)
+        | InformerEvent::Change(_)
+        | InformerEvent::End
+        | InformerEvent::Failed(_)) => other,
     }
 }

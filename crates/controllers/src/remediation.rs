@@ -51,7 +51,7 @@ use ops::kube::{
 use resources::target::Remediator;
 
 /// How often a core that lacks the right to read remediations checks whether it has been granted.
-const OFF: Duration = Duration::from_secs(10);
+const DISABLED_RETRY: Duration = Duration::from_secs(10);
 
 /// Returns the client that reads and changes objects with the rights of a namespace.
 fn remediator(context: &Context, namespace: String) -> Remediator {
@@ -59,9 +59,9 @@ fn remediator(context: &Context, namespace: String) -> Remediator {
     Remediator::new(context.client.clone(), namespace, core)
 }
 
-/// Job of one of this core's background tasks for remediations.
+/// Identifies a loop by its job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Work {
+enum LoopKey {
     /// Carries out the `ZenAgentRemediation`s of this namespace.
     Namespace(String),
     /// Creates remediations as one `RemediationRule` says. The values are the rule's namespace, UID (in the type of
@@ -73,10 +73,10 @@ struct Manager {
     context: Arc<Context>,
     /// The background tasks that the remediations and rules of the whole cluster need. This core runs those of
     /// namespaces whose bucket it owns. If a task applies a `RemediationRule`, the rule is the value.
-    all: HashMap<Work, Option<RemediationRule>>,
+    all: HashMap<LoopKey, Option<RemediationRule>>,
     /// The tasks of this core, with the UID of the Namespace (in the type of Ingestors' UIDs). A Namespace that is
     /// created again gets another one.
-    loops: Loops<Work, IngestorUid>,
+    loops: Loops<LoopKey, IngestorUid>,
 }
 
 type Meta = PartialObjectMeta<ZenAgentRemediation>;
@@ -91,14 +91,14 @@ pub async fn manage(context: Arc<Context>) {
     let api: Api<Meta> = Api::all(context.client.clone());
     let watching = watcher(api, client::watching()).modify(strip);
     let watching = watching.backoff(Waits::default()).reflect(writer);
-    let watching = watching.map(|event| event.map(|event| changed(&event)));
-    let watching = steady(watching, &context);
+    let watching = watching.map(|event| event.map(|event| changed_namespace(&event)));
+    let watching = retry_on_error(watching, &context);
     let (rules, writer) = reflector::store();
     let api: Api<Rule> = Api::all(context.client.clone());
     let others = watcher(api, client::watching()).backoff(Waits::default());
     let others = others.reflect(writer);
-    let others = others.map(|event| event.map(|_| Changed::Rules));
-    let others = steady(others, &context);
+    let others = others.map(|event| event.map(|_| WatchUpdate::Rules));
+    let others = retry_on_error(others, &context);
     let mut watching = pin!(stream::select(watching, others));
     let mut manager = Manager {
         loops: Loops::new("engine: remediations", context.tasks.clone(), &context.stop),
@@ -107,68 +107,71 @@ pub async fn manage(context: Arc<Context>) {
     };
     while let ControlFlow::Continue(event) = context.next_resync(watching.next()).await {
         if event.is_some() {
-            manager.all = all(&remediations.state(), &rules.state());
+            manager.all = wanted_loops(&remediations.state(), &rules.state());
         }
-        manager.look();
+        manager.reconcile();
         match event {
-            Some(Changed::Remediations(Some(namespace))) => {
-                manager.loops.wake(&Work::Namespace(namespace));
+            Some(WatchUpdate::Remediations(Some(namespace))) => {
+                manager.loops.wake(&LoopKey::Namespace(namespace));
             }
-            Some(Changed::Remediations(None)) => manager.loops.wake_all(),
-            Some(Changed::Rules) | None => {}
+            Some(WatchUpdate::Remediations(None)) => manager.loops.wake_all(),
+            Some(WatchUpdate::Rules) | None => {}
         }
     }
 }
 
 /// Change that the watch of remediations or the watch of `RemediationRule`s has reported.
-enum Changed {
+enum WatchUpdate {
     /// A remediation in this namespace has changed; `None`: in any namespace.
     Remediations(Option<String>),
     Rules,
 }
 
 /// Yields the changes that a watch reports. After an error it waits, without delaying the other watches.
-fn steady<'s>(
-    watching: impl Stream<Item = watcher::Result<Changed>> + 's,
+fn retry_on_error<'s>(
+    watching: impl Stream<Item = watcher::Result<WatchUpdate>> + 's,
     context: &'s Context,
-) -> impl Stream<Item = Changed> + 's {
+) -> impl Stream<Item = WatchUpdate> + 's {
     let mut trouble = Trouble::default();
     watching.filter_map(move |event| match event {
         Ok(changed) => ready(Some(changed)).left_future(),
         Err(error) => {
-            let wait = failed(&error, &mut trouble, context.clock.instant());
+            let wait = log_watch_error(&error, &mut trouble, context.clock.instant());
             tokio::time::sleep(wait).map(|()| None).right_future()
         }
     })
 }
 
 /// Returns the namespace of the remediation that was changed or deleted; `None` if it may be any namespace.
-fn changed(event: &Event<Meta>) -> Changed {
-    Changed::Remediations(match event {
+fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
+    WatchUpdate::Remediations(match event {
         Event::Apply(one) | Event::Delete(one) => one.metadata.namespace.clone(),
         Event::Init | Event::InitApply(_) | Event::InitDone => None,
     })
 }
 
 /// Returns the background tasks that are needed for these remediations and rules.
-fn all(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> HashMap<Work, Option<RemediationRule>> {
+fn wanted_loops(
+    remediations: &[Arc<Meta>],
+    rules: &[Arc<Rule>],
+) -> HashMap<LoopKey, Option<RemediationRule>> {
     let namespaces = remediations.iter().filter_map(|one| {
         let namespace = one.metadata.namespace.clone()?;
-        Some((Work::Namespace(namespace), None))
+        Some((LoopKey::Namespace(namespace), None))
     });
     let rules = rules.iter().filter_map(|rule| {
         let rule = rule.0.as_ref().ok()?;
         let meta = &rule.metadata;
         let uid = IngestorUid(meta.uid.as_deref()?.into());
-        let work = Work::Rule(meta.namespace.clone()?, uid, meta.generation?);
-        Some((work, Some(rule.clone())))
+        let key = LoopKey::Rule(meta.namespace.clone()?, uid, meta.generation?);
+        Some((key, Some(rule.clone())))
     });
     namespaces.chain(rules).collect()
 }
 
 /// Logs why remediations can't be watched, and returns how long to wait. Without the rights, which the chart grants
 /// with `remediation.enabled`, remediation is off.
-fn failed(error: &watcher::Error, trouble: &mut Trouble, now: Instant) -> Duration {
+fn log_watch_error(error: &watcher::Error, trouble: &mut Trouble, now: Instant) -> Duration {
     let code = trouble::code(error);
     if !matches!(code, Some(403 | 404)) {
         return trouble.interrupted("remediations", error, now);
@@ -176,35 +179,35 @@ fn failed(error: &watcher::Error, trouble: &mut Trouble, now: Instant) -> Durati
     if trouble.is_news(code, now) {
         info!("remediation is off: deploy/rbac/remediation.yaml isn't applied");
     }
-    OFF
+    DISABLED_RETRY
 }
 
 impl Manager {
     /// Starts the remediation loops of namespaces whose buckets this core owns, and stops the others.
-    fn look(&mut self) {
+    fn reconcile(&mut self) {
         let context = &self.context;
         let owned = context.ownership.owned();
-        let ours = self.all.keys().filter_map(|work| {
-            let (Work::Namespace(namespace) | Work::Rule(namespace, ..)) = work;
+        let ours = self.all.keys().filter_map(|key| {
+            let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key;
             let uid = IngestorUid(context.namespaces.uid(namespace)?);
             let is_ours = owned.contains(&Bucket::of(&uid));
-            is_ours.then_some((work.clone(), uid))
+            is_ours.then_some((key.clone(), uid))
         });
         let now = context.clock.instant();
-        for (work, uid) in self.loops.reconcile(ours.collect(), now) {
-            self.start(work, uid, now);
+        for (key, uid) in self.loops.reconcile(ours.collect(), now) {
+            self.start(key, uid, now);
         }
     }
 
-    fn start(&mut self, work: Work, uid: IngestorUid, now: Instant) {
+    fn start(&mut self, key: LoopKey, uid: IngestorUid, now: Instant) {
         let (context, owned) = (Arc::clone(&self.context), uid.clone());
-        let rule = self.all.get(&work).cloned().flatten();
-        let (Work::Namespace(namespace) | Work::Rule(namespace, ..)) = work.clone();
-        self.loops.start(work, uid, now, |stop, wake| async move {
+        let rule = self.all.get(&key).cloned().flatten();
+        let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
+        self.loops.start(key, uid, now, |stop, wake| async move {
             let working: BoxFuture<'static, ()> = match rule {
                 Some(rule) => rules::run(context, owned, rule).boxed(),
                 None => NamespaceRemediations::new(context, namespace, owned)
-                    .work(wake)
+                    .run(wake)
                     .boxed(),
             };
             stop.run_until_cancelled(working).await;

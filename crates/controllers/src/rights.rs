@@ -15,7 +15,7 @@ pub fn resource(source: Inside<'_>) -> String {
 }
 
 /// Returns in words in which namespaces a source looks for objects or logs.
-pub fn place(source: Inside<'_>, namespace: &str) -> String {
+pub fn scope_words(source: Inside<'_>, namespace: &str) -> String {
     if source.watched().all_namespaces {
         "in all namespaces".to_owned()
     } else {
@@ -54,8 +54,13 @@ fn quoted(namespace: &str) -> String {
 
 /// Returns the YAML that grants the rights of an Ingestor's source in this namespace. It begins with a comment that
 /// says which right is missing. The API server has checked all names, so they can't add anything else to the YAML.
-pub fn yaml(source: Inside<'_>, namespace: &str, verb: &str, core: Option<&CoreAccount>) -> String {
-    let (kind, place) = (resource(source), place(source, namespace));
+pub fn source_yaml(
+    source: Inside<'_>,
+    namespace: &str,
+    verb: &str,
+    core: Option<&CoreAccount>,
+) -> String {
+    let (kind, place) = (resource(source), scope_words(source, namespace));
     let watched = source.watched();
     let part = watched.subresource;
     let denied = part.filter(|_| verb == "get");
@@ -88,21 +93,21 @@ pub(crate) fn grant(
         format!("{home}-{name}")
     };
     let Some(core) = core.filter(|_| within != Some(home)) else {
-        let granted = role(within, (name, &bound), rules, (home, account));
+        let granted = role_and_binding(within, (name, &bound), rules, (home, account));
         return format!("# {home}/{account} may not {denied}. This grants it:\n{granted}");
     };
     let account = CoreAccount::elsewhere(account, home);
     let own = &core.namespace;
-    let granted = role(within, (name, &bound), rules, (own, &account));
+    let granted = role_and_binding(within, (name, &bound), rules, (own, &account));
     let acts = format!(
         "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{account}], verbs: [impersonate] }}\n"
     );
-    let acts = role(Some(own), (&account, &account), &acts, (own, &core.name));
+    let acts = role_and_binding(Some(own), (&account, &account), &acts, (own, &core.name));
     format!("# {own}/{account} may not {denied}. This grants it:\n{granted}---\n{acts}")
 }
 
 /// Returns the YAML of a role and of its binding to a service account. `names` are those of the two.
-fn role(
+fn role_and_binding(
     within: Option<&str>,
     (name, bound): (&str, &str),
     rules: &str,
@@ -138,7 +143,12 @@ mod tests {
 
     fn documents(informer: Value) -> Vec<Value> {
         let informer: Informer = serde_json::from_value(informer).unwrap();
-        parsed(&yaml(Inside::Objects(&informer), "team", "list", None))
+        parsed(&source_yaml(
+            Inside::Objects(&informer),
+            "team",
+            "list",
+            None,
+        ))
     }
 
     fn parsed(yaml: &str) -> Vec<Value> {
@@ -190,7 +200,7 @@ mod tests {
         };
         let everywhere = json!({ "version": "v1", "resource": "pods", "allNamespaces": true });
         let informer: Informer = serde_json::from_value(everywhere).unwrap();
-        let yaml = yaml(Inside::Objects(&informer), "team", "list", Some(&core));
+        let yaml = source_yaml(Inside::Objects(&informer), "team", "list", Some(&core));
         assert!(yaml.starts_with("# zen-system/zen-source.team may not list pods in all"));
         let [_, reads, acts, binding] = &parsed(&yaml)[..] else {
             panic!("{yaml}")
@@ -211,7 +221,12 @@ mod tests {
         let informer = json!({ "version": "v1", "resource": "events" });
         let informer: Informer = serde_json::from_value(informer).unwrap();
         for namespace in ["007", "1e3", "on", "true"] {
-            let all = parsed(&yaml(Inside::Objects(&informer), namespace, "list", None));
+            let all = parsed(&source_yaml(
+                Inside::Objects(&informer),
+                namespace,
+                "list",
+                None,
+            ));
             assert_eq!(all[0]["metadata"]["namespace"], namespace);
             assert_eq!(all[1]["metadata"]["namespace"], namespace);
             assert_eq!(all[1]["subjects"][0]["namespace"], namespace);
@@ -224,7 +239,7 @@ mod tests {
             pod_selector: "app=web".to_owned(),
             container: None,
         };
-        let yaml = yaml(Inside::Lines(&logs), "team", "get", None);
+        let yaml = source_yaml(Inside::Lines(&logs), "team", "get", None);
         assert!(yaml.starts_with("# team/zen-source may not get pods/log in namespace team."));
         let role = &parsed(&yaml)[0];
         // It must not replace the role of a source that follows Pods.

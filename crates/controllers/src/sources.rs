@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  owned buckets, Ingestors ──▶ which sources run ──▶ run: one loop each ──▶ gateway_choice ──▶ a gateway's journal
-//!                                                       ▲       └──told──▶ status: the cursor
+//!                                                       ▲       └─reports─▶ status: the cursor
 //!                                    API server ────────┘
 //! ```
 //!
@@ -23,13 +23,13 @@ use std::{
     sync::Arc,
 };
 
-use feed::Standing;
+use feed::FeedState;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    ingestor_metrics::{Fares, Named},
+    ingestor_metrics::{IngestorMetrics, SourceGauges},
     metrics::Metrics,
 };
 use crate::{Context, loops::Loops};
@@ -51,22 +51,22 @@ pub const ACCOUNT: &str = "zen-source";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceState {
     pub followed: Followed,
-    pub standing: Standing,
+    pub standing: FeedState,
 }
 
 /// Reports and metrics of the sources, which follow objects or logs, that run on this core.
 #[derive(Debug)]
 pub struct Sources {
     metrics: Metrics,
-    named: Named,
-    told: Mutex<Table>,
+    by_ingestor: IngestorMetrics,
+    states: Mutex<States>,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct States {
     by_uid: HashMap<IngestorUid, Arc<SourceState>>,
-    /// Ingestors with new progress or trouble in following objects or logs, since the last [`Sources::news`].
-    news: BTreeSet<IngestorUid>,
+    /// Ingestors with new progress or trouble in following objects or logs, since the last [`Sources::take_changed`].
+    changed: BTreeSet<IngestorUid>,
 }
 
 impl Sources {
@@ -75,44 +75,50 @@ impl Sources {
     /// # Errors
     /// A metric with one of these names is registered already.
     pub fn new(registry: &Registry, clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
-        let named = Named::new(clock)?;
-        registry.register(Box::new(named.clone()))?;
+        let by_ingestor = IngestorMetrics::new(clock)?;
+        registry.register(Box::new(by_ingestor.clone()))?;
         Ok(Self {
             metrics: Metrics::register(registry)?,
-            named,
-            told: Mutex::default(),
+            by_ingestor,
+            states: Mutex::default(),
         })
     }
 
     /// Returns how far an Ingestor has followed its objects or logs, and whether that works. `None`: this core
     /// doesn't do it, or has only just begun.
-    pub fn told(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
-        self.told.lock().by_uid.get(uid).cloned()
+    pub fn state(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
+        self.states.lock().by_uid.get(uid).cloned()
     }
 
     /// Returns the Ingestors with new progress or trouble in following objects or logs since the last call.
-    pub fn news(&self) -> BTreeSet<IngestorUid> {
-        std::mem::take(&mut self.told.lock().news)
+    pub fn take_changed(&self) -> BTreeSet<IngestorUid> {
+        std::mem::take(&mut self.states.lock().changed)
     }
 
     /// Stores how far an Ingestor's objects or logs were read, and any trouble with that. Does nothing once `stop`
     /// is cancelled, as nobody would remove the entry again.
-    fn tell(&self, uid: &IngestorUid, told: SourceState, fares: Fares, stop: &CancellationToken) {
-        let mut table = self.told.lock();
+    fn publish(
+        &self,
+        uid: &IngestorUid,
+        state: SourceState,
+        gauges: SourceGauges,
+        stop: &CancellationToken,
+    ) {
+        let mut table = self.states.lock();
         if stop.is_cancelled() {
             return;
         }
-        self.named.tell(uid, Some(fares));
-        table.by_uid.insert(uid.clone(), Arc::new(told));
-        table.news.insert(uid.clone());
+        self.by_ingestor.set(uid, Some(gauges));
+        table.by_uid.insert(uid.clone(), Arc::new(state));
+        table.changed.insert(uid.clone());
     }
 
     /// Removes the state of an Ingestor's source, since this core has stopped following its objects or logs.
-    fn forget(&self, uid: &IngestorUid) {
-        let mut table = self.told.lock();
-        self.named.tell(uid, None);
+    fn remove(&self, uid: &IngestorUid) {
+        let mut table = self.states.lock();
+        self.by_ingestor.set(uid, None);
         table.by_uid.remove(uid);
-        table.news.insert(uid.clone());
+        table.changed.insert(uid.clone());
     }
 }
 
@@ -137,16 +143,16 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
         owned: BTreeSet::new(),
         ingestors: Cursor::default(),
     };
-    manager.look();
+    manager.reconcile();
     let no_event = std::future::pending::<Option<()>>;
     while context.next_resync(no_event()).await.is_continue() {
-        manager.look();
+        manager.reconcile();
     }
 }
 
 impl Manager {
     /// Begins or stops to follow objects and logs, for Ingestors that have changed or moved between cores.
-    fn look(&mut self) {
+    fn reconcile(&mut self) {
         let before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
         let moved = &before ^ &self.owned;
         let (cursor, changed) = self.context.ingestors.since(self.ingestors);
@@ -160,49 +166,50 @@ impl Manager {
             }
         };
         for uid in changed {
-            self.place(&uid);
+            self.reconcile_source(&uid);
         }
         for uid in self.context.ingestors.of_buckets(&moved) {
-            self.place(&uid);
+            self.reconcile_source(&uid);
         }
         for uid in self.loops.take_ended(self.context.clock.instant()) {
-            self.place(&uid);
+            self.reconcile_source(&uid);
         }
         let running = i64::try_from(self.loops.len()).unwrap_or(i64::MAX);
         self.sources.metrics.running.set(running);
     }
 
     /// Starts or stops the source of an Ingestor on this core, if that is due.
-    fn place(&mut self, uid: &IngestorUid) {
+    fn reconcile_source(&mut self, uid: &IngestorUid) {
         let ours = self.owned.contains(&Bucket::of(uid));
         let ingestor = self.context.ingestors.get(uid).filter(|_| ours);
-        let wanted = ingestor.as_deref().and_then(wanted);
-        let of = wanted.map(cursor::digest);
-        if self.loops.version(uid) == of.as_ref() {
+        let wanted = ingestor.as_deref().and_then(enabled_source);
+        let digest = wanted.map(cursor::digest);
+        if self.loops.version(uid) == digest.as_ref() {
             return;
         }
         if self.loops.stop(uid) {
-            self.sources.forget(uid);
+            self.sources.remove(uid);
         }
-        let (Some(ingestor), Some(of)) = (ingestor, of) else {
+        let (Some(ingestor), Some(digest)) = (ingestor, digest) else {
             return;
         };
         let (context, sources) = (Arc::clone(&self.context), Arc::clone(&self.sources));
         let now = self.context.clock.instant();
-        self.loops.start(uid.clone(), of.clone(), now, |stop, _| {
-            let of = (&*ingestor, &*of);
-            let source = run::Source::new(context, sources, uid.clone(), of, stop.clone());
-            async move {
-                if let Some(source) = source {
-                    stop.run_until_cancelled(source.run()).await;
+        self.loops
+            .start(uid.clone(), digest.clone(), now, |stop, _| {
+                let digest = (&*ingestor, &*digest);
+                let source = run::Source::new(context, sources, uid.clone(), digest, stop.clone());
+                async move {
+                    if let Some(source) = source {
+                        stop.run_until_cancelled(source.run()).await;
+                    }
                 }
-            }
-        });
+            });
     }
 }
 
 /// Returns the objects or logs that a core should follow for the Ingestor; `None`: it has a webhook or is disabled.
-fn wanted(ingestor: &Ingestor) -> Option<Inside<'_>> {
+fn enabled_source(ingestor: &Ingestor) -> Option<Inside<'_>> {
     let source = ingestor.spec.source.inside()?;
     ingestor.spec.enabled.then_some(source)
 }

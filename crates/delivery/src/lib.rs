@@ -15,7 +15,7 @@ mod outbox;
 mod rules;
 
 pub use digest::{Counts, Digest};
-pub use outbox::{Outbox, Rejection, Way};
+pub use outbox::{Batching, Outbox, Rejection};
 pub use rules::{Choice, Rules, event};
 
 use api::{Observation, observation::Severity};

@@ -27,17 +27,17 @@ const LINGER: Duration = Duration::from_millis(25);
 
 /// How a Destination groups Observations into messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Batching {
     /// For chats: at most one message in this period, which summarizes all Observations since the last message.
     Digest(Duration),
     /// Each Observation in full, up to this many in a message.
     Each(usize),
 }
 
-impl Way {
+impl Batching {
     /// Returns how a Destination groups Observations, by its kind of receiver.
     #[must_use]
-    pub fn of(spec: &DestinationSpec) -> Self {
+    pub fn for_spec(spec: &DestinationSpec) -> Self {
         if spec.slack.is_some() || spec.teams.is_some() {
             Self::Digest(duration::parse(&spec.every).unwrap_or(Duration::from_secs(10)))
         } else {
@@ -66,7 +66,7 @@ enum Step<P> {
 /// up to `reached`, a position in the API server's sequence of changes, is sent. `None`: no such position lies
 /// within this message.
 #[derive(Clone, Debug)]
-struct Flight<P> {
+struct Message<P> {
     digest: Digest,
     reached: Option<P>,
 }
@@ -75,17 +75,17 @@ struct Flight<P> {
 /// `P` is a position in the order of the API server, from which reading can continue.
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
-    way: Way,
+    batching: Batching,
     queue: VecDeque<Step<P>>,
     /// Size of the Observations in `queue`, in bytes.
     queued: usize,
     /// Content of the next chat message.
     digest: Digest,
-    flight: Option<Flight<P>>,
+    flight: Option<Message<P>>,
     /// An Observation that the receiver refused, and the receiver's answer. If the receiver accepts the next
     /// Observation, this one is skipped. Otherwise the Destination's settings are at fault, and both are sent
     /// again.
-    suspect: Option<(Flight<P>, String)>,
+    suspect: Option<(Message<P>, String)>,
     /// Number of Observations that are still sent one by one, since the receiver refused a message with all of
     /// them.
     singly: usize,
@@ -101,9 +101,9 @@ pub struct Outbox<P> {
 
 impl<P: Clone> Outbox<P> {
     #[must_use]
-    pub fn new(way: Way) -> Self {
+    pub fn new(batching: Batching) -> Self {
         Self {
-            way,
+            batching,
             queue: VecDeque::new(),
             queued: 0,
             digest: Digest::default(),
@@ -136,40 +136,40 @@ impl<P: Clone> Outbox<P> {
 
     /// Adds an Observation to the queue of the Destination.
     pub fn put(&mut self, item: Item) {
-        match self.way {
-            Way::Digest(_) => self.digest.add(item),
-            Way::Each(_) => {
+        match self.batching {
+            Batching::Digest(_) => self.digest.add(item),
+            Batching::Each(_) => {
                 self.queued += item.body.len();
                 self.queue.push_back(Step::Send(Box::new(item)));
             }
         }
     }
 
-    /// Records that the queue now has all Observations up to `place` that this Destination is to get. `place` is a
+    /// Records that the queue now has all Observations up to `position` that this Destination is to get. `position` is a
     /// point in the API server's sequence of changes, from which reading can continue.
-    pub fn reached(&mut self, place: P) {
+    pub fn mark_position(&mut self, position: P) {
         if matches!(self.queue.back(), Some(Step::Reached(_))) {
             self.queue.pop_back();
         }
-        self.queue.push_back(Step::Reached(place));
-        self.settle();
+        self.queue.push_back(Step::Reached(position));
+        self.commit_if_idle();
     }
 
     /// Returns how far the Destination has got its Observations, if that has changed since the last call. The
     /// result is a point in the API server's sequence of changes, from which a restarted core can continue.
-    pub const fn done(&mut self) -> Option<P> {
+    pub const fn take_progress(&mut self) -> Option<P> {
         self.done.take()
     }
 
     /// Returns when to call [`next`](Self::next) again; `None`: only after another call has changed something.
     #[must_use]
-    pub fn wakes(&self, now: Instant) -> Option<Instant> {
+    pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
         self.until.max(self.free).filter(|at| *at > now)
     }
 
     /// Returns whether an Observation waits to be sent. Those in the message that is being sent don't count.
     #[must_use]
-    pub fn waits(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         !self.is_empty() || self.suspect.is_some()
     }
 
@@ -187,7 +187,7 @@ impl<P: Clone> Outbox<P> {
     pub fn is_due(&self, now: Instant) -> bool {
         let is_early = |at: Option<Instant>| at.is_some_and(|at| at > now);
         let rests = is_early(self.until) && (self.suspect.is_none() || self.is_empty());
-        self.waits() && self.flight.is_none() && !is_early(self.free) && !rests
+        self.has_pending() && self.flight.is_none() && !is_early(self.free) && !rests
     }
 
     /// Returns the next message, if one is due and none is being sent.
@@ -200,13 +200,13 @@ impl<P: Clone> Outbox<P> {
         {
             self.put_back(flight);
         }
-        let flight = match self.way {
-            Way::Digest(_) => Flight {
+        let flight = match self.batching {
+            Batching::Digest(_) => Message {
                 digest: mem::take(&mut self.digest),
                 reached: self.pop_reached(),
             },
-            Way::Each(_) if self.singly > 0 => self.take(1),
-            Way::Each(most) => self.take(self.again.unwrap_or(most)),
+            Batching::Each(_) if self.singly > 0 => self.take(1),
+            Batching::Each(most) => self.take(self.again.unwrap_or(most)),
         };
         let digest = flight.digest.clone();
         self.flight = Some(flight);
@@ -215,7 +215,7 @@ impl<P: Clone> Outbox<P> {
 
     /// Processes the result of the message that is being sent. `answer` is the receiver's text, and `asked` how
     /// long it asks to wait. Returns the Observation that is skipped because of this result, if any.
-    pub fn sent(
+    pub fn on_answer(
         &mut self,
         now: Instant,
         verdict: Verdict,
@@ -223,13 +223,15 @@ impl<P: Clone> Outbox<P> {
         asked: Option<Duration>,
     ) -> Option<Rejection> {
         let flight = self.flight.take()?;
-        match (verdict, self.way) {
-            (Verdict::Taken, way) => {
+        match (verdict, self.batching) {
+            (Verdict::Taken, batching) => {
                 (self.failures, self.until, self.again) = (0, None, None);
                 let count = flight.digest.shown.len();
-                self.free = match way {
-                    Way::Digest(every) => Some(now + every),
-                    Way::Each(most) => (count < most && self.singly == 0).then(|| now + LINGER),
+                self.free = match batching {
+                    Batching::Digest(every) => Some(now + every),
+                    Batching::Each(most) => {
+                        (count < most && self.singly == 0).then(|| now + LINGER)
+                    }
                 };
                 self.singly = self.singly.saturating_sub(count);
                 let suspect = self.suspect.take();
@@ -237,18 +239,18 @@ impl<P: Clone> Outbox<P> {
                     .as_ref()
                     .and_then(|(flight, _)| flight.reached.clone());
                 self.done = flight.reached.or(before).or_else(|| self.done.take());
-                self.settle();
+                self.commit_if_idle();
                 let (refused, answer) = suspect?;
                 let title = refused.digest.shown.first()?.title();
                 return Some(Rejection { title, answer });
             }
-            (Verdict::Refused, Way::Each(_)) if flight.digest.shown.len() > 1 => {
+            (Verdict::Refused, Batching::Each(_)) if flight.digest.shown.len() > 1 => {
                 self.singly = flight.digest.shown.len();
                 self.put_back(flight);
             }
-            (Verdict::Refused, Way::Each(_)) if self.suspect.is_none() => {
+            (Verdict::Refused, Batching::Each(_)) if self.suspect.is_none() => {
                 self.suspect = Some((flight, answer.to_owned()));
-                self.fail(now, asked);
+                self.back_off(now, asked);
             }
             (Verdict::Refused | Verdict::Failed, _) => {
                 self.again = Some(flight.digest.shown.len());
@@ -256,13 +258,13 @@ impl<P: Clone> Outbox<P> {
                 if let Some((suspect, _)) = self.suspect.take() {
                     self.put_back(suspect);
                 }
-                self.fail(now, asked);
+                self.back_off(now, asked);
             }
         }
         None
     }
 
-    fn fail(&mut self, now: Instant, asked: Option<Duration>) {
+    fn back_off(&mut self, now: Instant, asked: Option<Duration>) {
         self.failures = self.failures.saturating_add(1);
         self.until = Some(now + wait(self.failures, asked));
     }
@@ -270,12 +272,12 @@ impl<P: Clone> Outbox<P> {
     /// Takes up to `most` Observations from the queue for the next message. The result also has the point in the
     /// API server's sequence of changes from which a restarted core can continue once the receiver has this
     /// message.
-    fn take(&mut self, most: usize) -> Flight<P> {
+    fn take(&mut self, most: usize) -> Message<P> {
         let mut digest = Digest::default();
         let (mut bytes, mut reached) = (0, None);
         while let Some(step) = self.queue.pop_front() {
             match step {
-                Step::Reached(place) => reached = Some(place),
+                Step::Reached(position) => reached = Some(position),
                 Step::Send(item) => {
                     bytes += item.body.len();
                     let is_full = digest.shown.len() >= most || bytes > MESSAGE;
@@ -288,14 +290,14 @@ impl<P: Clone> Outbox<P> {
                 }
             }
         }
-        Flight { digest, reached }
+        Message { digest, reached }
     }
 
-    fn put_back(&mut self, flight: Flight<P>) {
-        if let Some(place) = flight.reached {
-            self.queue.push_front(Step::Reached(place));
+    fn put_back(&mut self, flight: Message<P>) {
+        if let Some(position) = flight.reached {
+            self.queue.push_front(Step::Reached(position));
         }
-        if matches!(self.way, Way::Digest(_)) {
+        if matches!(self.batching, Batching::Digest(_)) {
             let later = mem::replace(&mut self.digest, flight.digest);
             self.digest.merge(later);
             return;
@@ -310,9 +312,9 @@ impl<P: Clone> Outbox<P> {
     /// sequence of changes, and returns this point. Otherwise returns `None` and changes nothing.
     fn pop_reached(&mut self) -> Option<P> {
         match self.queue.pop_back()? {
-            Step::Reached(place) => {
+            Step::Reached(position) => {
                 self.queue.clear();
-                Some(place)
+                Some(position)
             }
             step @ Step::Send(_) => {
                 self.queue.push_back(step);
@@ -322,14 +324,14 @@ impl<P: Clone> Outbox<P> {
     }
 
     /// If every Observation in the queue is sent, records the last position in the API server's sequence of changes
-    /// that the queue has marked. The method `done` then returns it, and a restarted core can continue from there.
-    fn settle(&mut self) {
+    /// that the queue has marked. The method `take_progress` then returns it, and a restarted core can continue from there.
+    fn commit_if_idle(&mut self) {
         if self.is_empty()
             && self.flight.is_none()
             && self.suspect.is_none()
-            && let Some(place) = self.pop_reached()
+            && let Some(position) = self.pop_reached()
         {
-            self.done = Some(place);
+            self.done = Some(position);
         }
     }
 }

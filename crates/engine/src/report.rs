@@ -364,7 +364,7 @@ impl Reporter {
                 told + CROWDED
             })
         });
-        let source = self.shared.sources.told(uid);
+        let source = self.shared.sources.state(uid);
         let recent = ledger
             .as_ref()
             .map(|ledger| Recent::of(ledger, &self.shared, ingestor, facts.as_ref(), wall));

@@ -10,24 +10,24 @@ use crate::Version;
 /// A request that a source, which follows the objects of one kind, sends to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// Asks for any one object, to learn the current `resourceVersion`. The answer goes to [`Feed::looked`].
+    /// Asks for any one object, to learn the current `resourceVersion`. The answer goes to [`Feed::on_current_version`].
     Look,
-    /// Asks for a page of the list of objects. The answer goes to [`Feed::listed`].
+    /// Asks for a page of the list of objects. The answer goes to [`Feed::on_page`].
     Page {
         limit: usize,
         token: Option<Box<str>>,
     },
     /// Asks for a page of the list of objects as it was at an earlier `resourceVersion`. The answer goes to
-    /// [`Feed::listed_before`].
+    /// [`Feed::on_earlier_page`].
     Past {
         version: Version,
         limit: usize,
         token: Option<Box<str>>,
     },
-    /// Asks for a watch of the changes after a `resourceVersion`. The watch is reported through [`Feed::watching`],
-    /// [`Feed::changed`] and [`Feed::ended`].
+    /// Asks for a watch of the changes after a `resourceVersion`. The watch is reported through [`Feed::on_watch_opened`],
+    /// [`Feed::on_watch_event`] and [`Feed::on_watch_ended`].
     Watch(Version),
-    /// Asks whether the API server has the kind of the followed objects at all. The answer goes to [`Feed::found`].
+    /// Asks whether the API server has the kind of the followed objects at all. The answer goes to [`Feed::on_discovery`].
     Find,
 }
 
@@ -93,7 +93,7 @@ pub enum Trouble {
 
 /// State of a source, which follows objects or logs of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum FeedState {
     /// The API server hasn't answered yet since this core began to follow the Ingestor's objects or logs.
     Begins,
     /// The source is up to date, and follows the changes as they happen.

@@ -12,7 +12,7 @@
 //!
 //! Two things go on side by side: one question to the API server, and one batch on its way to the
 //! journal. What is read ahead of the journal is bounded. If the journal doesn't take a batch, whatever
-//! was read ahead is dropped, and the source goes on from the last place that is told.
+//! was read ahead is dropped, and the source goes on from the last position that the journal has.
 
 mod list;
 #[cfg(test)]
@@ -23,10 +23,10 @@ use std::time::{Duration, Instant};
 
 use base::Millis;
 
-use self::watch::AT_ONCE;
+use self::watch::GRANTED_AFTER;
 use crate::{
-    Ask, Failure, Following, Found, Gap, Initial, List, Missed, Now, Object, Place, Progress,
-    REFUSALS_TOLD_FROM, Scope, Standing, Trouble, Version, backoff, sweep::Sweep,
+    Ask, Failure, FeedState, Following, Found, Gap, Initial, List, Missed, Now, Object, Progress,
+    REPORT_REFUSALS_FROM, Scope, Trouble, Version, WatchPosition, backoff, sweep::Sweep,
 };
 
 /// Maximum number of objects in a page of a list and in a batch for the journal, as in the lists of Kubernetes' own
@@ -64,32 +64,32 @@ const JOURNAL_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duratio
 
 /// How long a source waits when only people can help, for example because it lacks a right. The wait is short, so
 /// that the source goes on soon after somebody has granted the right.
-const PEOPLE_WAIT: Duration = Duration::from_secs(10);
+const STALLED_WAIT: Duration = Duration::from_secs(10);
 
 /// Number of successive failures of the API server from which the source's status reports them. Fewer mostly end by
 /// themselves.
-const TOLD_FROM: u32 = 4;
+const REPORT_FROM: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// The next request asks the API server for the current `resourceVersion` of the followed objects.
     Look,
     /// The source has to continue from the position `read`: with the next page of a list, or with a watch.
-    GoOn,
+    Continue,
     /// The source has to ask whether the API server has the kind at all, since the server denied this verb.
     Find(&'static str),
     /// The source waits for the API server's answer whether it has the kind.
-    Finds(&'static str),
+    AwaitsDiscovery(&'static str),
     /// Awaits a page of an earlier list of the followed objects, which the API server may still have. Objects that
     /// are in it and not in the current list were deleted.
-    AsksPast,
+    AwaitsEarlierPage,
     /// Awaits the API server's answer to a request for the current `resourceVersion`, for a page of the current
     /// list, or for a watch.
-    Asked,
+    AwaitsAnswer,
     Watches {
         since: Instant,
         /// Whether the API server has sent anything through this watch yet.
-        heard: bool,
+        has_events: bool,
     },
     /// The source waits until this time. Then it begins again, by asking for the API server's current
     /// `resourceVersion`.
@@ -97,15 +97,15 @@ enum Step {
 }
 
 /// Position up to which a source has read the changes of its objects, and the time when it was reached.
-type Stood = (Place, Millis);
+type Checkpoint = (WatchPosition, Millis);
 
 /// Objects that were read from the API server, and that aren't on their way to the journal yet.
 #[derive(Debug, Default)]
-struct Gathered {
+struct Buffer {
     objects: Vec<Object>,
     bytes: usize,
     /// Position that the source has reached once the journal has stored these objects.
-    then: Option<Stood>,
+    then: Option<Checkpoint>,
 }
 
 /// Decides how the objects of one kind are followed: what to ask the API server next, and which objects go to the
@@ -117,17 +117,17 @@ pub struct Feed {
     /// Position at which another core stopped following the objects, and from which this core continues; `None`:
     /// there was no other core. That core may have sent a few later changes to the journal, too, but nobody knows
     /// which.
-    inherited: Option<Place>,
+    inherited: Option<WatchPosition>,
     /// Position up to which the source has read the changes of its objects; `None`: it has read nothing yet.
-    read: Option<Place>,
+    read: Option<WatchPosition>,
     /// Last time at which this core knew all changes of the followed objects. If some were missed, it stays the
     /// same while a list is read to catch up.
-    whole: Option<Millis>,
+    complete_at: Option<Millis>,
     step: Step,
-    gathered: Gathered,
+    buffer: Buffer,
     /// Batch of objects that is being sent to the journal: how many there are, and how far the source has read once
     /// the journal has stored them.
-    flight: Option<(u64, Option<Stood>)>,
+    in_flight: Option<(u64, Option<Checkpoint>)>,
     /// How many objects the next page of a list may have.
     limit: usize,
     /// Whether it was already recorded for the current list that changes before it were missed. So they count as a
@@ -141,7 +141,7 @@ pub struct Feed {
     compared: Option<Version>,
     /// Position from which to follow further changes, once the current list has been read to its end. Set only
     /// while it is still being compared with an earlier list to find deleted objects.
-    after: Option<Place>,
+    after: Option<WatchPosition>,
     /// Whether the API server has answered anything since this core began to follow the Ingestor's objects.
     begun: bool,
     /// `resourceVersion` that the API server last named as the current one of the followed objects.
@@ -171,11 +171,11 @@ impl Feed {
             following,
             inherited: progress.place.clone(),
             read: progress.place.clone(),
-            whole: progress.time,
+            complete_at: progress.time,
             progress,
             step: Step::Look,
-            gathered: Gathered::default(),
-            flight: None,
+            buffer: Buffer::default(),
+            in_flight: None,
             limit: FIRST_PAGE,
             gap: false,
             sweep: None,
@@ -197,34 +197,34 @@ impl Feed {
 
     /// Returns the next request for the API server, if one is due. The caller must pass in its answer before it
     /// gets another request.
-    pub fn ask(&mut self, now: Instant) -> Option<Ask> {
+    pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
         if let Step::Waits(until) = self.step
             && until <= now
         {
             self.step = Step::Look;
         }
         match (self.step, self.read.clone()) {
-            (Step::Look, _) | (Step::GoOn, None) => {
-                self.step = Step::Asked;
+            (Step::Look, _) | (Step::Continue, None) => {
+                self.step = Step::AwaitsAnswer;
                 Some(Ask::Look)
             }
-            (Step::GoOn, Some(Place::After(version))) => {
-                self.step = Step::Asked;
+            (Step::Continue, Some(WatchPosition::After(version))) => {
+                self.step = Step::AwaitsAnswer;
                 Some(Ask::Watch(version))
             }
             // Pages are read one at a time: the objects of the last one must be on their way to the journal.
-            (Step::GoOn, Some(Place::Within(list))) => {
-                let free = self.gathered.objects.is_empty();
-                free.then(|| self.ask_list(&list))
+            (Step::Continue, Some(WatchPosition::Within(list))) => {
+                let free = self.buffer.objects.is_empty();
+                free.then(|| self.next_page_request(&list))
             }
             (Step::Find(denied), _) => {
-                self.step = Step::Finds(denied);
+                self.step = Step::AwaitsDiscovery(denied);
                 Some(Ask::Find)
             }
             (
-                Step::Finds(_)
-                | Step::AsksPast
-                | Step::Asked
+                Step::AwaitsDiscovery(_)
+                | Step::AwaitsEarlierPage
+                | Step::AwaitsAnswer
                 | Step::Watches { .. }
                 | Step::Waits(_),
                 _,
@@ -234,44 +234,47 @@ impl Feed {
 
     /// Returns whether the open request or watch is still needed. If not, the caller drops it.
     #[must_use]
-    pub const fn listens(&self) -> bool {
+    pub const fn needs_open_request(&self) -> bool {
         matches!(
             self.step,
-            Step::Finds(_) | Step::AsksPast | Step::Asked | Step::Watches { .. }
+            Step::AwaitsDiscovery(_)
+                | Step::AwaitsEarlierPage
+                | Step::AwaitsAnswer
+                | Step::Watches { .. }
         )
     }
 
     /// Returns whether more changes may be read from the watch. False while too many objects wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.gathered.objects.len() < MOST_OBJECTS && self.gathered.bytes < MOST_BYTES
+        self.buffer.objects.len() < MOST_OBJECTS && self.buffer.bytes < MOST_BYTES
     }
 
     /// Returns the next changed objects, which the journal is to store as events, in their order. `None`: there are
     /// none, or the journal hasn't answered the previous batch yet.
-    pub fn batch(&mut self) -> Option<Vec<Object>> {
-        if self.flight.is_some() || self.gathered.objects.is_empty() {
+    pub fn take_batch(&mut self) -> Option<Vec<Object>> {
+        if self.in_flight.is_some() || self.buffer.objects.is_empty() {
             return None;
         }
-        let Gathered { objects, then, .. } = std::mem::take(&mut self.gathered);
-        self.flight = Some((u64::try_from(objects.len()).unwrap_or(u64::MAX), then));
+        let Buffer { objects, then, .. } = std::mem::take(&mut self.buffer);
+        self.in_flight = Some((u64::try_from(objects.len()).unwrap_or(u64::MAX), then));
         Some(objects)
     }
 
-    /// Returns when to call `passes` and then `ask`, even if the API server sends nothing until then. The first
+    /// Returns when to call `on_tick` and then `next_request`, even if the API server sends nothing until then. The first
     /// checks how long a watch has been open, and the second returns the next request. `None`: there is no such
     /// time.
     #[must_use]
-    pub fn wakes(&self) -> Option<Instant> {
+    pub fn next_wakeup(&self) -> Option<Instant> {
         match self.step {
             Step::Waits(until) => Some(until),
-            Step::Watches { since, .. } if !self.granted => since.checked_add(AT_ONCE),
+            Step::Watches { since, .. } if !self.granted => since.checked_add(GRANTED_AFTER),
             Step::Look
-            | Step::GoOn
+            | Step::Continue
             | Step::Find(_)
-            | Step::Finds(_)
-            | Step::AsksPast
-            | Step::Asked
+            | Step::AwaitsDiscovery(_)
+            | Step::AwaitsEarlierPage
+            | Step::AwaitsAnswer
             | Step::Watches { .. } => None,
         }
     }
@@ -279,7 +282,7 @@ impl Feed {
     /// Returns whether objects were read that still have to be sent to the journal.
     #[must_use]
     pub const fn has_objects(&self) -> bool {
-        !self.gathered.objects.is_empty()
+        !self.buffer.objects.is_empty()
     }
 
     /// Returns the position up to which the journal has all changes of the followed objects, so that another core
@@ -291,39 +294,39 @@ impl Feed {
     }
 
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> FeedState {
         match (self.trouble.as_ref().or(self.refused.as_ref()), self.step) {
-            (Some(trouble), _) => Standing::Stands(trouble.clone()),
-            (None, Step::Watches { .. }) if self.granted => Standing::Follows,
-            (None, _) if self.begun => Standing::CatchesUp,
-            (None, _) => Standing::Begins,
+            (Some(trouble), _) => FeedState::Stands(trouble.clone()),
+            (None, Step::Watches { .. }) if self.granted => FeedState::Follows,
+            (None, _) if self.begun => FeedState::CatchesUp,
+            (None, _) => FeedState::Begins,
         }
     }
 
     // === answers of the API server ===
 
     /// Processes the answer to [`Ask::Look`]: the API server's current `resourceVersion`.
-    pub fn looked(&mut self, now: Now, version: Version) {
+    pub fn on_current_version(&mut self, now: Now, version: Version) {
         self.begun = true;
         self.current = version;
-        self.step = Step::GoOn;
-        let read = self.read.as_ref().map_or(0, Place::newest);
+        self.step = Step::Continue;
+        let read = self.read.as_ref().map_or(0, WatchPosition::newest);
         let went_back = read > version;
         if went_back {
-            self.missed(now, Missed::Restored);
-            self.begin_list();
+            self.record_gap(now, Missed::Restored);
+            self.reset_sweep();
         }
         if went_back || self.read.is_none() {
             let place = match self.following.initial {
-                Initial::Skip => Place::After(version),
-                Initial::Emit => Place::Within(List::default()),
+                Initial::Skip => WatchPosition::After(version),
+                Initial::Emit => WatchPosition::Within(List::default()),
             };
-            self.reach(now, place);
+            self.advance_to(now, place);
         }
     }
 
     /// Handles a request that got no usable answer from the API server. `jitter` is random, from 0 to 1.
-    pub fn failed(&mut self, now: Now, failure: Failure, jitter: f64) {
+    pub fn on_failure(&mut self, now: Now, failure: Failure, jitter: f64) {
         self.begun = true;
         self.granted = false;
         if let Step::Watches { since, .. } = self.step
@@ -332,23 +335,25 @@ impl Feed {
             self.failures = 0;
         }
         match failure {
-            Failure::Forgotten { .. } | Failure::Refused(_) if self.step == Step::AsksPast => {
-                self.past_is_lost(now);
+            Failure::Forgotten { .. } | Failure::Refused(_)
+                if self.step == Step::AwaitsEarlierPage =>
+            {
+                self.abandon_sweep(now);
             }
-            Failure::Forgotten { token } => self.forgotten(now, token, jitter),
+            Failure::Forgotten { token } => self.on_version_expired(now, token, jitter),
             Failure::Denied { missing } => self.step = Step::Find(missing),
             Failure::TooLong if self.limit > 1 => {
                 self.limit = (self.limit / SMALLER).max(1);
-                self.step = Step::GoOn;
+                self.step = Step::Continue;
             }
             Failure::TooLong => {
                 let message = format!("one of them has more than {LONGEST_PAGE} bytes");
-                self.stand(now, Trouble::Refused(message));
+                self.stall(now, Trouble::Refused(message));
             }
-            Failure::Refused(message) => self.stand(now, Trouble::Refused(message)),
+            Failure::Refused(message) => self.stall(now, Trouble::Refused(message)),
             Failure::Lost { message, wait } => {
                 self.failures = self.failures.saturating_add(1);
-                if self.failures >= TOLD_FROM {
+                if self.failures >= REPORT_FROM {
                     self.trouble = Some(Trouble::Lost(message));
                 }
                 let own = backoff(self.failures, API_WAITS, jitter);
@@ -358,8 +363,8 @@ impl Feed {
     }
 
     /// Processes the answer to [`Ask::Find`]: whether the API server has the kind for which a request was denied.
-    pub fn found(&mut self, now: Now, found: Found) {
-        let Step::Finds(denied) = self.step else {
+    pub fn on_discovery(&mut self, now: Now, found: Found) {
+        let Step::AwaitsDiscovery(denied) = self.step else {
             return;
         };
         let within_namespace = self.following.scope == Scope::Namespace;
@@ -369,75 +374,75 @@ impl Feed {
             Found::Kind { namespaced: false } if within_namespace => Trouble::NoNamespace,
             Found::Kind { .. } => Trouble::Forbidden(denied),
         };
-        self.stand(now, trouble);
+        self.stall(now, trouble);
     }
 
     // === answers of the journal ===
 
     /// Records that the journal has stored the batch of objects, except `left_out` ones that are larger than an
     /// event may be.
-    pub fn appended(&mut self, now: Now, left_out: u64) {
+    pub fn on_appended(&mut self, now: Now, left_out: u64) {
         if left_out > 0 {
-            self.missed(now, Missed::TooLarge);
+            self.record_gap(now, Missed::TooLarge);
         }
-        if let Some((objects, then)) = self.flight.take() {
+        if let Some((objects, then)) = self.in_flight.take() {
             self.progress.told = self.progress.told.saturating_add(objects);
             (self.refusals, self.refused) = (0, None);
-            self.is_at(then);
-            self.settle();
+            self.commit(then);
+            self.commit_if_idle();
         }
     }
 
     /// Handles a batch of objects that the journal didn't take, or not all of it. Everything that was read ahead is
     /// dropped, and read again later.
-    pub fn not_appended(&mut self, now: Now, trouble: Trouble, jitter: f64) {
-        self.flight = None;
-        self.gathered = Gathered::default();
+    pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
+        self.in_flight = None;
+        self.buffer = Buffer::default();
         self.read.clone_from(&self.progress.place);
-        self.whole = self.progress.time;
-        self.begin_list();
+        self.complete_at = self.progress.time;
+        self.reset_sweep();
         self.refusals = self.refusals.saturating_add(1);
-        if self.refusals >= REFUSALS_TOLD_FROM {
+        if self.refusals >= REPORT_REFUSALS_FROM {
             self.refused = Some(trouble);
         }
         let wait = backoff(self.refusals, JOURNAL_WAITS, jitter);
         self.step = Step::Waits(now.instant + wait);
     }
 
-    // === within ===
+    // === progress ===
 
-    fn gather(&mut self, object: Object) {
-        self.gathered.bytes += object.body.len();
-        self.gathered.objects.push(object);
+    fn buffer_object(&mut self, object: Object) {
+        self.buffer.bytes += object.body.len();
+        self.buffer.objects.push(object);
     }
 
-    fn reach(&mut self, now: Now, place: Place) {
-        let catches_up = matches!(&place, Place::Within(list) if list.above.is_some());
-        let time = self.whole.filter(|_| catches_up).unwrap_or(now.wall);
-        (self.read, self.whole) = (Some(place.clone()), Some(time));
-        self.gathered.then = Some((place, time));
-        self.settle();
+    fn advance_to(&mut self, now: Now, place: WatchPosition) {
+        let catches_up = matches!(&place, WatchPosition::Within(list) if list.above.is_some());
+        let time = self.complete_at.filter(|_| catches_up).unwrap_or(now.wall);
+        (self.read, self.complete_at) = (Some(place.clone()), Some(time));
+        self.buffer.then = Some((place, time));
+        self.commit_if_idle();
     }
 
     /// Moves `progress` to the position up to which the source has read, if no object before it still waits for the
     /// journal.
-    fn settle(&mut self) {
-        if self.flight.is_none()
-            && self.gathered.objects.is_empty()
-            && let Some(then) = self.gathered.then.take()
+    fn commit_if_idle(&mut self) {
+        if self.in_flight.is_none()
+            && self.buffer.objects.is_empty()
+            && let Some(then) = self.buffer.then.take()
         {
             self.refused = None;
-            self.is_at(Some(then));
+            self.commit(Some(then));
         }
     }
 
-    fn is_at(&mut self, stood: Option<Stood>) {
-        if let Some((place, time)) = stood {
+    fn commit(&mut self, checkpoint: Option<Checkpoint>) {
+        if let Some((place, time)) = checkpoint {
             (self.progress.place, self.progress.time) = (Some(place), Some(time));
         }
     }
 
-    fn missed(&mut self, now: Now, missed: Missed) {
+    fn record_gap(&mut self, now: Now, missed: Missed) {
         let gap = Gap {
             missed,
             since: self.progress.time.unwrap_or(now.wall),
@@ -453,8 +458,8 @@ impl Feed {
         self.progress.gap = Some(gap);
     }
 
-    fn stand(&mut self, now: Now, trouble: Trouble) {
+    fn stall(&mut self, now: Now, trouble: Trouble) {
         self.trouble = Some(trouble);
-        self.step = Step::Waits(now.instant + PEOPLE_WAIT);
+        self.step = Step::Waits(now.instant + STALLED_WAIT);
     }
 }

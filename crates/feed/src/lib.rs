@@ -5,11 +5,11 @@
 //!            ask ──▶ look, page, watch ──▶ API server ──▶ objects
 //!  Feed ─────┤                                              │
 //!            └ batch ◀─────────────── gathered ◀────────────┘
-//!                └──▶ journal ──told──▶ the place from which another core goes on
+//!                └──▶ journal ──stored──▶ the position from which another core goes on
 //! ```
 //!
-//! Nothing here does I/O or reads a clock. `object` reads what an API server sends, `place` is how far
-//! a source is, `feed` decides. `tails` does the same for lines of logs, whose Pods a `Feed` tells.
+//! Nothing here does I/O or reads a clock. `object` reads what an API server sends, `position` is how far
+//! a source is, `feed` decides. `tails` does the same for lines of logs, whose Pods come from a `Feed`.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -18,19 +18,22 @@ use std::time::Duration;
 mod ask;
 mod feed;
 pub mod object;
-mod place;
 mod pod;
+mod position;
 mod sweep;
 pub mod tails;
 
-pub use ask::{Ask, Failure, Found, Standing, Trouble};
+pub use ask::{Ask, Failure, FeedState, Found, Trouble};
 pub use feed::{Feed, LONGEST_PAGE, MOST_BYTES, MOST_OBJECTS, WATCH};
-pub use object::{Change, Object, Page, Unreadable};
-pub use place::{Following, Gap, Initial, List, Missed, Now, Place, Progress, Scope};
+pub use object::{Object, Page, Unreadable, WatchEvent};
+pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, WatchPosition};
+
+#[doc(hidden)]
+pub use self::{FeedState as Standing, WatchEvent as Change, WatchPosition as Place};
 
 /// How often in a row the journal must refuse events of an Ingestor's objects or logs before the Ingestor's status
 /// reports it. A single refusal mostly ends by itself.
-const REFUSALS_TOLD_FROM: u32 = 2;
+const REPORT_REFUSALS_FROM: u32 = 2;
 
 /// Returns how long a source waits after so many `failures` in a row. The wait doubles, with a quarter of jitter,
 /// so that many sources don't come back at one moment.

@@ -50,7 +50,7 @@ pub struct Page {
 
 /// A change of an object, or another message, that the API server sends in a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum WatchEvent {
     /// An object was made, or has begun to match the selectors.
     Added(Object),
     /// An object was changed.
@@ -164,7 +164,7 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
     let objects: Result<Vec<_>, _> = items.map(|item| object(item, &of_list)).collect();
     Ok(Page {
         objects: objects?,
-        version: version(list.metadata.resource_version)?,
+        version: parse_version(list.metadata.resource_version)?,
         next: list.metadata.next.filter(|token| !token.is_empty()),
     })
 }
@@ -173,26 +173,28 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
 ///
 /// # Errors
 /// The text is no message of a watch, or an object has no UID, or a version is no number.
-pub fn change(line: &[u8]) -> Result<Change, Unreadable> {
+pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
     let change: WireChange<'_> = serde_json::from_slice(line)?;
     Ok(match change.kind.as_str() {
         "BOOKMARK" => {
             let mark: WireObject = serde_json::from_str(change.object.get())?;
-            Change::Bookmark(version(mark.metadata.resource_version.unwrap_or_default())?)
+            WatchEvent::Bookmark(parse_version(
+                mark.metadata.resource_version.unwrap_or_default(),
+            )?)
         }
         "ERROR" => {
             let status: WireStatus = serde_json::from_str(change.object.get())?;
-            Change::Error {
+            WatchEvent::Error {
                 code: status.code.unwrap_or(500),
                 message: status.message.unwrap_or_default(),
             }
         }
-        "DELETED" => Change::Gone(Object {
+        "DELETED" => WatchEvent::Gone(Object {
             gone: true,
             ..object(change.object, &[])?
         }),
-        "ADDED" => Change::Added(object(change.object, &[])?),
-        _ => Change::Put(object(change.object, &[])?),
+        "ADDED" => WatchEvent::Added(object(change.object, &[])?),
+        _ => WatchEvent::Put(object(change.object, &[])?),
     })
 }
 
@@ -205,15 +207,15 @@ fn object(raw: &RawValue, of_list: &[(&str, Option<&str>)]) -> Result<Object, Un
     let mut meta = WireMeta::default();
     for (name, value) in of_list {
         if let Some(value) = value.filter(|_| !has(name)) {
-            begin(&mut body, name)?;
+            write_field_name(&mut body, name)?;
             serde_json::to_writer(&mut body, value)?;
         }
     }
     for (name, value) in &fields {
-        begin(&mut body, name)?;
+        write_field_name(&mut body, name)?;
         if name == "metadata" {
             meta = serde_json::from_str(value.get())?;
-            without_managers(&mut body, value)?;
+            write_without_managed_fields(&mut body, value)?;
         } else {
             body.extend_from_slice(value.get().as_bytes());
         }
@@ -227,17 +229,17 @@ fn object(raw: &RawValue, of_list: &[(&str, Option<&str>)]) -> Result<Object, Un
         },
         gone: false,
         uid: meta.uid.ok_or(Unreadable::NoUid)?,
-        version: version(meta.resource_version.unwrap_or_default())?,
+        version: parse_version(meta.resource_version.unwrap_or_default())?,
         // Without the room that was meant for the managers: the object waits for the journal.
         body: body.into_boxed_slice().into(),
     })
 }
 
-fn without_managers(into: &mut Vec<u8>, metadata: &RawValue) -> Result<(), Unreadable> {
+fn write_without_managed_fields(into: &mut Vec<u8>, metadata: &RawValue) -> Result<(), Unreadable> {
     let Fields(fields) = serde_json::from_str(metadata.get())?;
     let mut inner = Vec::with_capacity(metadata.get().len());
     for (name, value) in fields.iter().filter(|(name, _)| name != "managedFields") {
-        begin(&mut inner, name)?;
+        write_field_name(&mut inner, name)?;
         inner.extend_from_slice(value.get().as_bytes());
     }
     inner.extend_from_slice(if inner.is_empty() { b"{}" } else { b"}" });
@@ -246,14 +248,14 @@ fn without_managers(into: &mut Vec<u8>, metadata: &RawValue) -> Result<(), Unrea
 }
 
 /// Writes the name of the next field of a JSON object to `body`; the first name also begins the object.
-fn begin(body: &mut Vec<u8>, name: &str) -> Result<(), Unreadable> {
+fn write_field_name(body: &mut Vec<u8>, name: &str) -> Result<(), Unreadable> {
     body.push(if body.is_empty() { b'{' } else { b',' });
     serde_json::to_writer(&mut *body, name)?;
     body.push(b':');
     Ok(())
 }
 
-fn version(text: String) -> Result<Version, Unreadable> {
+fn parse_version(text: String) -> Result<Version, Unreadable> {
     text.parse().map_err(|_error| Unreadable::Version(text))
 }
 
@@ -319,14 +321,14 @@ mod tests {
             json!({ "type": kind, "object": object }).to_string()
         };
         let read = |text: &str| change(text.as_bytes()).unwrap();
-        assert!(matches!(read(&line("ADDED")), Change::Added(one) if one.version == 9));
-        assert!(matches!(read(&line("MODIFIED")), Change::Put(one) if one.version == 9));
+        assert!(matches!(read(&line("ADDED")), WatchEvent::Added(one) if one.version == 9));
+        assert!(matches!(read(&line("MODIFIED")), WatchEvent::Put(one) if one.version == 9));
         assert!(
-            matches!(read(&line("DELETED")), Change::Gone(one) if one.id() == "object/u/deleted")
+            matches!(read(&line("DELETED")), WatchEvent::Gone(one) if one.id() == "object/u/deleted")
         );
-        assert_eq!(read(&line("BOOKMARK")), Change::Bookmark(9));
+        assert_eq!(read(&line("BOOKMARK")), WatchEvent::Bookmark(9));
         let gone = r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#;
-        let expected = Change::Error {
+        let expected = WatchEvent::Error {
             code: 410,
             message: "too old".to_owned(),
         };

@@ -4,7 +4,7 @@ use serde::{Deserialize, de::IgnoredAny};
 
 /// State of a container's log, according to the Pod's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Logged {
+pub(crate) struct ContainerLog {
     pub(crate) container: Box<str>,
     /// How often the container was restarted. Each run of the container has a log of its own, and the logs of the
     /// last two runs can be read.
@@ -20,11 +20,11 @@ pub(crate) struct Logged {
     pub(crate) is_over: bool,
 }
 
-impl Logged {
+impl ContainerLog {
     /// Returns whether a log line of this time can only come from the container's present run, and not from an
     /// earlier one.
     pub(crate) fn has_written(&self, nanos: i64) -> bool {
-        // The beginning is told without its fraction of a second.
+        // The beginning is given without its fraction of a second.
         self.began
             .is_some_and(|began| nanos.div_euclid(1_000_000_000) > began)
     }
@@ -86,15 +86,15 @@ struct Run {
 
 /// The parts of a Pod's status that matter for its logs.
 #[derive(Debug)]
-pub(crate) struct Shown {
+pub(crate) struct PodLogs {
     pub(crate) name: Box<str>,
     /// Whether none of the Pod's containers runs or will be started again. Their states may be missing then.
     pub(crate) is_over: bool,
-    pub(crate) logged: Vec<Logged>,
+    pub(crate) logged: Vec<ContainerLog>,
 }
 
 /// Parses a Pod. Log lines become events if they were written from `since` on, in seconds since 1970.
-pub(crate) fn read(body: &[u8], since: i64) -> Option<Shown> {
+pub(crate) fn read(body: &[u8], since: i64) -> Option<PodLogs> {
     let pod: Pod = serde_json::from_slice(body).ok()?;
     let status = pod.status;
     let is_over = matches!(&*status.phase, "Succeeded" | "Failed");
@@ -105,17 +105,17 @@ pub(crate) fn read(body: &[u8], since: i64) -> Option<Shown> {
     ];
     let first = first.map(|one| (one, true));
     let all = first.chain(others.into_iter().flatten().map(|one| (one, false)));
-    let logged = all.filter_map(|(one, is_first)| logged(one, is_first, is_over, since));
-    Some(Shown {
+    let logged = all.filter_map(|(one, is_init)| container_log(one, is_init, is_over, since));
+    Some(PodLogs {
         name: pod.metadata.name,
         is_over,
         logged: logged.collect(),
     })
 }
 
-/// Returns the log of a container, if it may have lines that are new enough to become events. `is_first` marks an
+/// Returns the log of a container, if it may have lines that are new enough to become events. `is_init` marks an
 /// init container, after whose success the others begin.
-fn logged(one: Container, is_first: bool, is_over: bool, since: i64) -> Option<Logged> {
+fn container_log(one: Container, is_init: bool, is_over: bool, since: i64) -> Option<ContainerLog> {
     let counts = |run: &Run| run.finished_at.is_none_or(|at| at.as_second() >= since);
     let State {
         running,
@@ -125,7 +125,7 @@ fn logged(one: Container, is_first: bool, is_over: bool, since: i64) -> Option<L
     let last = one.last_state.terminated;
     let is_over = terminated
         .as_ref()
-        .is_some_and(|end| is_over || (is_first && end.exit_code == 0));
+        .is_some_and(|end| is_over || (is_init && end.exit_code == 0));
     if is_over && !terminated.as_ref().is_some_and(counts) {
         return None;
     }
@@ -133,7 +133,7 @@ fn logged(one: Container, is_first: bool, is_over: bool, since: i64) -> Option<L
     let has_log = running.is_some() || terminated.is_some() || last.is_some();
     let runs = running.is_some();
     let began = running.or(terminated).and_then(|run| run.started_at);
-    has_log.then_some(Logged {
+    has_log.then_some(ContainerLog {
         container: one.name,
         restarts: one.restart_count,
         runs,
@@ -149,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    fn of(state: Value, last: Value) -> Vec<Logged> {
+    fn logs_in_state(state: Value, last: Value) -> Vec<ContainerLog> {
         let pod = json!({
             "metadata": { "name": "web", "uid": "u" },
             "status": { "containerStatuses": [
@@ -164,7 +164,7 @@ mod tests {
     fn which_logs_a_container_has() {
         let logged = |runs, has_previous| {
             let container = "a".into();
-            vec![Logged {
+            vec![ContainerLog {
                 container,
                 restarts: 2,
                 runs,
@@ -175,18 +175,27 @@ mod tests {
         };
         let (running, ended) = (json!({ "running": {} }), json!({ "terminated": {} }));
         let waiting = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
-        assert_eq!(of(running.clone(), json!({})), logged(true, false));
-        assert_eq!(of(running.clone(), ended.clone()), logged(true, true));
+        assert_eq!(
+            logs_in_state(running.clone(), json!({})),
+            logged(true, false)
+        );
+        assert_eq!(
+            logs_in_state(running.clone(), ended.clone()),
+            logged(true, true)
+        );
         for (at, counts) in [
             ("2025-12-31T23:59:59Z", false),
             ("2026-01-01T00:00:00Z", true),
         ] {
             let last = json!({ "terminated": { "finishedAt": at } });
-            assert_eq!(of(running.clone(), last), logged(true, counts));
+            assert_eq!(logs_in_state(running.clone(), last), logged(true, counts));
         }
-        assert_eq!(of(ended.clone(), ended.clone()), logged(false, true));
-        assert_eq!(of(waiting.clone(), ended), logged(false, false));
-        assert_eq!(of(waiting, json!({})), []);
+        assert_eq!(
+            logs_in_state(ended.clone(), ended.clone()),
+            logged(false, true)
+        );
+        assert_eq!(logs_in_state(waiting.clone(), ended), logged(false, false));
+        assert_eq!(logs_in_state(waiting, json!({})), []);
     }
 
     #[test]

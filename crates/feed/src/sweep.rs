@@ -10,7 +10,7 @@ use crate::{Object, Page, Version};
 
 /// The part of a list of objects that wasn't read yet.
 #[derive(Debug, Default, PartialEq, Eq)]
-enum Rest {
+enum Remaining {
     #[default]
     All,
     /// The pages of the list from this token on.
@@ -19,20 +19,20 @@ enum Rest {
 }
 
 /// Namespace and name of an object in the current list, as one text, and its UID.
-type There = (Box<str>, Box<str>);
+type KeyAndUid = (Box<str>, Box<str>);
 
 #[derive(Debug)]
 pub(crate) struct Sweep {
     /// `resourceVersion` of the earlier list. Objects that are in it and not in the current list were deleted.
     pub(crate) version: Version,
-    before: VecDeque<Object>,
-    rest_before: Rest,
-    today: VecDeque<There>,
-    rest_today: Rest,
+    earlier: VecDeque<Object>,
+    earlier_remaining: Remaining,
+    current: VecDeque<KeyAndUid>,
+    current_remaining: Remaining,
 }
 
-impl Rest {
-    fn of(next: Option<Box<str>>) -> Self {
+impl Remaining {
+    fn from_token(next: Option<Box<str>>) -> Self {
         next.map_or(Self::Nothing, Self::After)
     }
 }
@@ -41,65 +41,69 @@ impl Sweep {
     pub(crate) fn new(version: Version) -> Self {
         Self {
             version,
-            before: VecDeque::new(),
-            rest_before: Rest::All,
-            today: VecDeque::new(),
-            rest_today: Rest::All,
+            earlier: VecDeque::new(),
+            earlier_remaining: Remaining::All,
+            current: VecDeque::new(),
+            current_remaining: Remaining::All,
         }
     }
 
     /// Returns whether the next page of the earlier list of objects is needed. Objects that are in that list and
     /// not in the current one were deleted.
-    pub(crate) fn wants(&self) -> bool {
-        self.before.is_empty() && self.rest_before != Rest::Nothing
+    pub(crate) fn needs_earlier_page(&self) -> bool {
+        self.earlier.is_empty() && self.earlier_remaining != Remaining::Nothing
     }
 
     /// Returns the API server's token for the next page of the earlier list of objects, which is read to find those
     /// that were deleted since; `None` for the first page.
     pub(crate) fn token(&self) -> Option<Box<str>> {
-        match &self.rest_before {
-            Rest::After(token) => Some(token.clone()),
-            Rest::All | Rest::Nothing => None,
+        match &self.earlier_remaining {
+            Remaining::After(token) => Some(token.clone()),
+            Remaining::All | Remaining::Nothing => None,
         }
     }
 
     /// Returns whether the earlier list of objects is fully compared with the current one, so that all objects are
     /// known that were deleted in between.
     pub(crate) fn is_over(&self) -> bool {
-        self.before.is_empty() && self.rest_before == Rest::Nothing
+        self.earlier.is_empty() && self.earlier_remaining == Remaining::Nothing
     }
 
     /// Adds a page of the earlier list of objects. Returns the objects in it that aren't in the current list, and
     /// so were deleted, as far as the pages read so far show it.
-    pub(crate) fn before(&mut self, page: Page) -> Vec<Object> {
-        self.before = page.objects.into();
-        self.rest_before = Rest::of(page.next);
-        self.compare()
+    pub(crate) fn add_earlier_page(&mut self, page: Page) -> Vec<Object> {
+        self.earlier = page.objects.into();
+        self.earlier_remaining = Remaining::from_token(page.next);
+        self.take_deleted()
     }
 
     /// Adds a page of the current list of objects. Returns the objects of the earlier list that are now known to be
     /// missing in the current one, and so were deleted.
-    pub(crate) fn today(&mut self, page: &Page) -> Vec<Object> {
+    pub(crate) fn add_current_page(&mut self, page: &Page) -> Vec<Object> {
         let there = page.objects.iter();
-        self.today
+        self.current
             .extend(there.map(|object| (object.key.clone(), object.uid.clone())));
-        self.rest_today = Rest::of(page.next.clone());
-        self.compare()
+        self.current_remaining = Remaining::from_token(page.next.clone());
+        self.take_deleted()
     }
 
-    fn compare(&mut self) -> Vec<Object> {
+    fn take_deleted(&mut self) -> Vec<Object> {
         let mut gone = Vec::new();
-        while let Some(object) = self.before.front() {
-            while self.today.front().is_some_and(|(key, _)| *key < object.key) {
-                self.today.pop_front();
+        while let Some(object) = self.earlier.front() {
+            while self
+                .current
+                .front()
+                .is_some_and(|(key, _)| *key < object.key)
+            {
+                self.current.pop_front();
             }
-            let is_there = match self.today.front() {
+            let is_there = match self.current.front() {
                 // An object of the same name but another uid was made after this one had gone.
                 Some((key, uid)) => *key == object.key && *uid == object.uid,
-                None if self.rest_today == Rest::Nothing => false,
+                None if self.current_remaining == Remaining::Nothing => false,
                 None => return gone,
             };
-            if let Some(object) = self.before.pop_front()
+            if let Some(object) = self.earlier.pop_front()
                 && !is_there
             {
                 gone.push(object);
@@ -160,24 +164,24 @@ mod tests {
                 };
                 (0..count).map(one).collect()
             };
-            let (before, today) = (list(), list());
-            let mut befores = pages(&mut random, &before);
-            let mut todays = pages(&mut random, &today);
+            let (earlier, current) = (list(), list());
+            let mut earlier_pages = pages(&mut random, &earlier);
+            let mut current_pages = pages(&mut random, &current);
             let mut sweep = Sweep::new(1);
             let mut gone = Vec::new();
             while !sweep.is_over() {
-                if sweep.wants() {
-                    gone.extend(sweep.before(befores.pop_front().unwrap()));
+                if sweep.needs_earlier_page() {
+                    gone.extend(sweep.add_earlier_page(earlier_pages.pop_front().unwrap()));
                 } else {
-                    gone.extend(sweep.today(&todays.pop_front().unwrap()));
+                    gone.extend(sweep.add_current_page(&current_pages.pop_front().unwrap()));
                 }
             }
             let gone: BTreeMap<String, u32> = gone
                 .iter()
                 .map(|object| (object.key.to_string(), object.uid.parse().unwrap()))
                 .collect();
-            let mut expected = before;
-            expected.retain(|key, uid| today.get(key) != Some(uid));
+            let mut expected = earlier;
+            expected.retain(|key, uid| current.get(key) != Some(uid));
             assert_eq!(gone, expected, "seed {seed}");
         }
     }

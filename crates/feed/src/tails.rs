@@ -2,16 +2,16 @@
 //! another core continues.
 //!
 //! ```text
-//!  Pods ──▶ tails ──▶ next: one log to read ──▶ API server ──▶ lines
-//!             ▲                                                 │
-//!             └── appended ◀── journal ◀── batch ◀──────────────┘
+//!  Pods ──▶ tails ──▶ next_log: one log to read ──▶ API server ──▶ lines
+//!             ▲                                                     │
+//!             └── appended ◀── journal ◀── batch ◀──────────────────┘
 //! ```
 //!
-//! A log is read from the second of the last line that was told, since servers take whole seconds. What
+//! A log is read from the second of the last line that the journal has, since servers take whole seconds. What
 //! comes up to that line is passed over. If it doesn't come, its file was rotated away, and lines may be
 //! missing.
 
-mod places;
+mod containers;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -25,9 +25,9 @@ use base::Millis;
 use bytes::Bytes;
 
 use crate::{
-    Gap, MOST_BYTES, MOST_OBJECTS, Missed, Now, Object, REFUSALS_TOLD_FROM, Standing, Trouble,
+    FeedState, Gap, MOST_BYTES, MOST_OBJECTS, Missed, Now, Object, REPORT_REFUSALS_FROM, Trouble,
     backoff,
-    pod::{self, Logged},
+    pod::{self, ContainerLog},
 };
 
 /// Maximum number of containers whose logs a source follows at once: each needs a connection, and an entry in the
@@ -154,7 +154,7 @@ pub enum Unread {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    Rests,
+    Idle,
     Waits(Instant),
     Reads {
         restarts: u32,
@@ -162,7 +162,7 @@ enum Step {
         /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
         /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
         /// in the log now.
-        seeks: Option<Mark>,
+        skip_until: Option<Mark>,
         /// Last line that the API server has sent of this log.
         last: Option<Mark>,
         /// Whether the API server's answer ended with an error text instead of a log line, which would begin with a
@@ -180,25 +180,25 @@ enum Step {
 #[derive(Debug)]
 struct Tail {
     pod: Box<str>,
-    logged: Logged,
+    logged: ContainerLog,
     /// Whether the container's log is followed. At most [`MOST_CONTAINERS`] are at once; other containers wait.
     followed: bool,
-    /// Whether the Pod has appeared since the Pods were last listed from the beginning ([`Tails::recount`]).
+    /// Whether the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
     seen: bool,
     /// Whether the Pod has gone.
     gone: bool,
-    told: Option<Last>,
+    stored: Option<Last>,
     read: Option<Last>,
     /// Restart count of the container's last run whose log was read to its end; `None`: there is none.
     done: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
-    whole: Option<u32>,
+    followed_to_end: Option<u32>,
     /// Whether the log of the container's present run has ended after the last line that was read. If the container
     /// still runs, more lines may follow.
     ended: bool,
     step: Step,
-    /// Lines that may be repetitions, since the log was opened again and the last line read before (`seeks`) hasn't
+    /// Lines that may be repetitions, since the log was opened again and the last line read before (`skip_until`) hasn't
     /// come yet. If it comes, the lines held here were read before, too, and are dropped. If the log doesn't have
     /// it any more, they are new.
     held: Vec<Line>,
@@ -217,28 +217,28 @@ pub struct Tails {
     only: Option<Box<str>>,
     lines: Lines,
     tails: BTreeMap<Container, Tail>,
-    gathered: Vec<Line>,
+    buffer: Vec<Line>,
     bytes: usize,
     /// Batch of log lines on its way to the journal: the last line of each container, the number of lines, and when
     /// the first was written.
-    flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
+    in_flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
     denied: bool,
     /// Whether the list of Pods is read to its end.
-    settled: bool,
+    is_pod_list_complete: bool,
     /// Time since when there are more containers than the source can follow.
     crowded: Option<Millis>,
     /// Whether reading a log fails repeatedly.
     failing: bool,
-    /// Whether to check now which log can be read next. While this is false, the next check is at the time `wakes`.
-    looks: bool,
-    wakes: Option<Instant>,
+    /// Whether to check now which log can be read next. While this is false, the next check is at the time `wakeup`.
+    needs_scan: bool,
+    wakeup: Option<Instant>,
     /// When the right to read logs was last checked.
     checked: Option<Instant>,
     refusals: u32,
     /// Why the journal refuses the source's log lines.
     refused: Option<Trouble>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
-    untaken: BTreeSet<Container>,
+    unstored: BTreeSet<Container>,
 }
 
 impl Tails {
@@ -249,27 +249,27 @@ impl Tails {
             only,
             lines,
             tails: BTreeMap::new(),
-            gathered: Vec::new(),
+            buffer: Vec::new(),
             bytes: 0,
-            flight: None,
+            in_flight: None,
             denied: false,
-            settled: false,
+            is_pod_list_complete: false,
             crowded: None,
             failing: false,
-            looks: false,
-            wakes: None,
+            needs_scan: false,
+            wakeup: None,
             checked: None,
             refusals: 0,
             refused: None,
-            untaken: BTreeSet::new(),
+            unstored: BTreeSet::new(),
         }
     }
 
     // === Pods ===
 
     /// Updates the known containers by the current state of Pods, and of deleted ones.
-    pub fn pods(&mut self, now: Now, pods: &[Object]) {
-        self.looks = true;
+    pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
+        self.needs_scan = true;
         let since = self.lines.since.0.div_euclid(1_000);
         for object in pods {
             let Some(pod) = pod::read(&object.body, since) else {
@@ -287,11 +287,11 @@ impl Tails {
                     pod: object.uid.clone(),
                     name: logged.container.clone(),
                 };
-                self.see(container, &pod.name, logged, object.gone);
+                self.update_container(container, &pod.name, logged, object.gone);
             }
-            self.see_pod(&object.uid, pod.is_over, object.gone);
+            self.update_pod_phase(&object.uid, pod.is_over, object.gone);
         }
-        self.leave_gone(now);
+        self.drop_deleted_pods(now);
     }
 
     // === the journal ===
@@ -299,21 +299,21 @@ impl Tails {
     /// Returns whether more log lines may be read. False while too many lines wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.gathered.len() < MOST_OBJECTS && self.bytes < MOST_BYTES
+        self.buffer.len() < MOST_OBJECTS && self.bytes < MOST_BYTES
     }
 
     /// Returns whether log lines were read that still have to be sent to the journal.
     #[must_use]
     pub const fn has_lines(&self) -> bool {
-        !self.gathered.is_empty()
+        !self.buffer.is_empty()
     }
 
     /// Returns the next log lines for the journal, if there are any and no batch is on its way.
-    pub fn batch(&mut self) -> Option<Vec<Line>> {
-        if self.flight.is_some() || self.gathered.is_empty() {
+    pub fn take_batch(&mut self) -> Option<Vec<Line>> {
+        if self.in_flight.is_some() || self.buffer.is_empty() {
             return None;
         }
-        let lines = std::mem::take(&mut self.gathered);
+        let lines = std::mem::take(&mut self.buffer);
         self.bytes = 0;
         let mut last = BTreeMap::new();
         for Line {
@@ -328,95 +328,99 @@ impl Tails {
         }
         let count = u64::try_from(lines.len()).unwrap_or(u64::MAX);
         let first = lines.iter().map(|line| line.mark.millis()).min();
-        self.flight = Some((last, count, first.unwrap_or_default()));
+        self.in_flight = Some((last, count, first.unwrap_or_default()));
         Some(lines)
     }
 
     /// Records that the journal has stored the batch of log lines, except `left_out` ones that are larger than an
     /// event may be.
-    pub fn appended(&mut self, now: Now, left_out: u64) {
-        self.untaken.clear();
+    pub fn on_appended(&mut self, now: Now, left_out: u64) {
+        self.unstored.clear();
         (self.refusals, self.refused) = (0, None);
-        let Some((last, count, first)) = self.flight.take() else {
+        let Some((last, count, first)) = self.in_flight.take() else {
             return;
         };
         if left_out > 0 {
-            self.missed(now, Missed::TooLarge, first);
+            self.record_gap(now, Missed::TooLarge, first);
         }
         self.lines.told = self.lines.told.saturating_add(count);
         for (container, last) in last {
             if let Some(tail) = self.tails.get_mut(&container) {
-                tail.told = Some(last);
+                tail.stored = Some(last);
                 self.lines.ended.remove(&container);
                 self.lines.last.insert(container.clone(), last);
-                self.leave_place(&container);
+                self.unfollow_if_finished(&container);
             }
         }
-        self.forget();
+        self.prune_progress();
     }
 
     /// Handles a batch of log lines that the journal didn't take, or not all of it. All logs are read again from
     /// the last lines that the journal has.
-    pub fn not_appended(&mut self, now: Now, trouble: Trouble, jitter: f64) {
-        let (flight, _, first) = self.flight.take().unwrap_or_default();
-        let gathered = std::mem::take(&mut self.gathered).into_iter();
-        let flight = flight.into_keys().map(|container| (container, first));
-        let dropped = flight.chain(gathered.map(|line| (line.container, line.mark.millis())));
+    pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
+        let (in_flight, _, first) = self.in_flight.take().unwrap_or_default();
+        let buffer = std::mem::take(&mut self.buffer).into_iter();
+        let in_flight = in_flight.into_keys().map(|container| (container, first));
+        let dropped = in_flight.chain(buffer.map(|line| (line.container, line.mark.millis())));
         self.bytes = 0;
         let mut lost = None;
         for (container, time) in dropped {
             if self.tails.contains_key(&container) {
-                self.untaken.insert(container);
+                self.unstored.insert(container);
             } else {
                 lost = Some(lost.map_or(time, |lost: Millis| lost.min(time)));
             }
         }
         if let Some(lost) = lost {
-            self.missed(now, Missed::Lines, lost);
+            self.record_gap(now, Missed::Lines, lost);
         }
         self.refusals = self.refusals.saturating_add(1);
-        if self.refusals >= REFUSALS_TOLD_FROM {
+        if self.refusals >= REPORT_REFUSALS_FROM {
             self.refused = Some(trouble);
         }
         let until = now.instant + backoff(self.refusals, WAITS, jitter);
-        self.leave_refusals();
-        self.looks = true;
+        self.reset_refusals_if_idle();
+        self.needs_scan = true;
         let followed = self.tails.iter_mut().filter(|(_, tail)| tail.followed);
         for (container, tail) in followed {
             // One that had ended for good may have been started again after all.
             let done = self.lines.ended.get(container).copied();
-            (tail.read, tail.done, tail.whole) = (tail.told, done, done);
+            (tail.read, tail.done, tail.followed_to_end) = (tail.stored, done, done);
             (tail.ended, tail.step) = (false, Step::Waits(until));
         }
     }
 
-    /// Removes a container from `untaken`, the containers with log lines that the journal refused. It is called
+    /// Removes a container from `unstored`, the containers with log lines that the journal refused. It is called
     /// once there are no such lines left to read again.
-    fn leave_untaken(&mut self, container: &Container) {
-        if self.untaken.remove(container) {
-            self.leave_refusals();
+    fn clear_unstored(&mut self, container: &Container) {
+        if self.unstored.remove(container) {
+            self.reset_refusals_if_idle();
         }
     }
 
     /// Resets the number of times that the journal has refused log lines, if these can't be read again any more.
     /// Otherwise only storing them would reset it, which can't happen now.
-    fn leave_refusals(&mut self) {
-        let is_idle = self.gathered.is_empty() && self.flight.is_none();
-        if is_idle && self.untaken.is_empty() {
+    fn reset_refusals_if_idle(&mut self) {
+        let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
+        if is_idle && self.unstored.is_empty() {
             (self.refusals, self.refused) = (0, None);
         }
     }
 
     /// Returns the state of the source of log lines, which is meaningful once the Pods are known.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> FeedState {
         // A right that no log needs isn't asked for, so that nobody would see it granted.
-        let is_denied = self.denied && self.tails.values().any(|tail| tail.due().is_some());
+        let is_denied = self.denied
+            && self
+                .tails
+                .values()
+                .any(|tail| tail.next_run_to_read().is_some());
         match &self.refused {
-            _ if is_denied => Standing::Stands(Trouble::Forbidden("get")),
-            Some(refused) => Standing::Stands(refused.clone()),
-            None if self.failing || self.refusals > 0 => Standing::CatchesUp,
-            None => Standing::Follows,
+            _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
+            Some(refused) => FeedState::Stands(refused.clone()),
+            None if self.failing || self.refusals > 0 => FeedState::CatchesUp,
+            None => FeedState::Follows,
         }
     }
 
@@ -428,7 +432,7 @@ impl Tails {
     }
 
     /// Records that log lines written after `since` may be missing in the journal.
-    fn missed(&mut self, now: Now, missed: Missed, since: Millis) {
+    fn record_gap(&mut self, now: Now, missed: Missed, since: Millis) {
         self.lines.gaps = self.lines.gaps.saturating_add(1);
         self.lines.gap = Some(Gap {
             missed,

@@ -8,7 +8,7 @@
 //! ```no_run
 //! # use std::sync::Arc;
 //! use base::time::{Clock, SystemClock};
-//! use feed::{Feed, Following, Initial, Progress, Scope, Standing};
+//! use feed::{Feed, Following, Initial, Progress, Scope, FeedState};
 //! use zen_fabric_informer::Informer;
 //! use resources::objects::{Objects, Which};
 //!
@@ -24,7 +24,7 @@
 //!     }
 //!     informer.done(&SystemClock);
 //!     let place = informer.feed.progress(); // store this: the next process goes on here
-//! #   let _ = (place, Standing::Follows);
+//! #   let _ = (place, FeedState::Follows);
 //! }
 //! # }
 //! ```
@@ -32,7 +32,7 @@
 //! | you want to | do this |
 //! |---|---|
 //! | start | Give [`feed::Feed::new`] the progress that you have stored, or `Progress::default()`. `Initial::Emit` also gives the objects that exist |
-//! | know that the list is read | `feed.standing()` is `Standing::Follows` |
+//! | know that the list is read | `feed.standing()` is `FeedState::Follows` |
 //! | handle changes | [`Informer::batch`] gives objects in the order of their changes. An object may come again after a restart, so a handler must bear repetitions |
 //! | try again | Call [`Informer::again`] instead of [`Informer::done`]. The same changes come again after a wait, which doubles |
 //! | bound the queue | There is nothing to do. The informer reads on when there is room |
@@ -46,10 +46,12 @@ mod shared;
 
 use std::{fmt, time::Instant};
 
+#[doc(hidden)]
+pub use InformerEvent as Heard;
 pub use shared::SharedWatches;
 
 use base::{time::Clock, wait::optional};
-use feed::{Ask, Change, Failure, Feed, Now, Object, Trouble, object};
+use feed::{Ask, Failure, Feed, Now, Object, Trouble, WatchEvent, object};
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::client::Body;
 use tracing::debug;
@@ -65,7 +67,7 @@ pub struct Informer {
     objects: Objects,
     shared: Option<SharedWatches>,
     watch: Option<Watch>,
-    asking: Option<BoxFuture<'static, Answer>>,
+    request: Option<BoxFuture<'static, Answer>>,
 }
 
 enum Watch {
@@ -76,9 +78,9 @@ enum Watch {
 /// An answer or a change from the API server that wasn't processed yet. It is for the informer's `Feed`, which
 /// decides what to request next and which objects become events.
 #[derive(Debug)]
-pub enum Heard {
+pub enum InformerEvent {
     Answer(Answer),
-    Change(Change),
+    Change(WatchEvent),
     /// The watch has ended without an error.
     End,
     Failed(Failure),
@@ -97,7 +99,7 @@ impl Informer {
             objects,
             shared: None,
             watch: None,
-            asking: None,
+            request: None,
         }
     }
 
@@ -114,15 +116,15 @@ impl Informer {
     /// Waits for the next changes of Kubernetes objects. Returns the objects in the order of their changes.
     pub async fn batch(&mut self, clock: &dyn Clock) -> Vec<Object> {
         loop {
-            if let Some(objects) = self.feed.batch() {
+            if let Some(objects) = self.feed.take_batch() {
                 return objects;
             }
             self.ask(clock.instant());
-            let wakes = self.feed.wakes();
+            let wakes = self.feed.next_wakeup();
             let wait = wakes.map(|at| at.saturating_duration_since(clock.instant()));
             let room = self.feed.has_room();
             tokio::select! {
-                heard = self.next(room) => self.take(heard, now(clock), rand::random()),
+                event = self.next(room) => self.take(event, now(clock), rand::random()),
                 () = tokio::time::sleep(wait.unwrap_or_default()), if wait.is_some() => {}
             }
         }
@@ -130,75 +132,75 @@ impl Informer {
 
     /// Marks the last batch of objects as handled, so that the informer goes on after it.
     pub fn done(&mut self, clock: &dyn Clock) {
-        self.feed.appended(now(clock), 0);
+        self.feed.on_appended(now(clock), 0);
     }
 
     /// Delivers the last batch of objects again after a wait, since it couldn't be handled. If that happens
     /// repeatedly, `feed.standing()`, which describes the state of the watch, gives `why` as the reason.
     pub fn again(&mut self, clock: &dyn Clock, why: String) {
         let why = Trouble::Full(why);
-        self.feed.not_appended(now(clock), why, rand::random());
+        self.feed.on_append_failed(now(clock), why, rand::random());
     }
 
     /// Sends the next request to the API server, if one is due. Closes a watch or drops a request that isn't needed
     /// any more.
     pub fn ask(&mut self, now: Instant) {
-        self.feed.passes(now);
-        if !self.feed.listens() {
-            (self.asking, self.watch) = (None, None);
+        self.feed.on_tick(now);
+        if !self.feed.needs_open_request() {
+            (self.request, self.watch) = (None, None);
         }
-        if self.asking.is_none()
+        if self.request.is_none()
             && self.watch.is_none()
-            && let Some(ask) = self.feed.ask(now)
+            && let Some(ask) = self.feed.next_request(now)
         {
             if let (Some(shared), Ask::Watch(after)) = (&self.shared, &ask)
                 && let Some(reader) = shared.join(&self.objects, *after, now)
             {
-                self.feed.watching(reader.since());
+                self.feed.on_watch_opened(reader.since());
                 self.watch = Some(Watch::Shared(reader));
                 return;
             }
-            self.asking = Some(self.objects.clone().ask(ask).boxed());
+            self.request = Some(self.objects.clone().ask(ask).boxed());
         }
     }
 
     /// Waits for an answer of the API server or for a change from the watch. Changes are read only if `room` is
     /// true: the caller can take more objects. Nothing is lost if the future is dropped.
-    pub async fn next(&mut self, room: bool) -> Heard {
+    pub async fn next(&mut self, room: bool) -> InformerEvent {
         tokio::select! {
-            answer = optional(&mut self.asking) => Heard::Answer(answer),
-            heard = watched(&mut self.watch), if room => heard,
+            answer = optional(&mut self.request) => InformerEvent::Answer(answer),
+            event = next_watch_event(&mut self.watch), if room => event,
         }
     }
 
     /// Passes an answer or a change from the API server to the `Feed`, which decides what to request next.
-    pub fn take(&mut self, heard: Heard, now: Now, jitter: f64) {
+    pub fn take(&mut self, event: InformerEvent, now: Now, jitter: f64) {
         let feed = &mut self.feed;
-        match heard {
-            Heard::Answer(Answer::Looked(version)) => feed.looked(now, version),
-            Heard::Answer(Answer::Listed(page, bytes)) => feed.listed(now, page, bytes),
-            Heard::Answer(Answer::ListedBefore(page, bytes)) => {
-                feed.listed_before(now, page, bytes);
+        match event {
+            InformerEvent::Answer(Answer::Looked(version)) => feed.on_current_version(now, version),
+            InformerEvent::Answer(Answer::Listed(page, bytes)) => feed.on_page(now, page, bytes),
+            InformerEvent::Answer(Answer::ListedBefore(page, bytes)) => {
+                feed.on_earlier_page(now, page, bytes);
             }
-            Heard::Answer(Answer::Watches(lines)) => {
+            InformerEvent::Answer(Answer::Watches(lines)) => {
                 let Some(shared) = &self.shared else {
                     self.watch = Some(Watch::Own(lines));
-                    return feed.watching(now.instant);
+                    return feed.on_watch_opened(now.instant);
                 };
-                let after = feed.reads_after();
+                let after = feed.resume_version();
                 // Another informer may have opened one meanwhile.
                 let reader = shared.join(&self.objects, after, now.instant);
                 let reader =
                     reader.unwrap_or_else(|| shared.open(&self.objects, after, lines, now.instant));
-                feed.watching(reader.since());
+                feed.on_watch_opened(reader.since());
                 self.watch = Some(Watch::Shared(reader));
             }
-            Heard::Answer(Answer::Found(found)) => feed.found(now, found),
-            Heard::Change(change) => feed.changed(now, change, jitter),
-            Heard::End => feed.ended(now, jitter),
-            Heard::Answer(Answer::Failed(failure)) | Heard::Failed(failure) => {
+            InformerEvent::Answer(Answer::Found(found)) => feed.on_discovery(now, found),
+            InformerEvent::Change(change) => feed.on_watch_event(now, change, jitter),
+            InformerEvent::End => feed.on_watch_ended(now, jitter),
+            InformerEvent::Answer(Answer::Failed(failure)) | InformerEvent::Failed(failure) => {
                 debug!(?failure, "an API server returns no objects");
-                feed.failed(now, failure, jitter);
+                feed.on_failure(now, failure, jitter);
             }
         }
     }
@@ -212,7 +214,7 @@ fn now(clock: &dyn Clock) -> Now {
 }
 
 /// Waits for the next change from a watch of the API server; for ever if none is open.
-async fn watched(watch: &mut Option<Watch>) -> Heard {
+async fn next_watch_event(watch: &mut Option<Watch>) -> InformerEvent {
     match watch {
         Some(Watch::Own(lines)) => read(lines).await,
         Some(Watch::Shared(reader)) => reader.next().await,
@@ -221,14 +223,14 @@ async fn watched(watch: &mut Option<Watch>) -> Heard {
 }
 
 /// Waits for the next line of a watch. Nothing is lost if the future is dropped.
-async fn read(lines: &mut Lines<Body>) -> Heard {
+async fn read(lines: &mut Lines<Body>) -> InformerEvent {
     match lines.next().await {
         Ok(Some(line)) => match object::change(&line) {
-            Ok(change) => Heard::Change(change),
-            Err(error) => Heard::Failed(Failure::Refused(error.to_string())),
+            Ok(change) => InformerEvent::Change(change),
+            Err(error) => InformerEvent::Failed(Failure::Refused(error.to_string())),
         },
-        Ok(None) => Heard::End,
-        Err(error) => Heard::Failed(Failure::Lost {
+        Ok(None) => InformerEvent::End,
+        Err(error) => InformerEvent::Failed(Failure::Lost {
             message: error.to_string(),
             wait: None,
         }),

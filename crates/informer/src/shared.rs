@@ -6,11 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use feed::{Change, MOST_BYTES, Version, WATCH};
+use feed::{MOST_BYTES, Version, WATCH, WatchEvent};
 use kube::client::Body;
 use tokio::sync::watch;
 
-use super::{Heard, read};
+use super::{InformerEvent, read};
 use ops::kube::lines::Lines;
 use resources::objects::Objects;
 
@@ -36,7 +36,7 @@ struct SharedWatch {
 #[derive(Debug)]
 struct Recent {
     /// Changes in their order; `None`: the watch has ended.
-    changes: VecDeque<Option<Change>>,
+    changes: VecDeque<Option<WatchEvent>>,
     /// Size of the objects in `changes`, in bytes.
     bytes: usize,
     /// Number of earlier changes, which were dropped.
@@ -106,7 +106,7 @@ impl Reader {
             let recent = recent.borrow();
             let is_open = !matches!(
                 recent.changes.back(),
-                Some(None | Some(Change::Error { .. }))
+                Some(None | Some(WatchEvent::Error { .. }))
             );
             (is_open && recent.complete_after <= after).then_some(recent.dropped)?
         };
@@ -124,10 +124,10 @@ impl Reader {
     }
 
     /// Waits for the next change. Nothing is lost if the future is dropped.
-    pub(super) async fn next(&mut self) -> Heard {
+    pub(super) async fn next(&mut self) -> InformerEvent {
         loop {
-            if let Some(heard) = self.known() {
-                return heard;
+            if let Some(event) = self.next_buffered() {
+                return event;
             }
             tokio::select! {
                 // Its sender lives as long as this reader.
@@ -135,9 +135,9 @@ impl Reader {
                 mut lines = self.watch.lines.lock() => {
                     if !self.recent.has_changed().unwrap_or_default() {
                         let change = match read(&mut lines).await {
-                            Heard::Change(change) => Some(change),
-                            Heard::End => None,
-                            other @ (Heard::Failed(_) | Heard::Answer(_)) => Some(failed(format!("{other:?}"))),
+                            InformerEvent::Change(change) => Some(change),
+                            InformerEvent::End => None,
+                            other @ (InformerEvent::Failed(_) | InformerEvent::Answer(_)) => Some(failed(format!("{other:?}"))),
                         };
                         self.watch.recent.send_modify(|recent| recent.push(change));
                     }
@@ -147,12 +147,12 @@ impl Reader {
     }
 
     /// Returns the next change that was read from the API server, by whichever informer; `None`: there is none yet.
-    fn known(&mut self) -> Option<Heard> {
+    fn next_buffered(&mut self) -> Option<InformerEvent> {
         let recent = self.recent.borrow_and_update();
         loop {
             let Some(next) = self.read.checked_sub(recent.dropped) else {
                 let message = "other readers of the watch are far ahead".to_owned();
-                return Some(Heard::Change(failed(message)));
+                return Some(InformerEvent::Change(failed(message)));
             };
             let change = recent.changes.get(next)?;
             self.read += 1;
@@ -161,14 +161,18 @@ impl Reader {
                 .and_then(version)
                 .is_none_or(|version| version > self.after)
             {
-                return Some(change.clone().map_or(Heard::End, Heard::Change));
+                return Some(
+                    change
+                        .clone()
+                        .map_or(InformerEvent::End, InformerEvent::Change),
+                );
             }
         }
     }
 }
 
 impl Recent {
-    fn push(&mut self, change: Option<Change>) {
+    fn push(&mut self, change: Option<WatchEvent>) {
         self.bytes += size(change.as_ref());
         self.changes.push_back(change);
         while self.bytes > MOST_BYTES && self.changes.len() > 1 {
@@ -182,23 +186,25 @@ impl Recent {
 }
 
 /// Returns an error by which the informer asks the API server again, after a short wait.
-const fn failed(message: String) -> Change {
-    Change::Error { code: 500, message }
+const fn failed(message: String) -> WatchEvent {
+    WatchEvent::Error { code: 500, message }
 }
 
-const fn version(change: &Change) -> Option<Version> {
+const fn version(change: &WatchEvent) -> Option<Version> {
     match change {
-        Change::Added(object) | Change::Put(object) | Change::Gone(object) => Some(object.version),
-        Change::Bookmark(version) => Some(*version),
-        Change::Error { .. } => None,
+        WatchEvent::Added(object) | WatchEvent::Put(object) | WatchEvent::Gone(object) => {
+            Some(object.version)
+        }
+        WatchEvent::Bookmark(version) => Some(*version),
+        WatchEvent::Error { .. } => None,
     }
 }
 
-fn size(change: Option<&Change>) -> usize {
+fn size(change: Option<&WatchEvent>) -> usize {
     match change {
-        Some(Change::Added(object) | Change::Put(object) | Change::Gone(object)) => {
+        Some(WatchEvent::Added(object) | WatchEvent::Put(object) | WatchEvent::Gone(object)) => {
             object.body.len()
         }
-        Some(Change::Bookmark(_) | Change::Error { .. }) | None => 0,
+        Some(WatchEvent::Bookmark(_) | WatchEvent::Error { .. }) | None => 0,
     }
 }

@@ -6,16 +6,16 @@ use parking_lot::Mutex;
 
 /// Maximum size of all Observations that wait in this core for receivers, in bytes: an eighth of the memory that the
 /// chart gives a core.
-const MOST: usize = 64 * 1_024 * 1_024;
+const MAX_QUEUED_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Size of the Observations in one Destination's queue, as a part of the total of all queues.
 #[derive(Debug)]
-pub(super) struct Share {
+pub(super) struct QueueShare {
     total: Arc<Mutex<usize>>,
     own: usize,
 }
 
-impl Share {
+impl QueueShare {
     pub(super) const fn new(total: Arc<Mutex<usize>>) -> Self {
         Self { total, own: 0 }
     }
@@ -26,11 +26,11 @@ impl Share {
         let mut total = self.total.lock();
         *total = (*total + own).saturating_sub(self.own);
         self.own = own;
-        MOST.saturating_sub(*total)
+        MAX_QUEUED_BYTES.saturating_sub(*total)
     }
 }
 
-impl Drop for Share {
+impl Drop for QueueShare {
     fn drop(&mut self) {
         self.update(0);
     }
@@ -43,7 +43,9 @@ mod tests {
     #[test]
     fn full_queues_leave_room_for_others() {
         let total = Arc::default();
-        let mut shares: Vec<_> = (0..20).map(|_| Share::new(Arc::clone(&total))).collect();
+        let mut shares: Vec<_> = (0..20)
+            .map(|_| QueueShare::new(Arc::clone(&total)))
+            .collect();
         for _ in 0..1_000 {
             for share in &mut shares {
                 let own = share.own;
@@ -52,9 +54,9 @@ mod tests {
                 }
             }
         }
-        let mut another = Share::new(Arc::clone(&total));
+        let mut another = QueueShare::new(Arc::clone(&total));
         assert!(another.update(0) > 2_000_000);
         drop(shares);
-        assert_eq!(another.update(0), MOST);
+        assert_eq!(another.update(0), MAX_QUEUED_BYTES);
     }
 }

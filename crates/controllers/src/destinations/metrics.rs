@@ -9,7 +9,7 @@ use base::Millis;
 use ops::metrics::Registrar;
 
 /// Maximum number of Destinations that the metric names, so that users can't create any number of time series.
-const NAMED: usize = 100;
+const MAX_LABELLED: usize = 100;
 
 /// Namespace and name of a Destination.
 pub(crate) type Name = [String; 2];
@@ -18,7 +18,7 @@ pub(crate) type Name = [String; 2];
 pub struct Metrics {
     pub(crate) sent: IntCounter,
     behind: IntGaugeVec,
-    named: Arc<Mutex<HashSet<Name>>>,
+    labelled: Arc<Mutex<HashSet<Name>>>,
 }
 
 impl Metrics {
@@ -36,23 +36,23 @@ impl Metrics {
                 "Observations that receivers have taken.",
             )?,
             behind: add.put(IntGaugeVec::new(behind, &["namespace", "destination"])?)?,
-            named: Arc::default(),
+            labelled: Arc::default(),
         })
     }
 
     /// Sets in the metrics since when a Destination is late with sending Observations; `None`: it isn't late any
     /// more.
-    pub(crate) fn behind(&self, name: &Name, since: Option<Millis>) {
-        let mut named = self.named.lock();
+    pub(crate) fn set_behind(&self, name: &Name, since: Option<Millis>) {
+        let mut labelled = self.labelled.lock();
         let [namespace, destination] = name;
         let labels = [namespace.as_str(), destination];
         if let Some(since) = since {
-            if named.len() < NAMED || named.contains(name) {
-                named.insert(name.clone());
+            if labelled.len() < MAX_LABELLED || labelled.contains(name) {
+                labelled.insert(name.clone());
                 let gauge = self.behind.with_label_values(&labels);
                 gauge.set(since.0.div_euclid(1_000));
             }
-        } else if named.remove(name) {
+        } else if labelled.remove(name) {
             // It was there, or there is nothing to remove.
             self.behind.remove_label_values(&labels).ok();
         }

@@ -2,17 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use ::delivery::Way;
-use ::feed::{Now, Standing, Trouble};
+use ::delivery::Batching;
+use ::feed::{FeedState, Now, Trouble};
 use futures::FutureExt as _;
 use kube::Client;
 use tracing::warn;
 
 use super::{
-    run::{LOOK_EVERY, Run, WRITE_AGAIN},
-    status::due,
+    run::{DestinationLoop, POLL_EVERY, RETRY_AFTER},
+    status::write_delay,
 };
-use crate::conditions::Says;
+use crate::conditions::ConditionState;
 use api::{Destination, DestinationStatus, Owner};
 use ops::kube::failure::Failure;
 use resources::status::{Target, replace_or_get};
@@ -20,25 +20,26 @@ use resources::status::{Target, replace_or_get};
 /// Time limit for writing a Destination's status a last time when this core stops sending for the Destination.
 const LAST_WRITE: Duration = Duration::from_secs(2);
 
-impl Run {
+impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again.
-    pub(super) fn write(&mut self, now: Now) -> Option<Instant> {
+    pub(super) fn write_status_if_due(&mut self, now: Now) -> Option<Instant> {
         if self.writing.is_some() {
             return None;
         }
         if self.not_before > now.instant {
             return Some(self.not_before);
         }
-        let mut known = self.known.clone();
-        if let Standing::Stands(trouble) = self.informer.feed.standing() {
-            known.behind.get_or_insert(now.wall);
-            known.ready = Says::new(false, "SourceUnavailable", unread(&trouble));
+        let mut state = self.state.clone();
+        if let FeedState::Stands(trouble) = self.informer.feed.standing() {
+            state.behind.get_or_insert(now.wall);
+            state.ready =
+                ConditionState::new(false, "SourceUnavailable", source_trouble_message(&trouble));
         }
-        self.common.metrics.behind(&self.name, known.behind);
-        let status = known.status(&self.stored, now.wall);
-        let is_chat = matches!(Way::of(&self.stored.spec), Way::Digest(_));
-        self.not_before = now.instant + LOOK_EVERY;
-        let at = self.written + due(self.stored.status.as_ref(), &status, is_chat)?;
+        self.common.metrics.set_behind(&self.name, state.behind);
+        let status = state.status(&self.stored, now.wall);
+        let is_chat = matches!(Batching::for_spec(&self.stored.spec), Batching::Digest(_));
+        self.not_before = now.instant + POLL_EVERY;
+        let at = self.written + write_delay(self.stored.status.as_ref(), &status, is_chat)?;
         if at > now.instant {
             return Some(at);
         }
@@ -55,25 +56,25 @@ impl Run {
         None
     }
 
-    pub(super) fn wrote(&mut self, written: Result<Destination, Failure>) {
+    pub(super) fn on_status_written(&mut self, written: Result<Destination, Failure>) {
         let now = self.context.now().instant;
         self.written = now;
         match written {
             Ok(stored) => self.stored = stored,
             Err(failure) => {
                 warn!(%failure, "a Destination's status can't be written; it is tried again");
-                self.not_before = now + WRITE_AGAIN;
+                self.not_before = now + RETRY_AFTER;
             }
         }
     }
 
     /// Writes into the Destination's status how far its Observations have been sent. The core that owns the bucket
     /// next continues from there.
-    pub(super) async fn end(self) {
-        self.common.metrics.behind(&self.name, None);
-        let status = self.known.status(&self.stored, self.context.now().wall);
+    pub(super) async fn write_final_status(self) {
+        self.common.metrics.set_behind(&self.name, None);
+        let status = self.state.status(&self.stored, self.context.now().wall);
         if let Some(owner) = self.context.status_owner(&self.uid)
-            && due(self.stored.status.as_ref(), &status, false).is_some()
+            && write_delay(self.stored.status.as_ref(), &status, false).is_some()
         {
             let writing = write(
                 self.context.client.clone(),
@@ -100,7 +101,7 @@ async fn write(
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.
-fn unread(trouble: &Trouble) -> String {
+fn source_trouble_message(trouble: &Trouble) -> String {
     match trouble {
         Trouble::Forbidden(verb) => {
             format!(

@@ -7,10 +7,10 @@ use std::{
 };
 
 use ::delivery::{
-    Choice, Item, Outbox, Rejection, Rules, Way,
+    Batching, Choice, Item, Outbox, Rejection, Rules,
     answer::{Verdict, postponed, verdict, wait},
 };
-use ::feed::{Place, Scope, Trouble};
+use ::feed::{Scope, Trouble, WatchPosition};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
@@ -18,12 +18,13 @@ use tracing::warn;
 
 use super::{
     Common,
-    memory::Share,
+    memory::QueueShare,
     metrics::Name,
-    status::{Reached, SendingState},
+    status::{SendingState, SentUpTo},
 };
 use crate::{
-    Context, conditions::Says, gateway_choice::GatewayChoice, observations, sources::ACCOUNT,
+    Context, conditions::ConditionState, gateway_choice::GatewayChoice, observations,
+    sources::ACCOUNT,
 };
 use api::{
     Destination, DestinationSpec,
@@ -34,7 +35,7 @@ use base::{
     Bucket, IngestorUid, LogId, Millis,
     wait::{optional, sleep_until},
 };
-use informer::{Heard, Informer, SharedWatches};
+use informer::{Informer, InformerEvent, SharedWatches};
 use journal::{
     batch::NotTaken,
     outgoing::{Answer, NotSent, Sending},
@@ -47,17 +48,17 @@ use resources::objects::{self, Objects};
 const VISIBLE_WITHIN: Duration = Duration::from_mins(1);
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(200);
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// How long to wait before a failed read or write of the Destination object is tried again.
-pub(super) const WRITE_AGAIN: Duration = Duration::from_secs(1);
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
-const TOLD_FROM: u32 = 3;
+const REPORT_FROM: u32 = 3;
 
-type Sent = (LogId, u64, Result<Answer, NotSent>);
+type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
-pub(super) struct Run {
+pub(super) struct DestinationLoop {
     pub(super) context: Arc<Context>,
     pub(super) common: Common,
     pub(super) uid: IngestorUid,
@@ -66,10 +67,10 @@ pub(super) struct Run {
     pub(super) stored: Destination,
     /// Rules for what to send. `None` if the Destination is disabled or its spec invalid; then nothing is sent.
     rules: Option<Rules>,
-    pub(super) known: SendingState,
+    pub(super) state: SendingState,
     pub(super) informer: Informer,
-    outbox: Outbox<Reached>,
-    share: Share,
+    outbox: Outbox<SentUpTo>,
+    share: QueueShare,
     choice: GatewayChoice,
     /// Creation time of the newest Observation up to which all were read. While a list of Observations is read, the
     /// next field has the time from before that list.
@@ -77,7 +78,7 @@ pub(super) struct Run {
     before_list: Option<Millis>,
     /// When to ask a gateway again whether it can send to the Destination, and how often in a row it couldn't.
     check: (Option<Instant>, u32),
-    sending: Option<BoxFuture<'static, Sent>>,
+    sending: Option<BoxFuture<'static, SendResult>>,
     pub(super) writing: Option<BoxFuture<'static, Result<Destination, Failure>>>,
     /// When the Destination's status was last written. It is next checked for changes at the time `not_before`.
     pub(super) written: Instant,
@@ -89,10 +90,10 @@ pub(super) async fn run(
     context: Arc<Context>,
     common: Common,
     uid: IngestorUid,
-    seen: Destination,
+    cached: Destination,
     stop: CancellationToken,
 ) {
-    let meta = &seen.metadata;
+    let meta = &cached.metadata;
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let name = [text(&meta.namespace), text(&meta.name)];
     // The watch may not show yet what the core before this one has written.
@@ -100,21 +101,21 @@ pub(super) async fn run(
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
             Ok(stored) => break stored,
             Err(_) if stop.is_cancelled() => return,
-            Err(_) => tokio::time::sleep(WRITE_AGAIN).await,
+            Err(_) => tokio::time::sleep(RETRY_AFTER).await,
         }
     };
-    let mut run = Run::new(context, common, uid, name, stored);
+    let mut run = DestinationLoop::new(context, common, uid, name, stored);
     stop.run_until_cancelled(run.follow()).await;
-    Box::pin(run.end()).await;
+    Box::pin(run.write_final_status()).await;
 }
 
 /// Creates an informer for the Observations after the position in the Destination's status. Where possible, the API
 /// server leaves out the Observations of too low a severity.
-fn informer(
+fn new_informer(
     context: &Context,
     watches: SharedWatches,
     namespace: &str,
-    known: &SendingState,
+    state: &SendingState,
     spec: &DestinationSpec,
 ) -> Informer {
     let less = [
@@ -145,11 +146,11 @@ fn informer(
             Scope::Namespace,
         )
     };
-    let feed = observations::feed(scope, known.reached.progress.clone());
+    let feed = observations::feed(scope, state.reached.progress.clone());
     Informer::new(feed, objects).sharing(watches)
 }
 
-impl Run {
+impl DestinationLoop {
     fn new(
         context: Arc<Context>,
         common: Common,
@@ -157,17 +158,17 @@ impl Run {
         name: Name,
         stored: Destination,
     ) -> Self {
-        let mut known = SendingState::of(&stored);
+        let mut state = SendingState::from_status(&stored);
         let rules = match Rules::new(&stored.spec) {
             Ok(rules) if stored.spec.enabled => Some(rules),
             Ok(_) => {
-                known.ready = Says::new(false, "Disabled", "spec.enabled is false");
+                state.ready = ConditionState::new(false, "Disabled", "spec.enabled is false");
                 None
             }
             Err((field, error)) => {
                 let why = format!("spec.{field}: {error}");
-                known.accepted = Says::new(false, "InvalidExpression", why);
-                known.ready = Says::new(
+                state.accepted = ConditionState::new(false, "InvalidExpression", why);
+                state.ready = ConditionState::new(
                     false,
                     "InvalidExpression",
                     "nothing is sent until the spec is valid",
@@ -177,17 +178,17 @@ impl Run {
         };
         let now = context.clock.instant();
         Self {
-            informer: informer(
+            informer: new_informer(
                 &context,
                 common.watches.clone(),
                 &name[0],
-                &known,
+                &state,
                 &stored.spec,
             ),
-            outbox: Outbox::new(Way::of(&stored.spec)),
-            share: Share::new(Arc::clone(&common.queued)),
-            choice: GatewayChoice::new(uid.clone(), known.log),
-            newest: known.reached.newest,
+            outbox: Outbox::new(Batching::for_spec(&stored.spec)),
+            share: QueueShare::new(Arc::clone(&common.queued)),
+            choice: GatewayChoice::new(uid.clone(), state.log),
+            newest: state.reached.newest,
             before_list: None,
             check: (Some(now), 0),
             sending: None,
@@ -200,7 +201,7 @@ impl Run {
             name,
             stored,
             rules,
-            known,
+            state,
         }
     }
 
@@ -212,67 +213,67 @@ impl Run {
             let free = self.share.update(self.outbox.bytes());
             let room = is_open && self.outbox.has_room(free);
             let sends = if is_open {
-                self.send(now.instant)
+                self.send_if_due(now.instant)
             } else {
                 None
             };
             if room {
                 self.informer.ask(now.instant);
             }
-            let wakes = [
+            let wakeups = [
                 sends,
-                self.write(now),
-                self.informer.feed.wakes().filter(|_| room),
+                self.write_status_if_due(now),
+                self.informer.feed.next_wakeup().filter(|_| room),
                 // The queues of other Destinations may get shorter.
-                (is_open && !room).then(|| now.instant + LOOK_EVERY),
-                self.outbox.wakes(now.instant),
+                (is_open && !room).then(|| now.instant + POLL_EVERY),
+                self.outbox.next_wakeup(now.instant),
             ];
-            let wakes = wakes.into_iter().flatten().min();
+            let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
-                heard = self.informer.next(room) => self.heard(heard),
-                sent = optional(&mut self.sending) => self.sent(sent),
-                written = optional(&mut self.writing) => self.wrote(written),
-                () = sleep_until(&*clock, wakes) => {}
+                event = self.informer.next(room) => self.on_informer_event(event),
+                sent = optional(&mut self.sending) => self.on_answer(sent),
+                written = optional(&mut self.writing) => self.on_status_written(written),
+                () = sleep_until(&*clock, wakeups) => {}
             }
         }
     }
 
     // === from the API server ===
 
-    fn heard(&mut self, heard: Heard) {
+    fn on_informer_event(&mut self, event: InformerEvent) {
         let now = self.context.now();
-        let is_list = matches!(heard, Heard::Answer(objects::Answer::Listed(..)));
+        let is_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
         if is_list {
             self.before_list.get_or_insert(self.newest);
         }
-        let heard = observations::ignore_updates(heard);
-        self.informer.take(heard, now, rand::random());
+        let event = observations::ignore_updates(event);
+        self.informer.take(event, now, rand::random());
         let first = match &self.informer.feed.progress().place {
-            Some(Place::Within(list)) => list.first,
-            Some(Place::After(_)) | None => None,
+            Some(WatchPosition::Within(list)) => list.first,
+            Some(WatchPosition::After(_)) | None => None,
         };
-        if let Some(objects) = self.informer.feed.batch() {
+        if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
                 // A late page may be newer than its list. What else is as new comes only after the list.
                 let is_ahead = first.is_some_and(|first| object.version > first);
-                self.put(object.body, is_list, is_ahead);
+                self.enqueue(object.body, is_list, is_ahead);
             }
-            self.informer.feed.appended(now, 0);
+            self.informer.feed.on_appended(now, 0);
         }
         let progress = self.informer.feed.progress().clone();
-        if !matches!(progress.place, Some(Place::Within(_))) {
+        if !matches!(progress.place, Some(WatchPosition::Within(_))) {
             self.before_list = None;
         }
-        self.outbox.reached(Reached {
+        self.outbox.mark_position(SentUpTo {
             progress,
             newest: self.before_list.unwrap_or(self.newest),
         });
-        self.settle();
+        self.update_progress();
     }
 
     /// Adds an Observation to the queue of messages, if the Destination's rules select it. `is_ahead`: others that
     /// were made before it may still come, so that `newest` must not change.
-    fn put(&mut self, body: Bytes, is_list: bool, is_ahead: bool) {
+    fn enqueue(&mut self, body: Bytes, is_list: bool, is_ahead: bool) {
         let item = match Item::read(body) {
             Ok(item) => item,
             Err(error) => {
@@ -293,29 +294,29 @@ impl Run {
         let (choice, mistake) = rules.choose(&item);
         if let Some(mistake) = mistake {
             let why = format!("the spec is in force, but {mistake}");
-            self.known.accepted = Says::new(true, "ExpressionErrors", why);
+            self.state.accepted = ConditionState::new(true, "ExpressionErrors", why);
         }
         match choice {
             Choice::Send => self.outbox.put(item),
             Choice::Skip => {}
-            Choice::Refuse(answer) => self.passed_over(Rejection {
+            Choice::Refuse(answer) => self.record_skipped(Rejection {
                 title: item.title(),
                 answer,
             }),
         }
     }
 
-    fn settle(&mut self) {
-        if let Some(reached) = self.outbox.done() {
-            self.known.reached = reached;
+    fn update_progress(&mut self) {
+        if let Some(reached) = self.outbox.take_progress() {
+            self.state.reached = reached;
         }
     }
 
     // === to the receiver ===
 
     /// Asks a gateway to send the next message to the Destination, if one is due. Returns when to try again.
-    fn send(&mut self, now: Instant) -> Option<Instant> {
-        let checks = self.check.0.filter(|_| !self.outbox.waits());
+    fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
+        let checks = self.check.0.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || checks.is_some_and(|at| at <= now);
         if self.sending.is_some() || !is_due {
             return checks.filter(|at| *at > now);
@@ -323,13 +324,13 @@ impl Run {
         let ownership = &self.context.ownership;
         let owner = ownership.owner(Bucket::of(&self.uid));
         let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
-            return Some(now + LOOK_EVERY);
+            return Some(now + POLL_EVERY);
         };
         let gateway = match self.choice.choose(&self.context, || true) {
             Ok(gateway) => gateway,
             Err(trouble) => {
-                self.no_gateway(trouble);
-                return Some(now + LOOK_EVERY);
+                self.report_no_gateway(trouble);
+                return Some(now + POLL_EVERY);
             }
         };
         // Without an Observation, the gateway only checks whether it can send.
@@ -345,7 +346,7 @@ impl Run {
             others: digest.others,
             observations: digest.shown.iter().map(|item| item.body.clone()).collect(),
         };
-        self.known.log = Some(gateway.log());
+        self.state.log = Some(gateway.log());
         let sending = async move {
             let sent = gateway.send(sending).await;
             (gateway.log(), digest.len(), sent)
@@ -354,7 +355,7 @@ impl Run {
         None
     }
 
-    fn no_gateway(&mut self, trouble: Trouble) {
+    fn report_no_gateway(&mut self, trouble: Trouble) {
         let message = match trouble {
             Trouble::OldGateway(_) => NotSent::Unsupported.to_string(),
             Trouble::NoGateway(why) => why,
@@ -367,29 +368,31 @@ impl Run {
             | Trouble::Full(_)
             | Trouble::NoMapping(_)) => format!("{other:?}"),
         };
-        self.reports(Says::new(false, "GatewayUnavailable", message));
-        self.falls_behind();
+        self.set_ready(ConditionState::new(false, "GatewayUnavailable", message));
+        self.mark_behind();
     }
 
-    fn falls_behind(&mut self) {
+    fn mark_behind(&mut self) {
         let now = self.context.now().wall;
-        self.known.behind.get_or_insert(now);
+        self.state.behind.get_or_insert(now);
     }
 
-    fn sent(&mut self, (log, count, sent): Sent) {
+    fn on_answer(&mut self, (log, count, sent): SendResult) {
         let now = self.context.now().instant;
         let is_check = count == 0;
-        let (verdict, asked, says) = match sent {
+        let (verdict, asked, condition) = match sent {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
-                let says = Self::answered(verdict, &answer, is_check);
+                let condition = Self::ready_after_answer(verdict, &answer, is_check);
                 let asked = postponed(answer.status, answer.retry_after);
-                self.known.to = Some(answer.host);
-                (verdict, asked, says)
+                self.state.to = Some(answer.host);
+                (verdict, asked, condition)
             }
-            Err(NotSent::Held { reason, message }) => {
-                (Verdict::Failed, None, Says::new(false, &reason, message))
-            }
+            Err(NotSent::Held { reason, message }) => (
+                Verdict::Failed,
+                None,
+                ConditionState::new(false, &reason, message),
+            ),
             Err(error) => {
                 let as_log = match &error {
                     NotSent::Unsupported => NotTaken::Unsupported,
@@ -399,63 +402,66 @@ impl Run {
                     | NotSent::Unreachable(_)) => NotTaken::Unreachable(other.to_string()),
                 };
                 // What it says is about sources.
-                drop(self.choice.refused(&self.context, log, &as_log));
-                let says = Says::new(false, "GatewayUnavailable", error.to_string());
-                (Verdict::Failed, None, says)
+                drop(self.choice.on_rejection(&self.context, log, &as_log));
+                let condition = ConditionState::new(false, "GatewayUnavailable", error.to_string());
+                (Verdict::Failed, None, condition)
             }
         };
         if is_check {
-            self.checked(now, verdict);
+            self.on_check(now, verdict);
         } else {
-            self.known.asked_receiver(verdict, &says.reason);
-            let answer = &says.message;
-            if let Some(refused) = self.outbox.sent(now, verdict, answer, asked) {
-                self.passed_over(refused);
+            self.state
+                .record_receiver_result(verdict, &condition.reason);
+            let answer = &condition.message;
+            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, asked) {
+                self.record_skipped(refused);
             }
-            self.settle();
+            self.update_progress();
         }
-        if verdict == Verdict::Taken && is_check && self.known.receiver_failed() {
+        if verdict == Verdict::Taken && is_check && self.state.receiver_failed() {
             return;
         }
         if verdict == Verdict::Taken {
             self.check.0 = None;
-            self.known.behind = None;
-            self.known.sent += i64::try_from(count).unwrap_or_default();
+            self.state.behind = None;
+            self.state.sent += i64::try_from(count).unwrap_or_default();
             self.common.metrics.sent.inc_by(count);
         } else {
-            self.falls_behind();
+            self.mark_behind();
         }
         // Whether a receiver is away for a moment only shows later. Everything else needs somebody.
-        let passes =
-            ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*says.reason);
-        if !passes || self.outbox.failures().max(self.check.1) >= TOLD_FROM {
-            self.reports(says);
+        let is_transient =
+            ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
+        if !is_transient || self.outbox.failures().max(self.check.1) >= REPORT_FROM {
+            self.set_ready(condition);
         }
     }
 
     /// Replaces the condition `Ready`. A missing gateway doesn't hide that the receiver fails: the core that takes
     /// over learns that from the condition alone.
-    fn reports(&mut self, says: Says) {
-        if says.reason != "GatewayUnavailable" || !self.known.receiver_failed() {
-            self.known.ready = says;
+    fn set_ready(&mut self, condition: ConditionState) {
+        if condition.reason != "GatewayUnavailable" || !self.state.receiver_failed() {
+            self.state.ready = condition;
         }
     }
 
-    fn answered(verdict: Verdict, answer: &Answer, is_check: bool) -> Says {
+    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_check: bool) -> ConditionState {
         let Answer {
             status, text, host, ..
         } = answer;
         match verdict {
             Verdict::Taken if is_check => {
-                Says::new(true, "AsExpected", "it waits for Observations")
+                ConditionState::new(true, "AsExpected", "it waits for Observations")
             }
-            Verdict::Taken => Says::new(true, "AsExpected", format!("{host} takes Observations")),
-            Verdict::Refused => Says::new(
+            Verdict::Taken => {
+                ConditionState::new(true, "AsExpected", format!("{host} takes Observations"))
+            }
+            Verdict::Refused => ConditionState::new(
                 false,
                 "ReceiverRefuses",
                 format!("{host} answered {status}: {text}"),
             ),
-            Verdict::Failed => Says::new(
+            Verdict::Failed => ConditionState::new(
                 false,
                 "ReceiverFails",
                 format!("{host} answered {status}: {text}"),
@@ -464,7 +470,7 @@ impl Run {
     }
 
     /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next check.
-    fn checked(&mut self, now: Instant, verdict: Verdict) {
+    fn on_check(&mut self, now: Instant, verdict: Verdict) {
         self.check = if verdict == Verdict::Taken {
             (None, 0)
         } else {
@@ -473,10 +479,10 @@ impl Run {
         };
     }
 
-    fn passed_over(&mut self, refused: Rejection) {
-        let before = self.known.refused.as_ref().map_or(0, |it| it.count);
+    fn record_skipped(&mut self, refused: Rejection) {
+        let before = self.state.refused.as_ref().map_or(0, |it| it.count);
         warn!(destination = %self.name.join("/"), observation = refused.title, answer = refused.answer, "a receiver refuses an Observation, which is skipped");
-        self.known.refused = Some(Refusals {
+        self.state.refused = Some(Refusals {
             count: before + 1,
             last: refused.title,
             answer: refused.answer.chars().take(2 * ANSWER).collect(),

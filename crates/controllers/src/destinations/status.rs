@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use ::delivery::answer::Verdict;
-use ::feed::{Place, Progress};
+use ::feed::{Progress, WatchPosition};
 
 use crate::{
-    conditions::{Says, created_at, parse_time, time},
+    conditions::{ConditionState, created_at, parse_time, time},
     observations::{self, IDLE_EVERY},
     sources::cursor,
 };
@@ -26,7 +26,7 @@ const FAILED: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
 
 /// Returns whether a Destination follows the Observations of one namespace or of all, as a text for its status. A
 /// position within a list that was stored for one of these scopes is useless for the other.
-const fn of(destination: &Destination) -> &'static str {
+const fn scope_name(destination: &Destination) -> &'static str {
     if destination.spec.all_namespaces {
         "all"
     } else {
@@ -36,7 +36,7 @@ const fn of(destination: &Destination) -> &'static str {
 
 /// Point in the API server's sequence of changes up to which all Observations are sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Reached {
+pub(super) struct SentUpTo {
     pub(super) progress: Progress,
     /// Creation time of the newest Observation that was read up to `progress`, a position in the API's changes.
     pub(super) newest: Millis,
@@ -48,12 +48,12 @@ pub(super) struct SendingState {
     pub(super) to: Option<String>,
     pub(super) sent: i64,
     pub(super) refused: Option<Refusals>,
-    pub(super) reached: Reached,
+    pub(super) reached: SentUpTo,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
     pub(super) log: Option<LogId>,
     pub(super) behind: Option<Millis>,
-    pub(super) accepted: Says,
-    pub(super) ready: Says,
+    pub(super) accepted: ConditionState,
+    pub(super) ready: ConditionState,
     /// Whether the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
     /// if no gateway is able to send, it reports that instead.
     receiver_fails: bool,
@@ -62,7 +62,7 @@ pub(super) struct SendingState {
 impl SendingState {
     /// Reads from a Destination's status how far sending to it has come. A new Destination begins with the
     /// Observations that are made after it.
-    pub(super) fn of(destination: &Destination) -> Self {
+    pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
         let made = created_at(meta);
@@ -70,10 +70,10 @@ impl SendingState {
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
         // A `resourceVersion` holds for all scopes, but the token for the next page of a list doesn't.
-        if scope != of(destination)
-            && let Some(Place::Within(list)) = &progress.place
+        if scope != scope_name(destination)
+            && let Some(WatchPosition::Within(list)) = &progress.place
         {
-            progress.place = list.above.map(Place::After);
+            progress.place = list.above.map(WatchPosition::After);
         }
         if progress.place.is_none() {
             progress.place = observations::position_of(meta);
@@ -84,14 +84,15 @@ impl SendingState {
         let ready = status.conditions.iter();
         let mut ready = ready.filter(|one| one.observed_generation == meta.generation);
         let ready = ready.find(|one| one.type_ == "Ready");
-        let ready = ready.map(|one| Says::new(one.status == "True", &one.reason, &*one.message));
+        let ready =
+            ready.map(|one| ConditionState::new(one.status == "True", &one.reason, &*one.message));
         let reason = ready.as_ref().map_or("", |ready| &ready.reason);
         Self {
             receiver_fails: FAILED.contains(&reason),
             behind: source
                 .and_then(|source| source.behind_since.as_deref())
                 .and_then(parse_time),
-            reached: Reached {
+            reached: SentUpTo {
                 progress,
                 newest: status
                     .newest
@@ -103,9 +104,10 @@ impl SendingState {
             sent: status.sent,
             refused: status.refused,
             log: cursor::stored_log(source),
-            accepted: Says::new(true, "AsExpected", "the spec is in force"),
-            ready: ready
-                .unwrap_or_else(|| Says::new(false, "Pending", "no gateway has looked at it yet")),
+            accepted: ConditionState::new(true, "AsExpected", "the spec is in force"),
+            ready: ready.unwrap_or_else(|| {
+                ConditionState::new(false, "Pending", "no gateway has looked at it yet")
+            }),
         }
     }
 
@@ -115,7 +117,7 @@ impl SendingState {
     }
 
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
-    pub(super) fn asked_receiver(&mut self, verdict: Verdict, reason: &str) {
+    pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
         let fails = FAILED.contains(&reason);
         // A gateway that can't send says nothing about the receiver.
         if fails || verdict == Verdict::Taken {
@@ -132,7 +134,8 @@ impl SendingState {
             (ConditionType::Accepted, &self.accepted),
             (ConditionType::Ready, &self.ready),
         ];
-        let conditions = conditions.map(|(kind, says)| says.condition(kind, old, generation, now));
+        let conditions =
+            conditions.map(|(kind, condition)| condition.to_condition(kind, old, generation, now));
         DestinationStatus {
             observed_generation: generation,
             to: self.to.clone(),
@@ -144,7 +147,7 @@ impl SendingState {
                 // What a source calls a gap is a list here, which leaves nothing out.
                 gaps: 0,
                 last_gap: None,
-                ..cursor::followed(&self.reached.progress, of(destination))
+                ..cursor::followed(&self.reached.progress, scope_name(destination))
             }),
             newest: Some(time(self.reached.newest).to_string()),
             owner: before.and_then(|status| status.owner.clone()),
@@ -155,7 +158,7 @@ impl SendingState {
 
 /// Returns how long after the last write a changed status of a Destination is to be written; `None` if it hasn't
 /// changed.
-pub(super) fn due(
+pub(super) fn write_delay(
     before: Option<&DestinationStatus>,
     after: &DestinationStatus,
     is_chat: bool,
@@ -208,8 +211,8 @@ mod tests {
                 source: Some(source),
                 ..DestinationStatus::default()
             });
-            let reached = SendingState::of(&destination).reached;
-            assert_eq!(reached.progress.place, Some(Place::After(7)));
+            let reached = SendingState::from_status(&destination).reached;
+            assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
         }
     }
 
@@ -217,13 +220,13 @@ mod tests {
     fn a_gateway_that_can_not_send_hides_no_dead_receiver() {
         let spec = json!({ "webhook": { "url": "https://a.test/" } });
         let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
-        let mut known = SendingState::of(&Destination::new("hook", spec));
-        assert!(!known.receiver_failed());
-        known.asked_receiver(Verdict::Failed, "ReceiverFails");
-        known.asked_receiver(Verdict::Failed, "GatewayUnavailable");
-        known.ready = Says::new(false, "GatewayUnavailable", "");
-        assert!(known.receiver_failed());
-        known.asked_receiver(Verdict::Taken, "AsExpected");
-        assert!(!known.receiver_failed());
+        let mut state = SendingState::from_status(&Destination::new("hook", spec));
+        assert!(!state.receiver_failed());
+        state.record_receiver_result(Verdict::Failed, "ReceiverFails");
+        state.record_receiver_result(Verdict::Failed, "GatewayUnavailable");
+        state.ready = ConditionState::new(false, "GatewayUnavailable", "");
+        assert!(state.receiver_failed());
+        state.record_receiver_result(Verdict::Taken, "AsExpected");
+        assert!(!state.receiver_failed());
     }
 }

@@ -17,7 +17,7 @@ use base::{Bucket, IngestorUid};
 use journal::changes::{Changes, Cursor, Since};
 
 #[derive(Debug, Default)]
-pub(super) struct KnownIngestors {
+pub(super) struct IngestorIndex {
     by_uid: BTreeMap<IngestorUid, Arc<Ingestor>>,
     by_name: HashMap<Name, IngestorUid>,
     by_bucket: BTreeMap<Bucket, BTreeSet<IngestorUid>>,
@@ -33,7 +33,7 @@ fn name_of(ingestor: &Ingestor) -> Name {
     (metadata.namespace.clone(), metadata.name.clone())
 }
 
-impl KnownIngestors {
+impl IngestorIndex {
     /// Stores an Ingestor. Returns the previous one of the same name, if that has another UID.
     pub(super) fn put(&mut self, uid: IngestorUid, ingestor: Arc<Ingestor>) -> Option<IngestorUid> {
         if let Some(before) = self.by_uid.get_mut(&uid)
@@ -51,7 +51,7 @@ impl KnownIngestors {
             self.remove(replaced);
         }
         let others = self.paths.add(&ingestor);
-        self.note(&uid, others);
+        self.note_change(&uid, others);
         self.by_name.insert(name, uid.clone());
         let bucket = self.by_bucket.entry(Bucket::of(&uid)).or_default();
         bucket.insert(uid.clone());
@@ -64,7 +64,7 @@ impl KnownIngestors {
             return;
         };
         let others = self.paths.remove(&ingestor);
-        self.note(uid, others);
+        self.note_change(uid, others);
         self.by_name.remove(&name_of(&ingestor));
         let bucket = Bucket::of(uid);
         if let Some(uids) = self.by_bucket.get_mut(&bucket) {
@@ -76,7 +76,7 @@ impl KnownIngestors {
     }
 
     /// Records that an Ingestor has changed, which also affects `others`, the Ingestors with the same URL path.
-    fn note(&mut self, uid: &IngestorUid, others: Vec<String>) {
+    fn note_change(&mut self, uid: &IngestorUid, others: Vec<String>) {
         self.changes.note(uid);
         for other in others {
             self.changes.note(&IngestorUid(other.into()));
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn indexes_say_what_a_pass_over_all_says() {
         let mut random = StdRng::seed_from_u64(11);
-        let (mut known, mut cursor) = (KnownIngestors::default(), Cursor::default());
+        let (mut known, mut cursor) = (IngestorIndex::default(), Cursor::default());
         let mut followed: BTreeMap<IngestorUid, (Arc<Ingestor>, Option<Owner>)> = BTreeMap::new();
         let mut next = 0;
         for step in 0..4_000 {

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use super::{remediator, target::Stop};
-use crate::{Context, conditions::Says, conditions::time};
+use super::{remediator, target::StepError};
+use crate::{Context, conditions::ConditionState, conditions::time};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
 use ops::kube::{
@@ -24,7 +24,7 @@ use resources::{
 
 /// How long a remediation waits before a step that lacks something: a right, a policy, or this core's permission to
 /// write.
-const NEEDS: Duration = Duration::from_secs(10);
+const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Longest time until all remediations of a namespace are checked again for steps that are due.
 const IDLE: Duration = Duration::from_mins(10);
@@ -46,7 +46,7 @@ pub(super) struct NamespaceRemediations {
 }
 
 /// Result of one step of a remediation, such as the change of its target.
-pub(super) enum Done {
+pub(super) enum StepOutcome {
     Stored(Box<ZenAgentRemediation>),
     Removed,
     /// Nothing can be done for the remediation before this time has passed.
@@ -69,13 +69,13 @@ impl NamespaceRemediations {
 
     /// Carries out the remediations of the namespace until the future is dropped. That may happen at any moment,
     /// since the next core continues from the remediations' statuses.
-    pub(super) async fn work(mut self, wake: Arc<Notify>) {
+    pub(super) async fn run(mut self, wake: Arc<Notify>) {
         loop {
             let wait = match call::list(&self.context.client, &self.namespace).await {
-                Ok(all) => self.pass(all).await,
+                Ok(all) => self.advance_all(all).await,
                 Err(failure) => {
                     debug!(%failure, "remediations can't be read; it is tried again");
-                    Stop::wait(&failure)
+                    StepError::retry_delay(&failure)
                 }
             };
             tokio::select! {
@@ -86,7 +86,7 @@ impl NamespaceRemediations {
     }
 
     /// Takes every remediation of the namespace as far as it can go. Returns for how long nothing more will be due.
-    async fn pass(&mut self, all: Vec<ZenAgentRemediation>) -> Duration {
+    async fn advance_all(&mut self, all: Vec<ZenAgentRemediation>) -> Duration {
         let named = all.into_iter();
         let named = named.map(|one| (one.metadata.name.clone().unwrap_or_default(), one));
         self.all = named.collect();
@@ -127,21 +127,21 @@ impl NamespaceRemediations {
             }
             let done = match self.step(one, step).await {
                 Ok(done) => done,
-                Err(stop) => self.stopped(one, stop).await,
+                Err(error) => self.handle_step_error(one, error).await,
             };
             match done {
-                Done::Stored(stored) => {
+                StepOutcome::Stored(stored) => {
                     self.all.insert(name.to_owned(), *stored);
                 }
-                Done::Removed => {
+                StepOutcome::Removed => {
                     self.all.remove(name);
                 }
-                Done::Again(wait) => {
+                StepOutcome::Again(wait) => {
                     let until = later(self.now(), wait);
                     self.blocked.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }
-                Done::Unknown(wait) => return Err(wait),
+                StepOutcome::Unknown(wait) => return Err(wait),
             }
         }
         // The remediation's remaining steps come after those of the others.
@@ -156,9 +156,9 @@ impl NamespaceRemediations {
         self.context.clock.now()
     }
 
-    async fn step(&self, one: &ZenAgentRemediation, step: Step) -> Result<Done, Stop> {
+    async fn step(&self, one: &ZenAgentRemediation, step: Step) -> Result<StepOutcome, StepError> {
         if self.owner().is_none() {
-            return Ok(Done::Again(NEEDS));
+            return Ok(StepOutcome::Again(BLOCKED_RETRY));
         }
         match step {
             Step::Propose => {
@@ -170,31 +170,31 @@ impl NamespaceRemediations {
                 let plan = approval.map(|it| &*it.plan).unwrap_or_default();
                 self.begin(one, plan, approval.map(|it| &*it.by)).await
             }
-            Step::AskRule => self.ask_rule(one).await,
+            Step::AskRule => self.consult_rule(one).await,
             Step::Change => self.change(one).await,
             Step::Verify => self.verify(one).await,
             Step::Undo => match self.undo(one).await {
                 // An undo that fails leaves the change in place.
-                Err(Stop::Never(refusal)) => self.keep(one, refusal).await,
+                Err(StepError::Never(refusal)) => self.record_failed_undo(one, refusal).await,
                 done => done,
             },
             Step::End(phase) => {
-                let says = Says::new(true, phase.as_str(), why_ended(one, phase));
-                self.end(one, phase, says).await
+                let condition = ConditionState::new(true, phase.as_str(), why_ended(one, phase));
+                self.end(one, phase, condition).await
             }
             Step::Remove => self.remove(one).await,
-            Step::Wait(_) => Ok(Done::Again(IDLE)),
+            Step::Wait(_) => Ok(StepOutcome::Again(IDLE)),
         }
     }
 
     /// Leaves a remediation in its phase after an undo has failed, and writes the reason into its status.
-    pub(super) async fn keep(
+    pub(super) async fn record_failed_undo(
         &self,
         one: &ZenAgentRemediation,
         refusal: Refusal,
-    ) -> Result<Done, Stop> {
-        let says = Says::new(false, refusal.reason, refusal.message);
-        self.store(one, says, |status| {
+    ) -> Result<StepOutcome, StepError> {
+        let condition = ConditionState::new(false, refusal.reason, refusal.message);
+        self.write_status(one, condition, |status| {
             status.observed_generation = one.metadata.generation;
         })
         .await
@@ -204,10 +204,10 @@ impl NamespaceRemediations {
         &self,
         one: &ZenAgentRemediation,
         phase: Phase,
-        says: Says,
-    ) -> Result<Done, Stop> {
-        let now = self.time();
-        self.store(one, says, |status| {
+        condition: ConditionState,
+    ) -> Result<StepOutcome, StepError> {
+        let now = self.now_as_text();
+        self.write_status(one, condition, |status| {
             status.observed_generation = one.metadata.generation;
             status.phase = Some(phase);
             status.ended_at = Some(now);
@@ -217,14 +217,14 @@ impl NamespaceRemediations {
 
     /// Handles a remediation's step that couldn't be made: writes the reason into the status, or waits for another
     /// try.
-    async fn stopped(&self, one: &ZenAgentRemediation, stop: Stop) -> Done {
-        let stored = match stop {
-            Stop::Never(refusal) => {
+    async fn handle_step_error(&self, one: &ZenAgentRemediation, error: StepError) -> StepOutcome {
+        let stored = match error {
+            StepError::Never(refusal) => {
                 let target = &one.spec.target;
                 let title = format!("{}/{}", target.kind, target.name);
-                let now = self.time();
-                let says = Says::new(false, refusal.reason, refusal.message);
-                self.store(one, says, |status| {
+                let now = self.now_as_text();
+                let condition = ConditionState::new(false, refusal.reason, refusal.message);
+                self.write_status(one, condition, |status| {
                     status.observed_generation = one.metadata.generation;
                     status.phase = Some(Phase::Failed);
                     status.target = Some(title);
@@ -232,44 +232,44 @@ impl NamespaceRemediations {
                 })
                 .await
             }
-            Stop::Needs(refusal) => {
+            StepError::Needs(refusal) => {
                 let reason = reason_to_wait(one, refusal.reason);
-                let says = Says::new(false, reason, refusal.message);
-                let stored = self.store(one, says, |_| {}).await;
-                stored.map(|_| Done::Again(NEEDS))
+                let condition = ConditionState::new(false, reason, refusal.message);
+                let stored = self.write_status(one, condition, |_| {}).await;
+                stored.map(|_| StepOutcome::Again(BLOCKED_RETRY))
             }
             // The API server answers, but something behind it fails, such as a webhook.
-            Stop::Later(failure) if failure.cause.code().is_some_and(|code| code >= 500) => {
+            StepError::Later(failure) if failure.cause.code().is_some_and(|code| code >= 500) => {
                 let reason = reason_to_wait(one, "Unavailable");
-                let says = Says::new(false, reason, failure.to_string());
-                let stored = self.store(one, says, |_| {}).await;
-                stored.map(|_| Done::Again(Stop::wait(&failure)))
+                let condition = ConditionState::new(false, reason, failure.to_string());
+                let stored = self.write_status(one, condition, |_| {}).await;
+                stored.map(|_| StepOutcome::Again(StepError::retry_delay(&failure)))
             }
-            stop @ (Stop::Later(_) | Stop::Unwritten(_)) => Err(stop),
+            error @ (StepError::Later(_) | StepError::Unwritten(_)) => Err(error),
         };
         match stored {
             Ok(done) => done,
-            Err(Stop::Later(failure)) => {
+            Err(StepError::Later(failure)) => {
                 if failure.cause.code() != Some(409) {
                     warn!(remediation = %self.title(one), %failure, "a remediation waits; it is tried again");
                 }
-                Done::Again(Stop::wait(&failure))
+                StepOutcome::Again(StepError::retry_delay(&failure))
             }
-            Err(Stop::Unwritten(failure)) => {
-                let wait = Stop::wait(&failure);
+            Err(StepError::Unwritten(failure)) => {
+                let wait = StepError::retry_delay(&failure);
                 match failure.cause.code() {
-                    None | Some(409 | 500..) => Done::Unknown(wait),
+                    None | Some(409 | 500..) => StepOutcome::Unknown(wait),
                     Some(_) => {
                         warn!(remediation = %self.title(one), %failure, "a status can't be written; it is tried again");
-                        Done::Again(wait)
+                        StepOutcome::Again(wait)
                     }
                 }
             }
-            Err(Stop::Never(_) | Stop::Needs(_)) => Done::Again(NEEDS),
+            Err(StepError::Never(_) | StepError::Needs(_)) => StepOutcome::Again(BLOCKED_RETRY),
         }
     }
 
-    async fn remove(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
+    async fn remove(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
         let target = Target::of(&one.metadata);
         let options = serde_json::json!({
             "apiVersion": "v1", "kind": "DeleteOptions",
@@ -283,25 +283,25 @@ impl NamespaceRemediations {
         )
         .with(options.to_string());
         match call::send(&self.context.client, call).await {
-            Err(failure) if failure.cause.code() != Some(404) => Err(Stop::Later(failure)),
-            Ok(_) | Err(_) => Ok(Done::Removed),
+            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Later(failure)),
+            Ok(_) | Err(_) => Ok(StepOutcome::Removed),
         }
     }
 
     /// Writes the remediation's status with the condition `ready` and the fields that `change` sets, if that makes
     /// a difference.
-    pub(super) async fn store(
+    pub(super) async fn write_status(
         &self,
         one: &ZenAgentRemediation,
-        ready: Says,
+        ready: ConditionState,
         change: impl FnOnce(&mut RemediationStatus) + Send,
-    ) -> Result<Done, Stop> {
+    ) -> Result<StepOutcome, StepError> {
         let Some(owner) = self.owner() else {
-            return Ok(Done::Again(NEEDS));
+            return Ok(StepOutcome::Again(BLOCKED_RETRY));
         };
         let mut status = one.status.clone().unwrap_or_default();
         let generation = one.metadata.generation;
-        let ready = ready.condition(
+        let ready = ready.to_condition(
             ConditionType::Ready,
             &status.conditions,
             generation,
@@ -310,16 +310,16 @@ impl NamespaceRemediations {
         status.conditions = vec![ready];
         change(&mut status);
         if one.status.as_ref() == Some(&status) {
-            return Ok(Done::Again(NEEDS));
+            return Ok(StepOutcome::Again(BLOCKED_RETRY));
         }
         // If this core ends before the status is written, the next one finds the Observation.
-        self.tell(one, &status).await?;
+        self.notify(one, &status).await?;
         let target = Target::of(&one.metadata);
         let statuses = (one.status.as_ref(), &status);
         let stored = replace(&self.context.client, &target, &owner, statuses).await;
         stored
-            .map(|stored| Done::Stored(Box::new(stored)))
-            .map_err(Stop::Unwritten)
+            .map(|stored| StepOutcome::Stored(Box::new(stored)))
+            .map_err(StepError::Unwritten)
     }
 
     fn owner(&self) -> Option<api::Owner> {
@@ -327,7 +327,7 @@ impl NamespaceRemediations {
     }
 
     /// Returns the current time in the format of statuses.
-    pub(super) fn time(&self) -> String {
+    pub(super) fn now_as_text(&self) -> String {
         time(self.now()).to_string()
     }
 

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::{namespace::NamespaceRemediations, target::Stop};
+use super::{namespace::NamespaceRemediations, target::StepError};
 use crate::{conditions::time, notification};
 use api::{RemediationStatus, ZenAgentRemediation, remediation::Phase};
 use remedy::steps::BY_RULE;
 
 /// Returns the event type and the severity of the Observation about a remediation that has reached a phase; `None`
 /// for phases that people needn't know of.
-const fn event(phase: Phase) -> Option<(&'static str, &'static str)> {
+const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
     match phase {
         Phase::Proposed => Some(("remediation_proposed", "high")),
         Phase::Succeeded => Some(("remediation_succeeded", "info")),
@@ -25,16 +25,16 @@ fn reason(status: &RemediationStatus) -> &str {
 
 impl NamespaceRemediations {
     /// Creates an Observation about a remediation if its new status has something that people should know.
-    pub(super) async fn tell(
+    pub(super) async fn notify(
         &self,
         one: &ZenAgentRemediation,
         new: &RemediationStatus,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), StepError> {
         let old = one.status.clone().unwrap_or_default();
         let is_news = new.phase != old.phase
             || new.phase == Some(Phase::Proposed)
                 && (new.plan != old.plan || reason(&old) == BY_RULE);
-        let event = new.phase.and_then(event);
+        let event = new.phase.and_then(event_type_and_severity);
         let Some((event, severity)) = event.filter(|_| is_news && reason(new) != BY_RULE) else {
             return Ok(());
         };
@@ -50,9 +50,9 @@ impl NamespaceRemediations {
             "details": {
                 "change": new.change, "summary": new.conditions.first().map(|ready| &ready.message),
             },
-            "ttlSecondsAfterCreation": notification::KEPT,
+            "ttlSecondsAfterCreation": notification::TTL_SECONDS,
         });
-        let told = notification::create(&self.context.client, &one.metadata, &id, &spec).await;
-        told.map_err(Stop::Later)
+        let created = notification::create(&self.context.client, &one.metadata, &id, &spec).await;
+        created.map_err(StepError::Later)
     }
 }

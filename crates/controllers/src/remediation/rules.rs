@@ -8,15 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Object, Scope, Standing, Trouble};
+use ::feed::{FeedState, Object, Scope, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource as _;
 use tracing::{debug, warn};
 
-use super::{remediator, target::Stop};
+use super::{remediator, target::StepError};
 use crate::{
     Context,
-    conditions::Says,
+    conditions::ConditionState,
     observations::{self, IDLE_EVERY},
     sources::cursor,
 };
@@ -27,7 +27,7 @@ use api::{
 };
 use base::{IngestorUid, Millis};
 use decide::names;
-use informer::{Heard, Informer};
+use informer::{Informer, InformerEvent};
 use ops::kube::{
     FIELD_MANAGER,
     call::{self, Call},
@@ -46,16 +46,16 @@ use resources::{
 const COUNTS_EVERY: Duration = Duration::from_secs(5);
 
 /// How often to check whether the status of a `RemediationRule` has to be written.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Age from which an Observation creates no remediation or Job: it may be a repetition, or its cause may be over.
-const OLDEST: Duration = Duration::from_hours(24);
+const MAX_AGE: Duration = Duration::from_hours(24);
 
 /// Value of the field `status.source.of` of every `RemediationRule`. In an Ingestor, this field says for which
 /// settings the status's reading position is valid; that of a rule is valid for all settings.
 const OF: &str = "rule";
 
-struct Run {
+struct RuleLoop {
     context: Arc<Context>,
     /// UID of the rule's namespace, in the type of Ingestors' UIDs: it determines the bucket in the same way.
     uid: IngestorUid,
@@ -70,7 +70,7 @@ struct Run {
     /// Number of unfinished Jobs of the rule; `None`: they have to be counted.
     unfinished: Option<usize>,
     /// Reason why the next Job waits; `None` if it can start.
-    waits: Option<Says>,
+    waits: Option<ConditionState>,
     /// Counts of the status before the Observations that are being looked at. Another core would count these again.
     before: Option<RemediationRuleStatus>,
     /// Last reason why the rule couldn't be applied to an Observation.
@@ -80,19 +80,19 @@ struct Run {
 
 /// Runs the loop of a `RemediationRule`, which creates remediations, until it is dropped.
 #[expect(clippy::infinite_loop, reason = "its caller drops it")]
-pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, seen: RemediationRule) {
-    let target = Target::of(&seen.metadata);
+pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, cached: RemediationRule) {
+    let target = Target::of(&cached.metadata);
     // The watch may not show yet what the core before this one has written.
     let stored: RemediationRule = loop {
         match call::get(&context.client, Some(&target.namespace), &target.name).await {
             Ok(stored) => break stored,
-            Err(failure) => tokio::time::sleep(Stop::wait(&failure)).await,
+            Err(failure) => tokio::time::sleep(StepError::retry_delay(&failure)).await,
         }
     };
     let rule = Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
     let now = context.clock.instant();
-    let mut run = Run {
-        informer: informer(&context, &stored),
+    let mut run = RuleLoop {
+        informer: new_informer(&context, &stored),
         status: stored.status.clone().unwrap_or_default(),
         context,
         uid,
@@ -106,7 +106,7 @@ pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, seen: Remediati
         stored,
     };
     loop {
-        run.write().await;
+        run.write_status_if_due().await;
         let now = run.context.now();
         if run.rule.is_ok() {
             run.informer.ask(now.instant);
@@ -114,19 +114,19 @@ pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, seen: Remediati
         let wakes = run
             .informer
             .feed
-            .wakes()
+            .next_wakeup()
             .map(|at| at.saturating_duration_since(now.instant));
-        let wait = wakes.unwrap_or(LOOK_EVERY).min(LOOK_EVERY);
-        let heard = tokio::time::timeout(wait, run.informer.next(true)).await;
-        if let Ok(heard) = heard {
-            run.heard(heard).await;
+        let wait = wakes.unwrap_or(POLL_EVERY).min(POLL_EVERY);
+        let event = tokio::time::timeout(wait, run.informer.next(true)).await;
+        if let Ok(event) = event {
+            run.on_informer_event(event).await;
         }
     }
 }
 
 /// Creates an informer for the Observations in the rule's namespace that have its event type. A new rule begins with
 /// those that are made after it.
-fn informer(context: &Context, rule: &RemediationRule) -> Informer {
+fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
     let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
     let which = observations::selector(rule.metadata.namespace.clone(), fields);
@@ -142,23 +142,23 @@ fn informer(context: &Context, rule: &RemediationRule) -> Informer {
     Informer::new(feed, Objects::own(context.client.clone(), which))
 }
 
-impl Run {
-    async fn heard(&mut self, heard: Heard) {
-        let heard = observations::ignore_updates(heard);
+impl RuleLoop {
+    async fn on_informer_event(&mut self, event: InformerEvent) {
+        let event = observations::ignore_updates(event);
         let jitter = rand::random();
-        self.informer.take(heard, self.context.now(), jitter);
-        if let Some(objects) = self.informer.feed.batch() {
+        self.informer.take(event, self.context.now(), jitter);
+        if let Some(objects) = self.informer.feed.take_batch() {
             self.before = Some(self.status.clone());
-            self.look(objects).await;
+            self.apply_to(objects).await;
             self.before = None;
             let now = self.context.now();
-            self.informer.feed.appended(now, 0);
+            self.informer.feed.on_appended(now, 0);
         }
     }
 
     /// Creates a remediation or a Job for each Observation that matches the rule. Its name follows from the
     /// Observation, so that another core that sees the same Observations creates none twice.
-    async fn look(&mut self, objects: Vec<Object>) {
+    async fn apply_to(&mut self, objects: Vec<Object>) {
         let mut all = None;
         let run = self.stored.spec.action.run.clone();
         // A Job runs in the rule's namespace, whatever the event is about.
@@ -168,16 +168,17 @@ impl Run {
                 warn!("an Observation can't be read, and makes no remediation");
                 continue;
             };
-            let Some(wanted) = self.wanted(&observation, is_cluster_wide) else {
+            let Some(wanted) = self.target_for(&observation, is_cluster_wide) else {
                 continue;
             };
             if let Some(run) = &run {
-                self.start(&observation, &wanted.name, run).await;
+                self.start_job_when_possible(&observation, &wanted.name, run)
+                    .await;
                 continue;
             }
             let mut known = match all.take() {
                 Some(known) => known,
-                None => self.list().await,
+                None => self.list_remediations().await,
             };
             let now = self.context.now().wall;
             let name = self.name_for(&observation);
@@ -188,7 +189,7 @@ impl Run {
                 // By a core that has ended before it counted the remediation.
                 self.status.made += 1;
             } else if rules::has_room(&self.stored, &wanted, known.iter(), now) {
-                known.extend(self.make(name, &observation, wanted).await);
+                known.extend(self.create_remediation(name, &observation, wanted).await);
             } else {
                 self.status.passed_over += 1;
             }
@@ -215,44 +216,44 @@ impl Run {
                     self.is_cluster_wide = found.map(|found| found.namespace.is_none());
                     return self.is_cluster_wide.unwrap_or_default();
                 }
-                Err(failure) => Self::again("look up the target's kind", &failure).await,
+                Err(failure) => Self::back_off("look up the target's kind", &failure).await,
             }
         }
     }
 
     /// Returns the object to change because of an Observation, if the Observation is of the rule's Ingestor, young
     /// enough, and matches the rule.
-    fn wanted(&mut self, observation: &Observation, is_cluster_wide: bool) -> Option<Wanted> {
+    fn target_for(&mut self, observation: &Observation, is_cluster_wide: bool) -> Option<Wanted> {
         let meta = &observation.metadata;
         let made = meta.creation_timestamp.as_ref()?.0;
         let own = self.stored.metadata.creation_timestamp.as_ref()?.0;
-        let is_old = later(Millis(made.as_millisecond()), OLDEST) < self.context.now().wall;
+        let is_old = later(Millis(made.as_millisecond()), MAX_AGE) < self.context.now().wall;
         // One that has waited too long for its Job is counted.
         if made < own || is_old && self.stored.spec.action.run.is_none() {
             return None;
         }
         let uid = meta.annotations.as_ref()?.get(INGESTOR_UID)?;
-        if Some(&**uid) != self.ingestor().as_ref().map(|uid| &*uid.0) {
+        if Some(&**uid) != self.ingestor_uid().as_ref().map(|uid| &*uid.0) {
             return None;
         }
         let rule = self.rule.as_ref().ok()?;
         match rule.target(&self.stored, &observation.spec, is_cluster_wide) {
             Ok(wanted) => wanted,
             Err(why) => {
-                self.fails(observation, &why);
+                self.record_failure(observation, &why);
                 None
             }
         }
     }
 
-    fn fails(&mut self, observation: &Observation, why: &str) {
+    fn record_failure(&mut self, observation: &Observation, why: &str) {
         let name = observation.metadata.name.as_deref().unwrap_or_default();
         self.status.failed += 1;
         self.failure = Some(format!("Observation {name} has made nothing: {why}"));
     }
 
     /// Returns the current UID of the rule's Ingestor; `None` if there is no such Ingestor.
-    fn ingestor(&self) -> Option<IngestorUid> {
+    fn ingestor_uid(&self) -> Option<IngestorUid> {
         let (home, name) = (
             &self.stored.metadata.namespace,
             &self.stored.spec.matches.ingestor,
@@ -264,7 +265,7 @@ impl Run {
         found.next().map(|(uid, _)| uid)
     }
 
-    async fn list(&mut self) -> Vec<ZenAgentRemediation> {
+    async fn list_remediations(&mut self) -> Vec<ZenAgentRemediation> {
         let home = self
             .stored
             .metadata
@@ -274,14 +275,14 @@ impl Run {
         loop {
             match call::list(&self.context.client, home).await {
                 Ok(all) => return all,
-                Err(failure) => Self::again("read remediations", &failure).await,
+                Err(failure) => Self::back_off("read remediations", &failure).await,
             }
         }
     }
 
-    async fn again(what: &str, failure: &Failure) {
+    async fn back_off(what: &str, failure: &Failure) {
         debug!(%failure, "a rule can't {what}; it is tried again");
-        tokio::time::sleep(Stop::wait(failure)).await;
+        tokio::time::sleep(StepError::retry_delay(failure)).await;
     }
 
     /// Returns the name of the remediation that follows from an Observation.
@@ -298,7 +299,7 @@ impl Run {
     }
 
     /// Creates the remediation, unless it exists already.
-    async fn make(
+    async fn create_remediation(
         &mut self,
         name: String,
         observation: &Observation,
@@ -315,7 +316,7 @@ impl Run {
         .with(serde_json::to_vec(&one).unwrap_or_default());
         loop {
             if self.context.status_owner(&self.uid).is_none() {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_EVERY).await;
                 continue;
             }
             match call::send_for(&self.context.client, call.clone()).await {
@@ -326,28 +327,28 @@ impl Run {
                 Err(failure) => match failure.cause.code() {
                     Some(409) => return None,
                     Some(400 | 403 | 422) => {
-                        self.fails(observation, &failure.to_string());
+                        self.record_failure(observation, &failure.to_string());
                         return None;
                     }
-                    _ => Self::again("create a remediation", &failure).await,
+                    _ => Self::back_off("create a remediation", &failure).await,
                 },
             }
         }
     }
 
     /// Writes the status of the `RemediationRule` if it has changed: conditions at once, and counts after a while.
-    async fn write(&mut self) {
+    async fn write_status_if_due(&mut self) {
         let now = self.context.now();
         let mut status = self.before.as_ref().unwrap_or(&self.status).clone();
         let generation = self.stored.metadata.generation;
-        let (accepted, ready) = self.says();
+        let (accepted, ready) = self.conditions();
         let old = self.stored.status.as_ref();
         let conditions = old.map_or(&[][..], |status| &status.conditions);
         status.conditions = [
             (ConditionType::Accepted, accepted),
             (ConditionType::Ready, ready),
         ]
-        .map(|(kind, says)| says.condition(kind, conditions, generation, now.wall))
+        .map(|(kind, condition)| condition.to_condition(kind, conditions, generation, now.wall))
         .into();
         status.observed_generation = generation;
         status.source = Some(cursor::followed(self.informer.feed.progress(), OF));
@@ -357,7 +358,7 @@ impl Run {
         let wait = match old {
             Some(old) if *old == status => return,
             // A message that names the last Observation doesn't count.
-            Some(old) if !is_alike(&old.conditions, &status.conditions) => Duration::ZERO,
+            Some(old) if !have_same_reasons(&old.conditions, &status.conditions) => Duration::ZERO,
             None => Duration::ZERO,
             Some(old) if count(old) != count(&status) => COUNTS_EVERY,
             Some(_) => IDLE_EVERY,
@@ -370,35 +371,35 @@ impl Run {
         let client = &self.context.client;
         match replace_or_get(client, &target, &owner, (old, &status)).await {
             Ok(stored) => (self.stored, self.written) = (stored, now.instant),
-            Err(failure) => Self::again("write its status", &failure).await,
+            Err(failure) => Self::back_off("write its status", &failure).await,
         }
     }
 
-    fn says(&self) -> (Says, Says) {
+    fn conditions(&self) -> (ConditionState, ConditionState) {
         let ingestor = &self.stored.spec.matches.ingestor;
         let accepted = match &self.rule {
-            Err(why) => Says::new(false, "InvalidExpression", why.as_str()),
-            Ok(_) if self.ingestor().is_none() => {
+            Err(why) => ConditionState::new(false, "InvalidExpression", why.as_str()),
+            Ok(_) if self.ingestor_uid().is_none() => {
                 let why = format!("there is no Ingestor {ingestor} in this namespace");
-                Says::new(false, "IngestorMissing", why)
+                ConditionState::new(false, "IngestorMissing", why)
             }
-            Ok(_) => Says::new(true, "AsExpected", "the spec is in force"),
+            Ok(_) => ConditionState::new(true, "AsExpected", "the spec is in force"),
         };
         let ready = match (self.informer.feed.standing(), &self.waits, &self.failure) {
-            _ if !accepted.holds => accepted.clone(),
-            (Standing::Stands(Trouble::Forbidden(verb)), ..) => {
+            _ if !accepted.is_true => accepted.clone(),
+            (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
-                Says::new(false, "Forbidden", why)
+                ConditionState::new(false, "Forbidden", why)
             }
-            (Standing::Stands(Trouble::Lost(why) | Trouble::Refused(why)), ..) => {
+            (FeedState::Stands(Trouble::Lost(why) | Trouble::Refused(why)), ..) => {
                 let why = format!("the API server returns no Observations: {why}");
-                Says::new(false, "SourceUnavailable", why)
+                ConditionState::new(false, "SourceUnavailable", why)
             }
             (_, Some(waits), _) => waits.clone(),
-            (_, _, Some(why)) => Says::new(true, "ExpressionErrors", why.as_str()),
+            (_, _, Some(why)) => ConditionState::new(true, "ExpressionErrors", why.as_str()),
             _ => {
                 let why = format!("it looks at the Observations of Ingestor {ingestor}");
-                Says::new(true, "AsExpected", why)
+                ConditionState::new(true, "AsExpected", why)
             }
         };
         (accepted, ready)
@@ -406,7 +407,7 @@ impl Run {
 }
 
 /// Returns whether two lists of conditions have the same statuses and reasons.
-fn is_alike(old: &[Condition], new: &[Condition]) -> bool {
-    let says = |one: &Condition| (one.status.clone(), one.reason.clone());
-    old.iter().map(says).eq(new.iter().map(says))
+fn have_same_reasons(old: &[Condition], new: &[Condition]) -> bool {
+    let condition = |one: &Condition| (one.status.clone(), one.reason.clone());
+    old.iter().map(condition).eq(new.iter().map(condition))
 }

@@ -6,10 +6,10 @@ use serde_json::Value;
 use tracing::info;
 
 use super::{
-    namespace::{Done, NamespaceRemediations},
-    target::{Plan, Stop, is_checked, uid},
+    namespace::{NamespaceRemediations, StepOutcome},
+    target::{Plan, StepError, require_approval_policy, uid},
 };
-use crate::conditions::Says;
+use crate::conditions::ConditionState;
 
 use api::{
     RemediationRule, RemediationStatus, ZenAgentRemediation, annotations::FORMER_VALUES, duration,
@@ -39,19 +39,22 @@ impl NamespaceRemediations {
         one: &ZenAgentRemediation,
         plan: &Plan,
         (reason, why): (&str, &str),
-    ) -> Result<Done, Stop> {
+    ) -> Result<StepOutcome, StepError> {
         let (action, target) = (&one.spec.action, &one.spec.target);
         let is_nothing = plan.patch.is_some() && plan.changes.is_empty();
-        let (phase, says) = if is_nothing {
+        let (phase, condition) = if is_nothing {
             let why = format!("{} is already as it should be", plan.found.title);
-            (Phase::Succeeded, Says::new(true, "NothingToDo", why))
+            (
+                Phase::Succeeded,
+                ConditionState::new(true, "NothingToDo", why),
+            )
         } else if one.spec.rule.is_some() && one.spec.approval.is_none() {
             let why = "its rule says next whether somebody has to approve it";
-            (Phase::Proposed, Says::new(false, BY_RULE, why))
+            (Phase::Proposed, ConditionState::new(false, BY_RULE, why))
         } else {
-            (Phase::Proposed, self.waits(one, reason, why))
+            (Phase::Proposed, self.approval_required(one, reason, why))
         };
-        let now = self.time();
+        let now = self.now_as_text();
         let status = |status: &mut RemediationStatus| {
             // An approval that comes with the remediation is looked at next.
             if status.phase.is_some() {
@@ -67,40 +70,48 @@ impl NamespaceRemediations {
             status.ended_at = is_nothing.then_some(now);
             (status.began_at, status.approved_by) = (None, None);
         };
-        self.store(one, says, status).await
+        self.write_status(one, condition, status).await
     }
 
     /// Returns the condition which says that somebody has to approve the remediation, and how.
-    fn waits(&self, one: &ZenAgentRemediation, reason: &str, why: &str) -> Says {
+    fn approval_required(
+        &self,
+        one: &ZenAgentRemediation,
+        reason: &str,
+        why: &str,
+    ) -> ConditionState {
         let joint = if why.is_empty() { "" } else { ": " };
         let title = self.title(one);
         let why = format!("{why}{joint}zen-fabric approve {title} shows the changes, and asks");
-        Says::new(false, reason, why)
+        ConditionState::new(false, reason, why)
     }
 
     /// Begins the remediation if its rule has approved it in advance. Otherwise the remediation waits until
     /// somebody approves it.
-    pub(super) async fn ask_rule(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
+    pub(super) async fn consult_rule(
+        &self,
+        one: &ZenAgentRemediation,
+    ) -> Result<StepOutcome, StepError> {
         let name = one.spec.rule.as_ref().map(|rule| &*rule.name);
         let name = name.unwrap_or_default();
         let rule = call::get::<RemediationRule>(&self.context.client, Some(&self.namespace), name);
         let rule = match rule.await {
             Ok(rule) => Some(rule),
             Err(failure) if failure.cause.code() == Some(404) => None,
-            Err(failure) => return Err(Stop::Later(failure)),
+            Err(failure) => return Err(StepError::Later(failure)),
         };
         let alone = begins_alone(one, rule.as_ref(), self.all.values(), self.now());
         if let Err((reason, why)) = alone {
-            let says = self.waits(one, reason, &why);
-            return self.store(one, says, |_| {}).await;
+            let condition = self.approval_required(one, reason, &why);
+            return self.write_status(one, condition, |_| {}).await;
         }
         // Anybody could write the rule before the policy was in force.
         if let Some(rule) = &rule {
-            match is_checked(&self.context.client, &rule.metadata).await {
-                Err(Stop::Never(refusal)) => {
+            match require_approval_policy(&self.context.client, &rule.metadata).await {
+                Err(StepError::Never(refusal)) => {
                     let why = format!("rule {name}: {}", refusal.message);
-                    let says = self.waits(one, "ApprovalRequired", &why);
-                    return self.store(one, says, |_| {}).await;
+                    let condition = self.approval_required(one, "ApprovalRequired", &why);
+                    return self.write_status(one, condition, |_| {}).await;
                 }
                 checked => checked?,
             }
@@ -116,18 +127,18 @@ impl NamespaceRemediations {
         one: &ZenAgentRemediation,
         approved: &str,
         by: Option<&str>,
-    ) -> Result<Done, Stop> {
-        is_checked(&self.context.client, &one.metadata).await?;
+    ) -> Result<StepOutcome, StepError> {
+        require_approval_policy(&self.context.client, &one.metadata).await?;
         let plan = self.plan(one).await?;
         if is_busy(uid(&plan.object), self.all.values()) {
             if let Some(by) = by {
                 let why = format!(
                     "{by} has approved it, and it waits for another remediation of the same object"
                 );
-                let says = Says::new(false, reason_to_wait(one, "Busy"), why);
-                self.store(one, says, |_| {}).await?;
+                let condition = ConditionState::new(false, reason_to_wait(one, "Busy"), why);
+                self.write_status(one, condition, |_| {}).await?;
             }
-            return Ok(Done::Again(BUSY));
+            return Ok(StepOutcome::Again(BUSY));
         }
         if approved != plan.digest {
             return self.propose_anew(one, &plan).await;
@@ -136,8 +147,8 @@ impl NamespaceRemediations {
             || "its rule has approved it in advance".to_owned(),
             |by| format!("{by} has approved it"),
         );
-        let now = self.time();
-        self.store(one, Says::new(false, "Running", why), |status| {
+        let now = self.now_as_text();
+        self.write_status(one, ConditionState::new(false, "Running", why), |status| {
             status.observed_generation = one.metadata.generation;
             status.phase = Some(Phase::Running);
             status.approved_by = by.map(str::to_owned);
@@ -146,15 +157,19 @@ impl NamespaceRemediations {
         .await
     }
 
-    async fn propose_anew(&self, one: &ZenAgentRemediation, plan: &Plan) -> Result<Done, Stop> {
+    async fn propose_anew(
+        &self,
+        one: &ZenAgentRemediation,
+        plan: &Plan,
+    ) -> Result<StepOutcome, StepError> {
         let why = "the approval was for other changes than are needed now";
         self.propose(one, plan, ("PlanChanged", why)).await
     }
 
     /// Changes the remediation's target, unless the target shows that this is done.
-    pub(super) async fn change(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
-        let found = self.find(one).await?;
-        let object = self.read(one, &found).await?;
+    pub(super) async fn change(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
+        let found = self.find_target(one).await?;
+        let object = self.read_target(one, &found).await?;
         if !plan::is_made(one, object.as_ref()) {
             let plan = self.plan(one).await?;
             let shown = one.status.as_ref().and_then(|it| it.plan.as_ref());
@@ -173,27 +188,28 @@ impl NamespaceRemediations {
                 let deleting = self.remediator.delete(&found, uid(&plan.object), false);
                 deleting.await
             };
-            made.map_err(|failure| self.refused(failure, one, &found))?;
+            made.map_err(|failure| self.classify_failure(failure, one, &found))?;
             info!(remediation = %self.title(one), target = found.title, "a remediation has changed its target");
         }
-        let now = self.time();
-        let says = Says::new(false, "Verifying", format!("{} is changed", found.title));
-        self.store(one, says, |status| status.changed_at = Some(now))
+        let now = self.now_as_text();
+        let condition =
+            ConditionState::new(false, "Verifying", format!("{} is changed", found.title));
+        self.write_status(one, condition, |status| status.changed_at = Some(now))
             .await
     }
 
     /// Ends the remediation if the change has helped, or if it takes too long.
-    pub(super) async fn verify(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
-        let found = self.find(one).await?;
-        let helped = match self.read(one, &found).await {
-            Ok(object) => helped(one, object.as_ref()),
-            Err(Stop::Needs(refusal)) => Err(refusal.message),
+    pub(super) async fn verify(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
+        let found = self.find_target(one).await?;
+        let helped = match self.read_target(one, &found).await {
+            Ok(object) => has_helped(one, object.as_ref()),
+            Err(StepError::Needs(refusal)) => Err(refusal.message),
             Err(stop) => return Err(stop),
         };
         if helped == Ok(true) {
             let why = format!("{} is as it should be", found.title);
-            let says = Says::new(true, "AsExpected", why);
-            return self.end(one, Phase::Succeeded, says).await;
+            let condition = ConditionState::new(true, "AsExpected", why);
+            return self.end(one, Phase::Succeeded, condition).await;
         }
         let within = one.spec.verify.as_ref();
         let within = within.and_then(|verify| duration::parse(&verify.within).ok());
@@ -201,7 +217,7 @@ impl NamespaceRemediations {
         let changed = one.status.as_ref().and_then(|it| it.changed_at.as_ref());
         let changed = remedy::steps::time(changed).unwrap_or_default();
         if later(changed, within) > self.now() {
-            return Ok(Done::Again(VERIFY_EVERY));
+            return Ok(StepOutcome::Again(VERIFY_EVERY));
         }
         let error = helped.err().map(|error| format!(": {error}"));
         let why = format!(
@@ -210,25 +226,29 @@ impl NamespaceRemediations {
             duration::format(within),
             error.unwrap_or_default()
         );
-        let says = Says::new(false, "NotVerified", why);
-        self.end(one, Phase::Failed, says).await
+        let condition = ConditionState::new(false, "NotVerified", why);
+        self.end(one, Phase::Failed, condition).await
     }
 
     /// Undoes the remediation's change of its target, except for values that somebody else has changed since.
-    pub(super) async fn undo(&self, one: &ZenAgentRemediation) -> Result<Done, Stop> {
+    pub(super) async fn undo(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
         let status = one.status.clone().unwrap_or_default();
         let approval = one.spec.approval.as_ref();
         let is_approved = approval.is_some_and(|it| Some(&it.plan) == status.plan.as_ref());
         if one.spec.action.patch.is_none() || status.changed_at.is_none() || !is_approved {
             let why =
                 "only a patch that was made can be undone, and the approval must name its plan";
-            return self.keep(one, Refusal::new("CannotUndo", why)).await;
+            return self
+                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .await;
         }
-        is_checked(&self.context.client, &one.metadata).await?;
-        let found = self.find(one).await?;
-        let Some(object) = self.read(one, &found).await? else {
+        require_approval_policy(&self.context.client, &one.metadata).await?;
+        let found = self.find_target(one).await?;
+        let Some(object) = self.read_target(one, &found).await? else {
             let why = format!("{} is gone, or was made anew", found.title);
-            return self.keep(one, Refusal::new("CannotUndo", why)).await;
+            return self
+                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .await;
         };
         let uid = one.metadata.uid.as_deref().unwrap_or_default();
         let Some(changes) = hidden::real(uid, status.changes, &object) else {
@@ -236,14 +256,16 @@ impl NamespaceRemediations {
                 "the annotation {FORMER_VALUES} of {} has the former values of another remediation, or is gone",
                 found.title
             );
-            return self.keep(one, Refusal::new("CannotUndo", why)).await;
+            return self
+                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .await;
         };
         let way = plan::back(&changes, &object);
         let mark = format!("{uid}/undone");
         if plan::mark(&object) != Some(&mark) {
             let patch = plan::marked(way.patch, &object, &mark);
             let patched = self.remediator.patch(&found, &patch, false).await;
-            patched.map_err(|failure| self.refused(failure, one, &found))?;
+            patched.map_err(|failure| self.classify_failure(failure, one, &found))?;
             info!(remediation = %self.title(one), target = found.title, "a remediation is undone");
         }
         let why = if way.others.is_empty() {
@@ -252,13 +274,13 @@ impl NamespaceRemediations {
             let others = way.others.join(", ");
             format!("somebody else has changed these values since, and they stay: {others}")
         };
-        self.end(one, Phase::Undone, Says::new(true, "Undone", why))
+        self.end(one, Phase::Undone, ConditionState::new(true, "Undone", why))
             .await
     }
 }
 
 /// Returns whether the remediation's change has helped. The error says why that isn't known.
-fn helped(one: &ZenAgentRemediation, object: Option<&Value>) -> Result<bool, String> {
+fn has_helped(one: &ZenAgentRemediation, object: Option<&Value>) -> Result<bool, String> {
     let (action, verify) = (&one.spec.action, &one.spec.verify);
     let Some(object) = object else {
         return if action.delete.is_some() {

@@ -24,7 +24,7 @@ const CHANGED: Duration = Duration::from_millis(50);
 
 /// Reason why a step of a remediation can't be made.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub(super) enum StepError {
     /// This step of the remediation, such as the change of its target, will never be possible.
     Never(Refusal),
     /// The remediation can't go on before somebody has done something, such as grant a right.
@@ -48,14 +48,14 @@ pub(super) struct Plan {
 
 impl NamespaceRemediations {
     /// Plans the remediation's change of its target, and tests it by a dry run of the API server.
-    pub(super) async fn plan(&self, one: &ZenAgentRemediation) -> Result<Plan, Stop> {
+    pub(super) async fn plan(&self, one: &ZenAgentRemediation) -> Result<Plan, StepError> {
         if let Some(Err(error)) = one.spec.verify.as_ref().map(verify::compile) {
             let why = format!("spec.verify.expression: {error}");
-            return Err(Stop::Never(Refusal::new("InvalidExpression", why)));
+            return Err(StepError::Never(Refusal::new("InvalidExpression", why)));
         }
-        let patch = plan::patch(one).map_err(Stop::Never)?;
-        let found = self.find(one).await?;
-        let object = self.read(one, &found).await?;
+        let patch = plan::patch(one).map_err(StepError::Never)?;
+        let found = self.find_target(one).await?;
+        let object = self.read_target(one, &found).await?;
         let Some(object) = object else {
             let status = one.status.as_ref();
             let is_known = status.is_some_and(|status| status.target_uid.is_some());
@@ -65,25 +65,25 @@ impl NamespaceRemediations {
                 "doesn't exist"
             };
             let why = format!("{} {how}", found.title);
-            return Err(Stop::Never(Refusal::new("TargetGone", why)));
+            return Err(StepError::Never(Refusal::new("TargetGone", why)));
         };
         if one.spec.action.restart.is_some() {
-            plan::restarts(&object, &found.title).map_err(Stop::Never)?;
+            plan::restarts(&object, &found.title).map_err(StepError::Never)?;
         }
         let uid = uid(&object);
         let changes = if let Some(patch) = &patch {
             let trial = plan::marked(patch.clone(), &object, "");
             let after = self.remediator.patch(&found, &trial, true).await;
-            let after = after.map_err(|failure| self.refused(failure, one, &found))?;
-            plan::changes(patch, &object, &after).map_err(Stop::Never)?
+            let after = after.map_err(|failure| self.classify_failure(failure, one, &found))?;
+            plan::changes(patch, &object, &after).map_err(StepError::Never)?
         } else {
             let tried = self.remediator.delete(&found, uid, true).await;
-            tried.map_err(|failure| self.refused(failure, one, &found))?;
+            tried.map_err(|failure| self.classify_failure(failure, one, &found))?;
             Vec::new()
         };
         // Nobody can approve without the policy.
         let approvals = fence::approvals(&self.context.client).await;
-        let key = match approvals.map_err(Stop::Later)? {
+        let key = match approvals.map_err(StepError::Later)? {
             Approvals::CheckedSince { policy, .. } => Some(policy),
             Approvals::Unchecked => None,
         };
@@ -96,51 +96,62 @@ impl NamespaceRemediations {
         })
     }
 
-    pub(super) async fn find(&self, one: &ZenAgentRemediation) -> Result<Found, Stop> {
+    pub(super) async fn find_target(&self, one: &ZenAgentRemediation) -> Result<Found, StepError> {
         let target = &one.spec.target;
-        let found = self.remediator.find(target).await.map_err(Stop::Later)?;
+        let found = self
+            .remediator
+            .find(target)
+            .await
+            .map_err(StepError::Later)?;
         found.ok_or_else(|| {
             let why = format!(
                 "the API server has no kind {} in {}",
                 target.kind, target.api_version
             );
-            Stop::Never(Refusal::new("KindMissing", why))
+            StepError::Never(Refusal::new("KindMissing", why))
         })
     }
 
     /// Reads the remediation's target; `None`: it is gone, or another object has its name.
-    pub(super) async fn read(
+    pub(super) async fn read_target(
         &self,
         one: &ZenAgentRemediation,
         found: &Found,
-    ) -> Result<Option<Value>, Stop> {
+    ) -> Result<Option<Value>, StepError> {
         let known = one.status.as_ref().and_then(|it| it.target_uid.as_deref());
         match self.remediator.read(found).await {
             Ok(object) => Ok(Some(object).filter(|it| known.is_none_or(|known| known == uid(it)))),
             Err(failure) if failure.cause.code() == Some(404) => Ok(None),
-            Err(failure) => Err(self.refused(failure, one, found)),
+            Err(failure) => Err(self.classify_failure(failure, one, found)),
         }
     }
 
     /// Returns how the remediation goes on after the API server has refused to read or change its target.
-    pub(super) fn refused(
+    pub(super) fn classify_failure(
         &self,
         failure: Failure,
         one: &ZenAgentRemediation,
         found: &Found,
-    ) -> Stop {
-        if let Some(refusal) = forbidden(&failure, || self.grant(&failure, one, found)) {
-            return Stop::Needs(refusal);
+    ) -> StepError {
+        if let Some(refusal) =
+            missing_right(&failure, || self.missing_rights_yaml(&failure, one, found))
+        {
+            return StepError::Needs(refusal);
         }
         match failure.cause.code() {
             Some(400 | 403 | 404 | 405 | 413 | 415 | 422) => {
-                Stop::Never(Refusal::new("Refused", failure.to_string()))
+                StepError::Never(Refusal::new("Refused", failure.to_string()))
             }
-            _ => Stop::Later(failure),
+            _ => StepError::Later(failure),
         }
     }
 
-    fn grant(&self, failure: &Failure, one: &ZenAgentRemediation, found: &Found) -> String {
+    fn missing_rights_yaml(
+        &self,
+        failure: &Failure,
+        one: &ZenAgentRemediation,
+        found: &Found,
+    ) -> String {
         let Found {
             group,
             resource,
@@ -174,9 +185,9 @@ impl NamespaceRemediations {
     }
 }
 
-impl Stop {
+impl StepError {
     /// Returns how long a remediation waits after a call that may succeed later.
-    pub(super) fn wait(failure: &Failure) -> Duration {
+    pub(super) fn retry_delay(failure: &Failure) -> Duration {
         if failure.cause.code() == Some(409) {
             CHANGED
         } else {
@@ -186,7 +197,7 @@ impl Stop {
 }
 
 /// Returns the refusal if a call has failed because a right is missing. `grant` returns the YAML that grants it.
-pub(super) fn forbidden(failure: &Failure, grant: impl FnOnce() -> String) -> Option<Refusal> {
+pub(super) fn missing_right(failure: &Failure, grant: impl FnOnce() -> String) -> Option<Refusal> {
     let words = failure.cause.to_string();
     // A refusal by an admission policy or a quota has other words.
     if failure.cause.code() != Some(403) || !words.contains(" cannot ") {
@@ -201,19 +212,22 @@ pub(super) fn forbidden(failure: &Failure, grant: impl FnOnce() -> String) -> Op
 }
 
 /// Fails unless an admission policy checks who approves a remediation, and was in force when the object was created.
-pub(super) async fn is_checked(client: &Client, meta: &ObjectMeta) -> Result<(), Stop> {
+pub(super) async fn require_approval_policy(
+    client: &Client,
+    meta: &ObjectMeta,
+) -> Result<(), StepError> {
     let made = created_at(meta);
     match fence::approvals(client).await {
         Ok(Approvals::CheckedSince { since, .. }) if made >= since => Ok(()),
-        Ok(Approvals::CheckedSince { .. }) => Err(Stop::Never(Refusal::new(
+        Ok(Approvals::CheckedSince { .. }) => Err(StepError::Never(Refusal::new(
             "OlderThanPolicy",
             "it was created before the admission policy zen-fabric-approval was in force, so that anybody could approve it: create it again",
         ))),
-        Ok(Approvals::Unchecked) => Err(Stop::Needs(Refusal::new(
+        Ok(Approvals::Unchecked) => Err(StepError::Needs(Refusal::new(
             "PolicyMissing",
             "nothing checks who approves: apply deploy/admission/approval.yaml, and create this again ten seconds later",
         ))),
-        Err(failure) => Err(Stop::Later(failure)),
+        Err(failure) => Err(StepError::Later(failure)),
     }
 }
 

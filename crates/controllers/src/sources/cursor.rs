@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use feed::{
-    Following, Initial, List, Missed, Place, Progress, Scope,
+    Following, Initial, List, Missed, Progress, Scope, WatchPosition,
     tails::{Container, Last, Lines, Mark},
 };
 use sha2::{Digest as _, Sha256};
@@ -52,7 +52,7 @@ pub const PODS: Following = Following {
     deletions: true,
 };
 
-const fn missed(missed: ingestor::Missed) -> Missed {
+const fn missed_from_status(missed: ingestor::Missed) -> Missed {
     match missed {
         ingestor::Missed::Replaced => Missed::Replaced,
         ingestor::Missed::Restored => Missed::Restored,
@@ -63,7 +63,7 @@ const fn missed(missed: ingestor::Missed) -> Missed {
     }
 }
 
-const fn from_missed(missed: Missed) -> ingestor::Missed {
+const fn missed_to_status(missed: Missed) -> ingestor::Missed {
     match missed {
         Missed::Replaced => ingestor::Missed::Replaced,
         Missed::Restored => ingestor::Missed::Restored,
@@ -81,53 +81,53 @@ pub(crate) fn stored_log(followed: Option<&Followed>) -> Option<LogId> {
 }
 
 /// Reads from an Ingestor's status how far the objects that it follows were read. The result is empty if the status
-/// is about other settings than the current ones, whose digest is `of`.
+/// is about other settings than the current ones, whose digest is `digest`.
 #[must_use]
-pub fn progress(followed: Option<&Followed>, of: &str) -> Progress {
-    let Some(followed) = followed.filter(|followed| followed.of == of) else {
+pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
+    let Some(followed) = followed.filter(|followed| followed.of == digest) else {
         return Progress::default();
     };
     let version = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
     let place = match &followed.list {
-        Some(list) => Some(Place::Within(List {
+        Some(list) => Some(WatchPosition::Within(List {
             first: version(&list.version),
             above: version(&followed.version),
             token: list.token.as_deref().map(Into::into),
         })),
-        None => version(&followed.version).map(Place::After),
+        None => version(&followed.version).map(WatchPosition::After),
     };
     Progress {
         place,
         time: followed.time.as_deref().and_then(parse_time),
         told: u64::try_from(followed.seen).unwrap_or_default(),
         gaps: u64::try_from(followed.gaps).unwrap_or_default(),
-        gap: gap(followed),
+        gap: gap_from_status(followed),
     }
 }
 
 /// Returns since when changes of an Ingestor's objects or logs are read late, as its status says. `None`: they
-/// aren't, or the status is about other settings than those with the digest `of`.
+/// aren't, or the status is about other settings than those with the digest `digest`.
 #[must_use]
-pub fn behind(ingestor: &Ingestor, of: &str) -> Option<Millis> {
+pub fn behind(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
     let followed = ingestor.status.as_ref()?.source.as_ref();
-    let followed = followed.filter(|followed| followed.of == of)?;
+    let followed = followed.filter(|followed| followed.of == digest)?;
     followed.behind_since.as_deref().and_then(parse_time)
 }
 
-fn gap(followed: &Followed) -> Option<feed::Gap> {
+fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
     let gap = followed.last_gap.as_ref()?;
     Some(feed::Gap {
-        missed: missed(gap.missed),
+        missed: missed_from_status(gap.missed),
         since: parse_time(&gap.since)?,
         until: parse_time(&gap.until)?,
     })
 }
 
 /// Reads from an Ingestor's status how far the logs that it follows were read. `None`: the status is about other
-/// settings than the current ones, whose digest is `of`, so that reading begins anew.
+/// settings than the current ones, whose digest is `digest`, so that reading begins anew.
 #[must_use]
-pub fn lines(followed: Option<&Followed>, of: &str) -> Option<Lines> {
-    let followed = followed.filter(|followed| followed.of == of)?;
+pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
+    let followed = followed.filter(|followed| followed.of == digest)?;
     let logged = followed.lines.as_ref()?;
     let last = logged.last.iter().filter_map(|line| {
         let time: jiff::Timestamp = line.time.parse().ok()?;
@@ -154,7 +154,7 @@ pub fn lines(followed: Option<&Followed>, of: &str) -> Option<Lines> {
         ended: ended.collect(),
         told: u64::try_from(followed.seen).unwrap_or_default(),
         gaps: u64::try_from(followed.gaps).unwrap_or_default(),
-        gap: gap(followed),
+        gap: gap_from_status(followed),
     })
 }
 
@@ -179,13 +179,13 @@ pub fn nanos(nanos: i64) -> String {
     time.unwrap_or_default().to_string()
 }
 
-fn count(count: u64) -> i64 {
+fn saturating_i64(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-fn from_gap(gap: &feed::Gap) -> Gap {
+fn gap_to_status(gap: &feed::Gap) -> Gap {
     Gap {
-        missed: from_missed(gap.missed),
+        missed: missed_to_status(gap.missed),
         since: time(gap.since).to_string(),
         until: time(gap.until).to_string(),
     }
@@ -193,7 +193,7 @@ fn from_gap(gap: &feed::Gap) -> Gap {
 
 /// Returns how far a source of log lines has read, in the form that the Ingestor's status has for it.
 #[must_use]
-pub fn followed_lines(lines: &Lines, of: &str) -> Followed {
+pub fn followed_lines(lines: &Lines, digest: &str) -> Followed {
     let last = lines.last.iter().map(|(container, last)| LastLine {
         pod: container.pod.to_string(),
         container: container.name.to_string(),
@@ -204,27 +204,27 @@ pub fn followed_lines(lines: &Lines, of: &str) -> Followed {
     let ended = lines.ended.iter();
     let ended = ended.map(|(Container { pod, name }, restarts)| format!("{pod}/{name}/{restarts}"));
     Followed {
-        of: of.to_owned(),
+        of: digest.to_owned(),
         lines: Some(LoggedLines {
             since: time(lines.since).to_string(),
             last: last.collect(),
             ended: ended.collect(),
         }),
-        seen: count(lines.told),
-        gaps: count(lines.gaps),
-        last_gap: lines.gap.as_ref().map(from_gap),
+        seen: saturating_i64(lines.told),
+        gaps: saturating_i64(lines.gaps),
+        last_gap: lines.gap.as_ref().map(gap_to_status),
         ..Followed::default()
     }
 }
 
 /// Returns the part of an Ingestor's status that says how far the objects that it follows were read.
 #[must_use]
-pub fn followed(progress: &Progress, of: &str) -> Followed {
+pub fn followed(progress: &Progress, digest: &str) -> Followed {
     let text = |version: Option<u64>| version.map(|version| version.to_string());
     let (version, list) = match &progress.place {
         None => (None, None),
-        Some(Place::After(version)) => (Some(*version), None),
-        Some(Place::Within(list)) => (
+        Some(WatchPosition::After(version)) => (Some(*version), None),
+        Some(WatchPosition::Within(list)) => (
             list.above,
             Some(Listed {
                 version: text(list.first),
@@ -233,22 +233,22 @@ pub fn followed(progress: &Progress, of: &str) -> Followed {
         ),
     };
     Followed {
-        of: of.to_owned(),
+        of: digest.to_owned(),
         version: text(version),
         time: progress.time.map(|at| time(at).to_string()),
         list,
         lines: None,
         log: None,
-        seen: count(progress.told),
-        gaps: count(progress.gaps),
-        last_gap: progress.gap.as_ref().map(from_gap),
+        seen: saturating_i64(progress.told),
+        gaps: saturating_i64(progress.gaps),
+        last_gap: progress.gap.as_ref().map(gap_to_status),
         behind_since: None,
     }
 }
 
-/// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `told`.
+/// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `reported`.
 #[must_use]
-pub fn is_kept(told: &Followed, stored: Option<&Followed>) -> bool {
+pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
     let place = |followed: &Followed| {
         let Followed {
             of,
@@ -259,7 +259,7 @@ pub fn is_kept(told: &Followed, stored: Option<&Followed>) -> bool {
         } = followed.clone();
         (of, version, list, lines)
     };
-    stored.is_some_and(|stored| place(stored) == place(told))
+    stored.is_some_and(|stored| place(stored) == place(reported))
 }
 
 #[cfg(test)]
@@ -278,9 +278,9 @@ mod tests {
     fn a_cursor_comes_back_as_it_was_kept_and_belongs_to_its_source() {
         let places = [
             None,
-            Some(Place::After(u64::MAX)),
-            Some(Place::Within(List::default())),
-            Some(Place::Within(List {
+            Some(WatchPosition::After(u64::MAX)),
+            Some(WatchPosition::Within(List::default())),
+            Some(WatchPosition::Within(List {
                 first: Some(9),
                 above: Some(7),
                 token: Some("next".into()),

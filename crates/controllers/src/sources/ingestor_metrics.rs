@@ -16,16 +16,16 @@ use prometheus::{
     proto::MetricFamily,
 };
 
-use super::metrics::word;
+use super::metrics::label;
 use base::{IngestorUid, Millis, time::Clock};
 use ops::metrics::INGESTOR;
 
 /// Maximum number of Ingestors that the metrics about followed objects and logs name, to limit their time series.
-const NAMED: usize = 100;
+const MAX_LABELLED: usize = 100;
 
 /// Metrics about the objects or logs that one Ingestor follows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Fares {
+pub(super) struct SourceGauges {
     pub(super) namespace: Box<str>,
     pub(super) ingestor: Box<str>,
     /// How many versions of objects, or log lines, the source has reported.
@@ -35,7 +35,7 @@ pub(super) struct Fares {
     pub(super) missed: BTreeMap<Missed, Millis>,
 }
 
-impl Fares {
+impl SourceGauges {
     /// Returns a key for sorting the Ingestors that follow objects or logs: first those that are late for longest,
     /// then those that missed changes most recently, then those with the most changes or log lines.
     fn rank(&self) -> impl Ord + use<> {
@@ -49,8 +49,8 @@ impl Fares {
 
 /// Collects metrics about the Kubernetes objects and container logs that this core follows, for each Ingestor.
 #[derive(Clone, Debug)]
-pub(super) struct Named {
-    all: Arc<Mutex<HashMap<IngestorUid, Fares>>>,
+pub(super) struct IngestorMetrics {
+    all: Arc<Mutex<HashMap<IngestorUid, SourceGauges>>>,
     clock: Arc<dyn Clock>,
     /// Names, help texts and labels of the metrics about followed objects and logs.
     described: Arc<Series>,
@@ -91,19 +91,19 @@ impl Series {
         })
     }
 
-    fn set(&self, fares: &Fares, now: Instant) {
-        let names: [&str; 2] = [&fares.namespace, &fares.ingestor];
-        self.seen.with_label_values(&names).inc_by(fares.seen);
-        let behind = fares
+    fn set(&self, gauges: &SourceGauges, now: Instant) {
+        let names: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
+        self.seen.with_label_values(&names).inc_by(gauges.seen);
+        let behind = gauges
             .behind
             .map(|since| now.saturating_duration_since(since));
         let behind = behind.unwrap_or_default().as_secs_f64();
         self.behind.with_label_values(&names).set(behind);
-        for (missed, at) in &fares.missed {
+        for (missed, at) in &gauges.missed {
             let [namespace, ingestor] = names;
             let missed = self
                 .missed
-                .with_label_values(&[namespace, ingestor, word(*missed)]);
+                .with_label_values(&[namespace, ingestor, label(*missed)]);
             missed.set(at.0.div_euclid(1_000));
         }
     }
@@ -113,7 +113,7 @@ impl Series {
     }
 }
 
-impl Named {
+impl IngestorMetrics {
     pub(super) fn new(clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
         Ok(Self {
             all: Arc::default(),
@@ -123,15 +123,15 @@ impl Named {
     }
 
     /// Stores the values of the metrics about an Ingestor's objects or logs; `None`: this core has stopped them.
-    pub(super) fn tell(&self, uid: &IngestorUid, fares: Option<Fares>) {
-        match fares {
-            Some(fares) => drop(self.all.lock().insert(uid.clone(), fares)),
+    pub(super) fn set(&self, uid: &IngestorUid, gauges: Option<SourceGauges>) {
+        match gauges {
+            Some(gauges) => drop(self.all.lock().insert(uid.clone(), gauges)),
             None => drop(self.all.lock().remove(uid)),
         }
     }
 }
 
-impl Collector for Named {
+impl Collector for IngestorMetrics {
     fn desc(&self) -> Vec<&Desc> {
         let all = self.described.collectors().into_iter();
         all.flat_map(Collector::desc).collect()
@@ -141,11 +141,11 @@ impl Collector for Named {
         let Ok(series) = Series::new() else {
             return Vec::new();
         };
-        let mut all: Vec<Fares> = self.all.lock().values().cloned().collect();
-        all.sort_by_cached_key(Fares::rank);
+        let mut all: Vec<SourceGauges> = self.all.lock().values().cloned().collect();
+        all.sort_by_cached_key(SourceGauges::rank);
         let now = self.clock.instant();
-        for fares in all.iter().take(NAMED) {
-            series.set(fares, now);
+        for gauges in all.iter().take(MAX_LABELLED) {
+            series.set(gauges, now);
         }
         let all = series.collectors().into_iter();
         all.flat_map(Collector::collect).collect()
@@ -164,20 +164,20 @@ mod tests {
     #[test]
     fn of_many_sources_those_are_named_of_which_somebody_should_know() {
         let clock = Arc::new(ManualClock::at(Millis(0)));
-        let named = Named::new(Arc::clone(&clock) as _).unwrap();
+        let by_ingestor = IngestorMetrics::new(Arc::clone(&clock) as _).unwrap();
         let registry = Registry::new();
-        registry.register(Box::new(named.clone())).unwrap();
-        let source = |number: u64| Fares {
+        registry.register(Box::new(by_ingestor.clone())).unwrap();
+        let source = |number: u64| SourceGauges {
             namespace: "team".into(),
             ingestor: format!("source-{number}").into(),
             seen: number,
-            ..Fares::default()
+            ..SourceGauges::default()
         };
         let uid = |number: u64| IngestorUid(number.to_string().into());
         for number in 0..300 {
-            named.tell(&uid(number), Some(source(number)));
+            by_ingestor.set(&uid(number), Some(source(number)));
         }
-        let behind = Fares {
+        let behind = SourceGauges {
             behind: Some(clock.instant()),
             ..source(7)
         };
@@ -185,18 +185,18 @@ mod tests {
             (Missed::Lines, Millis(9_500)),
             (Missed::Replaced, Millis(1)),
         ];
-        let missed = Fares {
+        let missed = SourceGauges {
             missed: missed.into(),
             ..source(8)
         };
-        let replaced = Fares {
+        let replaced = SourceGauges {
             missed: [(Missed::Replaced, Millis(1))].into(),
             ..source(9)
         };
-        for (number, fares) in [(7, behind), (8, missed), (9, replaced)] {
-            named.tell(&uid(number), Some(fares));
+        for (number, gauges) in [(7, behind), (8, missed), (9, replaced)] {
+            by_ingestor.set(&uid(number), Some(gauges));
         }
-        named.tell(&uid(299), None);
+        by_ingestor.set(&uid(299), None);
         clock.advance(Duration::from_secs(60));
         let text = TextEncoder::new()
             .encode_to_string(&registry.gather())
@@ -215,6 +215,6 @@ mod tests {
         let seen = text
             .lines()
             .filter(|line| line.starts_with("source_seen_total{"));
-        assert_eq!(seen.count(), NAMED);
+        assert_eq!(seen.count(), MAX_LABELLED);
     }
 }

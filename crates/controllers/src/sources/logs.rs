@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use feed::{
-    Feed, Missed, Now, Progress, Standing, Trouble,
-    tails::{Container, Lines as Kept, Tails, Unread},
+    Feed, FeedState, Missed, Now, Progress, Trouble,
+    tails::{Container, Lines as LogProgress, Tails, Unread},
 };
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kube::client::Body;
@@ -31,9 +31,9 @@ pub(super) struct Logs {
 }
 
 impl Logs {
-    pub(super) fn new(reader: Reader, only: Option<&str>, kept: Kept) -> Self {
+    pub(super) fn new(reader: Reader, only: Option<&str>, stored: LogProgress) -> Self {
         Self {
-            tails: Tails::new(only.map(Into::into), kept),
+            tails: Tails::new(only.map(Into::into), stored),
             reader,
             open: FuturesUnordered::new(),
         }
@@ -41,35 +41,37 @@ impl Logs {
 
     /// Processes the changes of the Pods from `feed`, and opens the logs of containers that are due.
     pub(super) fn follow(&mut self, feed: &mut Feed, now: Now) {
-        while let Some(pods) = feed.batch() {
-            self.tails.pods(now, &pods);
-            feed.appended(now, 0);
+        while let Some(pods) = feed.take_batch() {
+            self.tails.update_pods(now, &pods);
+            feed.on_appended(now, 0);
         }
         let gap = feed.progress().gap.map(|gap| gap.missed);
         if matches!(gap, Some(Missed::Deletions | Missed::Restored)) {
             // Nobody can say which Pods have gone, so that all are listed anew.
             *feed = Feed::new(cursor::PODS, Progress::default());
-            self.tails.recount();
+            self.tails.relist_pods();
         }
         match feed.standing() {
-            Standing::Follows => self.tails.settled(now),
+            FeedState::Follows => self.tails.pod_list_complete(now),
             // Who may not see the Pods may not read their logs either.
-            Standing::Stands(Trouble::Forbidden(_)) if !self.open.is_empty() => self.denied(now),
-            Standing::Begins | Standing::CatchesUp | Standing::Stands(_) => {}
+            FeedState::Stands(Trouble::Forbidden(_)) if !self.open.is_empty() => {
+                self.on_denied(now);
+            }
+            FeedState::Begins | FeedState::CatchesUp | FeedState::Stands(_) => {}
         }
-        while let Some(log) = self.tails.next(now) {
+        while let Some(log) = self.tails.next_log(now) {
             let (reader, container) = (self.reader.clone(), log.container.clone());
             let opening = async move { LogEvent::Opened(container, reader.open(log).await) };
             self.open.push(opening.boxed());
         }
-        if let Some((pod, container)) = self.tails.checks(now) {
+        if let Some((pod, container)) = self.tails.container_to_probe(now) {
             let reader = self.reader.clone();
             let checking = async move { LogEvent::Checked(reader.check(pod, container).await) };
             self.open.push(checking.boxed());
         }
     }
 
-    fn read(&mut self, container: Container, mut lines: Lines<Body>) {
+    fn read_next_line(&mut self, container: Container, mut lines: Lines<Body>) {
         let reading = async move {
             let line = lines.next().await;
             LogEvent::Line(container, lines, line)
@@ -77,9 +79,9 @@ impl Logs {
         self.open.push(reading.boxed());
     }
 
-    fn denied(&mut self, now: Now) {
+    fn on_denied(&mut self, now: Now) {
         self.close();
-        self.tails.denied(now);
+        self.tails.on_denied(now);
     }
 
     /// Closes the logs of all containers.
@@ -87,26 +89,29 @@ impl Logs {
         self.open.clear();
     }
 
-    pub(super) fn heard(&mut self, now: Now, heard: LogEvent, jitter: f64) {
-        match heard {
+    pub(super) fn on_log_event(&mut self, now: Now, event: LogEvent, jitter: f64) {
+        match event {
             LogEvent::Opened(container, Ok(lines)) => {
-                self.tails.opened(&container);
-                self.read(container, lines);
+                self.tails.on_log_opened(&container);
+                self.read_next_line(container, lines);
             }
             LogEvent::Opened(_, Err(Unread::Denied)) | LogEvent::Checked(Err(Unread::Denied)) => {
-                self.denied(now);
+                self.on_denied(now);
             }
             LogEvent::Opened(container, Err(why)) => {
-                self.tails.failed(now, &container, why, jitter);
+                self.tails.on_log_failed(now, &container, why, jitter);
             }
             LogEvent::Line(container, lines, Ok(Some(line))) => {
                 let is_cut = lines.is_cut();
-                self.tails.line(now, &container, &line.freeze(), is_cut);
-                self.read(container, lines);
+                self.tails.on_line(now, &container, &line.freeze(), is_cut);
+                self.read_next_line(container, lines);
             }
-            LogEvent::Line(container, _, Ok(None)) => self.tails.ended(now, &container, jitter),
+            LogEvent::Line(container, _, Ok(None)) => {
+                self.tails.on_log_ended(now, &container, jitter);
+            }
             LogEvent::Line(container, _, Err(_broken)) => {
-                self.tails.failed(now, &container, Unread::Lost, jitter);
+                self.tails
+                    .on_log_failed(now, &container, Unread::Lost, jitter);
             }
             LogEvent::Checked(_) => {}
         }
@@ -116,9 +121,9 @@ impl Logs {
 /// Waits for the next line or other result of the containers' logs; for ever if none is open.
 pub(super) async fn next(logs: &mut Option<Logs>) -> LogEvent {
     if let Some(logs) = logs
-        && let Some(heard) = logs.open.next().await
+        && let Some(event) = logs.open.next().await
     {
-        return heard;
+        return event;
     }
     std::future::pending().await
 }

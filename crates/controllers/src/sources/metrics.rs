@@ -25,7 +25,7 @@ pub struct Metrics {
     delay: Histogram,
 }
 
-pub(super) const fn word(missed: Missed) -> &'static str {
+pub(super) const fn label(missed: Missed) -> &'static str {
     match missed {
         Missed::Replaced => "replaced",
         Missed::Restored => "restored",
@@ -80,7 +80,7 @@ impl Metrics {
             Missed::Lines,
             Missed::Containers,
         ] {
-            metrics.gaps.with_label_values(&[word(missed)]);
+            metrics.gaps.with_label_values(&[label(missed)]);
         }
         Ok(metrics)
     }
@@ -100,6 +100,6 @@ impl Metrics {
 
     /// Counts a gap, which is a period in which a source may have missed changes.
     pub fn missed(&self, missed: Missed) {
-        self.gaps.with_label_values(&[word(missed)]).inc();
+        self.gaps.with_label_values(&[label(missed)]).inc();
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Feed, Progress, Standing, Trouble};
+use ::feed::{Feed, FeedState, Progress, Trouble};
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use super::{
     ACCOUNT, Sources, cursor,
     logs::{self, Logs},
-    reporter::{Far, Telling},
+    reporter::{Reporter, SourceProgress},
 };
 use crate::{
     Context, Gateway,
@@ -24,7 +24,7 @@ use base::{
     IngestorUid, LogId,
     wait::{optional, sleep_until},
 };
-use informer::{Heard, Informer};
+use informer::{Informer, InformerEvent};
 use journal::batch::{NotTaken, Sourced, Taken};
 use ops::kube::accounts;
 use resources::{
@@ -33,9 +33,9 @@ use resources::{
 };
 
 /// Longest time for which a source's batch of events waits in memory for a gateway, which may just be learning of
-/// the Ingestor. Later the batch is dropped, and read again. `LOOK_AGAIN` is how often to look for a gateway.
-const HOLD: Duration = Duration::from_secs(3);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+/// the Ingestor. Later the batch is dropped, and read again. `GATEWAY_RETRY` is how often to look for a gateway.
+const HOLD_BATCH_FOR: Duration = Duration::from_secs(3);
+const GATEWAY_RETRY: Duration = Duration::from_millis(200);
 
 type Appending = BoxFuture<'static, (LogId, Result<Taken, NotTaken>)>;
 
@@ -49,7 +49,7 @@ pub(super) struct Source {
     choice: GatewayChoice,
     /// Whether the Ingestor's status says how far objects or logs were read under the present settings. If it
     /// doesn't yet, these are new, and events go only to a gateway that already has the new rules for them.
-    settled: bool,
+    has_stored_cursor: bool,
     appending: Option<Appending>,
     /// A batch of events that no journal takes yet, and since when it waits.
     waiting: Option<(Vec<Sourced>, Instant)>,
@@ -57,17 +57,17 @@ pub(super) struct Source {
     read: Option<Instant>,
     /// When the oldest change in the batch that is being sent to a journal was read from the API server.
     sent: Instant,
-    telling: Telling,
+    reporter: Reporter,
 }
 
 impl Source {
-    /// Creates the source of an Ingestor, which continues from where the Ingestor's status says. `of` is the digest
+    /// Creates the source of an Ingestor, which continues from where the Ingestor's status says. `digest` is the digest
     /// of the source's fields: if the status has another one, the source begins anew.
     pub(super) fn new(
         context: Arc<Context>,
         sources: Arc<Sources>,
         uid: IngestorUid,
-        (ingestor, of): (&Ingestor, &str),
+        (ingestor, digest): (&Ingestor, &str),
         stop: CancellationToken,
     ) -> Option<Self> {
         let source = ingestor.spec.source.inside()?;
@@ -78,33 +78,33 @@ impl Source {
         let users = accounts::users(core, ACCOUNT, &namespace);
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
-        let (feed, logs, settled, missed) = match source {
+        let (feed, logs, has_stored_cursor, missed) = match source {
             Inside::Objects(informer) => {
-                let progress = cursor::progress(stored, of);
-                let settled = progress != Progress::default();
+                let progress = cursor::progress(stored, digest);
+                let has_stored_cursor = progress != Progress::default();
                 let missed = (progress.gaps, progress.gap);
                 let feed = Feed::new(cursor::following(informer), progress);
-                (feed, None, settled, missed)
+                (feed, None, has_stored_cursor, missed)
             }
             Inside::Lines(wanted) => {
-                let lines = cursor::lines(stored, of);
-                let settled = lines.is_some();
+                let lines = cursor::lines(stored, digest);
+                let has_stored_cursor = lines.is_some();
                 let lines = lines.unwrap_or_else(|| cursor::beginning(context.clock.now()));
                 let missed = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
                 let feed = Feed::new(cursor::PODS, Progress::default());
-                (feed, Some(logs), settled, missed)
+                (feed, Some(logs), has_stored_cursor, missed)
             }
         };
-        let which = which(source, namespace);
+        let which = selector(source, namespace);
         let now = context.clock.instant();
         Some(Self {
-            settled,
-            telling: Telling::new(
+            has_stored_cursor,
+            reporter: Reporter::new(
                 Arc::clone(&sources),
                 &uid,
-                (ingestor, of),
+                (ingestor, digest),
                 missed,
                 now,
                 stop,
@@ -127,49 +127,49 @@ impl Source {
         let clock = Arc::clone(&self.context.clock);
         loop {
             let now = self.context.now();
-            // Before anything is told: a quiet watch counts only after some time.
-            self.informer.feed.passes(now.instant);
+            // Before anything is reported: a quiet watch counts only after some time.
+            self.informer.feed.on_tick(now.instant);
             if let Some(logs) = &mut self.logs {
                 logs.follow(&mut self.informer.feed, now);
             }
             self.note_read(now.instant);
-            // What is told is looked at before events go to another gateway.
-            self.tell();
+            // The report comes first: the status must have it before events go to another gateway.
+            self.report();
             self.append();
             self.informer.ask(now.instant);
             let logs = self.logs.as_ref();
-            let wakes = [
-                self.informer.feed.wakes(),
-                self.telling.wakes(),
-                self.looks_at(),
-                logs.and_then(|logs| logs.tails.wakes()),
+            let wakeups = [
+                self.informer.feed.next_wakeup(),
+                self.reporter.next_wakeup(),
+                self.next_gateway_check(),
+                logs.and_then(|logs| logs.tails.next_wakeup()),
             ];
-            let wakes = wakes.into_iter().flatten().min();
+            let wakeups = wakeups.into_iter().flatten().min();
             let room = self.informer.feed.has_room();
-            let hears = logs.is_some_and(|logs| logs.tails.has_room());
+            let reads_logs = logs.is_some_and(|logs| logs.tails.has_room());
             tokio::select! {
-                heard = self.informer.next(room) => self.answered(heard),
-                heard = logs::next(&mut self.logs), if hears => self.heard(heard),
-                (log, taken) = optional(&mut self.appending) => self.appended(log, taken),
-                () = sleep_until(&*clock, wakes) => {}
+                event = self.informer.next(room) => self.on_informer_event(event),
+                event = logs::next(&mut self.logs), if reads_logs => self.on_log_event(event),
+                (log, taken) = optional(&mut self.appending) => self.on_append_result(log, taken),
+                () = sleep_until(&*clock, wakeups) => {}
             }
         }
     }
 
     // === the API server ===
 
-    fn answered(&mut self, heard: Heard) {
-        if let Heard::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = heard {
+    fn on_informer_event(&mut self, event: InformerEvent) {
+        if let InformerEvent::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = event {
             self.sources.metrics.lists.inc();
         }
         let (now, jitter) = (self.context.now(), rand::random());
-        self.informer.take(heard, now, jitter);
+        self.informer.take(event, now, jitter);
     }
 
-    fn heard(&mut self, heard: logs::LogEvent) {
+    fn on_log_event(&mut self, event: logs::LogEvent) {
         let (now, jitter) = (self.context.now(), rand::random());
         if let Some(logs) = &mut self.logs {
-            logs.heard(now, heard, jitter);
+            logs.on_log_event(now, event, jitter);
         }
     }
 
@@ -187,16 +187,20 @@ impl Source {
     }
 
     /// Returns the source's next events for a journal, if there are any.
-    fn batch(&mut self) -> Option<Vec<Sourced>> {
+    fn take_batch(&mut self) -> Option<Vec<Sourced>> {
         let uid = &self.uid;
         if let Some(logs) = &mut self.logs {
-            let lines = logs.tails.batch()?.into_iter();
-            return Some(lines.map(|line| gateway_choice::line(uid, line)).collect());
+            let lines = logs.tails.take_batch()?.into_iter();
+            return Some(
+                lines
+                    .map(|line| gateway_choice::line_event(uid, line))
+                    .collect(),
+            );
         }
-        let objects = self.informer.feed.batch()?.into_iter();
+        let objects = self.informer.feed.take_batch()?.into_iter();
         Some(
             objects
-                .map(|object| gateway_choice::object(uid, object))
+                .map(|object| gateway_choice::object_event(uid, object))
                 .collect(),
         )
     }
@@ -205,7 +209,7 @@ impl Source {
     fn append(&mut self) {
         let now = self.context.clock.instant();
         if self.appending.is_none() && self.waiting.is_none() {
-            self.waiting = self.batch().map(|events| (events, now));
+            self.waiting = self.take_batch().map(|events| (events, now));
             if self.waiting.is_some() {
                 self.sent = self.read.take().unwrap_or(now);
             }
@@ -213,7 +217,7 @@ impl Source {
         let Some((events, since)) = self.waiting.take() else {
             return;
         };
-        let trouble = match self.choice() {
+        let trouble = match self.choose_gateway() {
             Ok(gateway) => {
                 let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
                 let appending = async move {
@@ -225,15 +229,15 @@ impl Source {
             }
             Err(trouble) => trouble,
         };
-        if now.saturating_duration_since(since) < HOLD {
+        if now.saturating_duration_since(since) < HOLD_BATCH_FOR {
             self.waiting = Some((events, since));
         } else {
-            self.not_appended(trouble);
+            self.on_append_failed(trouble);
         }
     }
 
     /// Returns the gateway's journal that takes events at the moment, or the reason why there is none.
-    fn choice(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
+    fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
         let none = |why: &str| Trouble::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
             return Err(none("this core may not write now"));
@@ -243,9 +247,11 @@ impl Source {
         };
         let stored = ingestor.status.as_ref();
         let stored = stored.and_then(|status| status.source.as_ref());
-        let may_move = || self.telling.is_kept(stored);
+        let may_move = || self.reporter.is_stored(stored);
         let gateway = self.choice.choose(&self.context, may_move)?;
-        if !self.settled && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor) {
+        if !self.has_stored_cursor
+            && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor)
+        {
             let why = "the gateway has no mapping for this source yet";
             return Err(Trouble::NoMapping(why.to_owned()));
         }
@@ -253,12 +259,12 @@ impl Source {
     }
 
     /// Returns when to check again whether a journal takes the waiting events; `None` if no events wait.
-    fn looks_at(&self) -> Option<Instant> {
+    fn next_gateway_check(&self) -> Option<Instant> {
         let waits = self.waiting.is_some();
-        waits.then(|| self.context.clock.instant() + LOOK_AGAIN)
+        waits.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
-    fn appended(&mut self, log: LogId, taken: Result<Taken, NotTaken>) {
+    fn on_append_result(&mut self, log: LogId, taken: Result<Taken, NotTaken>) {
         let now = self.context.now();
         match taken {
             Ok(taken) => {
@@ -267,59 +273,60 @@ impl Source {
                 if taken.too_large > 0 {
                     warn!(ingestor = %self.uid, events = taken.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
-                self.settled = true;
+                self.has_stored_cursor = true;
                 match &mut self.logs {
-                    Some(logs) => logs.tails.appended(now, taken.too_large),
-                    None => self.informer.feed.appended(now, taken.too_large),
+                    Some(logs) => logs.tails.on_appended(now, taken.too_large),
+                    None => self.informer.feed.on_appended(now, taken.too_large),
                 }
             }
             Err(error) => {
                 debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
-                let trouble = self.choice.refused(&self.context, log, &error);
-                self.not_appended(trouble);
+                let trouble = self.choice.on_rejection(&self.context, log, &error);
+                self.on_append_failed(trouble);
             }
         }
     }
 
-    fn not_appended(&mut self, trouble: Trouble) {
+    fn on_append_failed(&mut self, trouble: Trouble) {
         (self.waiting, self.read) = (None, None);
         let jitter = rand::random();
         let now = self.context.now();
         match &mut self.logs {
             Some(logs) => {
                 logs.close();
-                logs.tails.not_appended(now, trouble, jitter);
+                logs.tails.on_append_failed(now, trouble, jitter);
             }
-            None => self.informer.feed.not_appended(now, trouble, jitter),
+            None => self.informer.feed.on_append_failed(now, trouble, jitter),
         }
     }
 
     // === the status ===
 
-    fn tell(&mut self) {
+    fn report(&mut self) {
         let now = self.context.now();
-        let (standing, far) = match &self.logs {
+        let (standing, progress) = match &self.logs {
             None => (
                 self.informer.feed.standing(),
-                Far::Objects(self.informer.feed.progress()),
+                SourceProgress::Objects(self.informer.feed.progress()),
             ),
             Some(logs) => {
                 let of_pods = self.informer.feed.standing();
-                let follows = of_pods == Standing::Follows;
+                let follows = of_pods == FeedState::Follows;
                 let standing = if follows {
                     logs.tails.standing()
                 } else {
                     of_pods
                 };
-                (standing, Far::Lines(logs.tails.progress()))
+                (standing, SourceProgress::Lines(logs.tails.progress()))
             }
         };
-        self.telling.tell(now, standing, far, self.choice.log());
+        self.reporter
+            .report(now, standing, progress, self.choice.log());
     }
 }
 
 /// Returns which Kubernetes objects to request from the API server for an Ingestor that follows objects or logs.
-fn which(source: Inside<'_>, namespace: String) -> Which {
+fn selector(source: Inside<'_>, namespace: String) -> Which {
     let watched = source.watched();
     Which {
         group: watched.group.to_owned(),

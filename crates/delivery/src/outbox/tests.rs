@@ -2,7 +2,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{Outbox, Rejection, Way};
+use super::{Batching, Outbox, Rejection};
 use crate::{
     Digest, Item,
     answer::Verdict::{self, Failed, Taken},
@@ -36,9 +36,9 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(way: Way) -> Self {
+    fn new(batching: Batching) -> Self {
         Self {
-            outbox: Outbox::new(way),
+            outbox: Outbox::new(batching),
             now: any_instant(),
         }
     }
@@ -48,7 +48,7 @@ impl Bench {
     fn put(&mut self, places: impl IntoIterator<Item = u32>) {
         for place in places {
             self.outbox.put(item(&place.to_string(), "info"));
-            self.outbox.reached(place);
+            self.outbox.mark_position(place);
         }
     }
 
@@ -57,22 +57,22 @@ impl Bench {
     }
 
     fn is(&mut self, verdict: Verdict) -> Option<Rejection> {
-        self.outbox.sent(self.now, verdict, "why", None)
+        self.outbox.on_answer(self.now, verdict, "why", None)
     }
 
     fn wait(&mut self) {
-        self.now = self.outbox.wakes(self.now).unwrap();
+        self.now = self.outbox.next_wakeup(self.now).unwrap();
     }
 }
 
 #[test]
 fn the_place_moves_with_what_the_receiver_has() {
-    let mut bench = Bench::new(Way::Each(1));
-    bench.outbox.reached(1);
-    assert_eq!(bench.outbox.done(), Some(1), "nothing waits");
+    let mut bench = Bench::new(Batching::Each(1));
+    bench.outbox.mark_position(1);
+    assert_eq!(bench.outbox.take_progress(), Some(1), "nothing waits");
     bench.put([2, 3]);
     assert_eq!(
-        (bench.next(), bench.outbox.done()),
+        (bench.next(), bench.outbox.take_progress()),
         (vec!["2".to_owned()], None)
     );
     assert_eq!(bench.next(), Vec::<String>::new(), "one request at a time");
@@ -81,47 +81,50 @@ fn the_place_moves_with_what_the_receiver_has() {
     bench.wait();
     assert_eq!(bench.next(), ["2"]);
     bench.is(Taken);
-    assert_eq!(bench.outbox.done(), Some(2));
+    assert_eq!(bench.outbox.take_progress(), Some(2));
     assert_eq!(bench.next(), ["3"]);
-    bench.outbox.reached(9);
+    bench.outbox.mark_position(9);
     bench.is(Taken);
-    assert_eq!(bench.outbox.done(), Some(9));
+    assert_eq!(bench.outbox.take_progress(), Some(9));
 }
 
 #[test]
 fn a_refused_observation_is_passed_over_if_the_next_one_is_taken() {
-    let mut bench = Bench::new(Way::Each(1));
+    let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     bench.next();
     assert_eq!(bench.is(Verdict::Refused), None);
     bench.put([2]);
-    assert_eq!(bench.outbox.done(), None);
+    assert_eq!(bench.outbox.take_progress(), None);
     assert_eq!(bench.next(), ["2"], "it doesn't wait");
     let refused = bench.is(Taken).unwrap();
     assert_eq!((&*refused.title, &*refused.answer), ("team/1", "why"));
-    assert_eq!(bench.outbox.done(), Some(2));
+    assert_eq!(bench.outbox.take_progress(), Some(2));
 }
 
 #[test]
 fn a_receiver_that_refuses_two_in_a_row_gets_both_again() {
-    let mut bench = Bench::new(Way::Each(1));
+    let mut bench = Bench::new(Batching::Each(1));
     bench.put([1, 2]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
         assert_eq!(bench.is(Verdict::Refused), None);
         assert_eq!(bench.next(), ["2"]);
         assert_eq!(bench.is(Verdict::Refused), None);
-        assert_eq!((bench.next(), bench.outbox.done()), (Vec::new(), None));
+        assert_eq!(
+            (bench.next(), bench.outbox.take_progress()),
+            (Vec::new(), None)
+        );
         bench.wait();
     }
     assert_eq!(bench.next(), ["1"]);
     assert_eq!(bench.is(Taken), None);
-    assert_eq!(bench.outbox.done(), Some(1));
+    assert_eq!(bench.outbox.take_progress(), Some(1));
 }
 
 #[test]
 fn one_that_was_refused_alone_is_tried_again_and_still_leaves_room_for_the_next() {
-    let mut bench = Bench::new(Way::Each(1));
+    let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
@@ -133,7 +136,7 @@ fn one_that_was_refused_alone_is_tried_again_and_still_leaves_room_for_the_next(
 
 #[test]
 fn a_refused_batch_is_sent_one_by_one() {
-    let mut bench = Bench::new(Way::Each(3));
+    let mut bench = Bench::new(Batching::Each(3));
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
     bench.is(Verdict::Refused);
@@ -141,7 +144,7 @@ fn a_refused_batch_is_sent_one_by_one() {
         assert_eq!(bench.next(), [name]);
         bench.is(verdict);
     }
-    assert_eq!(bench.outbox.done(), Some(3));
+    assert_eq!(bench.outbox.take_progress(), Some(3));
     bench.put([5, 6]);
     assert_eq!(bench.next(), ["4"], "the refused one is still counted");
     bench.is(Taken);
@@ -150,7 +153,7 @@ fn a_refused_batch_is_sent_one_by_one() {
 
 #[test]
 fn a_repeated_message_has_the_same_observations() {
-    let mut bench = Bench::new(Way::Each(9));
+    let mut bench = Bench::new(Batching::Each(9));
     bench.put([1, 2]);
     assert_eq!(bench.next(), ["1", "2"]);
     bench.put([3]);
@@ -165,7 +168,7 @@ fn a_repeated_message_has_the_same_observations() {
 
 #[test]
 fn a_batch_that_is_not_full_is_followed_by_a_pause() {
-    let mut bench = Bench::new(Way::Each(2));
+    let mut bench = Bench::new(Batching::Each(2));
     bench.put([1]);
     assert_eq!(bench.next(), ["1"], "the first goes at once");
     bench.put([2, 3, 4]);
@@ -184,13 +187,16 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         item.body = vec![b' '; 600_000].into();
         item
     };
-    for (way, count) in [(Way::Each(100), 3), (Way::Digest(Duration::ZERO), 9)] {
-        let mut outbox = Outbox::<u32>::new(way);
+    for (batching, count) in [
+        (Batching::Each(100), 3),
+        (Batching::Digest(Duration::ZERO), 9),
+    ] {
+        let mut outbox = Outbox::<u32>::new(batching);
         for _ in 0..count {
             assert!(outbox.has_room(usize::MAX) && !outbox.has_room(outbox.bytes()));
             outbox.put(large());
         }
-        let is_chat = way != Way::Each(100);
+        let is_chat = batching != Batching::Each(100);
         assert_eq!(
             outbox.has_room(usize::MAX),
             is_chat,
@@ -199,7 +205,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         let before = outbox.bytes();
         assert_eq!(outbox.next(any_instant()).unwrap().shown.len(), 1);
         assert_eq!(outbox.bytes(), before, "what is being sent counts");
-        outbox.sent(any_instant(), Failed, "", None);
+        outbox.on_answer(any_instant(), Failed, "", None);
         assert_eq!(outbox.bytes(), before);
     }
 }
@@ -207,16 +213,16 @@ fn a_queue_is_full_by_its_size_in_bytes() {
 #[test]
 fn a_chat_gets_one_message_that_tells_of_all() {
     let every = Duration::from_secs(10);
-    let mut bench = Bench::new(Way::Digest(every));
+    let mut bench = Bench::new(Batching::Digest(every));
     bench.put([0]);
     assert_eq!(bench.next(), ["0"], "the first goes at once");
     bench.put(1..=30);
     bench.is(Taken);
-    assert_eq!(bench.outbox.done(), Some(0));
+    assert_eq!(bench.outbox.take_progress(), Some(0));
     assert_eq!(bench.next(), Vec::<String>::new());
-    assert!(bench.outbox.waits() && !bench.outbox.is_due(bench.now));
+    assert!(bench.outbox.has_pending() && !bench.outbox.is_due(bench.now));
     bench.outbox.put(item("worst", "critical"));
-    bench.outbox.reached(31);
+    bench.outbox.mark_position(31);
     bench.wait();
     assert!(bench.outbox.is_due(bench.now));
     let digest = bench.outbox.next(bench.now).unwrap();
@@ -228,7 +234,7 @@ fn a_chat_gets_one_message_that_tells_of_all() {
     assert_eq!(digest.len(), 32, "what failed is told with what came since");
     assert_eq!(names(Some(digest))[..2], ["worst", "1"]);
     bench.is(Taken);
-    assert_eq!(bench.outbox.done(), Some(32));
+    assert_eq!(bench.outbox.take_progress(), Some(32));
 }
 
 #[test]
@@ -238,12 +244,12 @@ fn a_long_message_counts_ends_apart_and_shows_them_last() {
         item.spec.ended = Some(ended);
         item
     };
-    let mut outbox = Outbox::<u32>::new(Way::Digest(Duration::ZERO));
+    let mut outbox = Outbox::<u32>::new(Batching::Digest(Duration::ZERO));
     outbox.put(told("over", "critical", true));
     outbox.put(told("again", "critical", false));
     let digest = outbox.next(any_instant());
     assert_eq!(names(digest), ["over", "again"], "in their order");
-    outbox.sent(any_instant(), Failed, "", None);
+    outbox.on_answer(any_instant(), Failed, "", None);
     for number in 0..10 {
         outbox.put(told(&number.to_string(), "high", false));
     }

@@ -109,7 +109,7 @@ impl View {
             }
             Since::These(uids) => changed.extend(uids),
         }
-        changed.extend(shared.sources.news());
+        changed.extend(shared.sources.take_changed());
         let working = shared.slots.uids();
         changed.extend(std::mem::replace(&mut self.working, working));
         changed.extend(self.working.iter().cloned());

@@ -95,7 +95,7 @@ pub(crate) fn silence_news(
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "name": name, "namespace": meta.namespace,
         },
         "details": { "summary": format!("{name}: {text}") },
-        "ttlSecondsAfterCreation": notification::KEPT,
+        "ttlSecondsAfterCreation": notification::TTL_SECONDS,
     });
     Some((id, spec))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use feed::{Standing, Trouble};
+use feed::{FeedState, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{RECENT, Says, StatusInputs, reason};
@@ -92,19 +92,22 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> Says {
         |status, reason, message: String| Says::new(ConditionType::Ready, status, reason, message);
     let namespace = known.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
-    let (kind, place) = (rights::resource(source), rights::place(source, namespace));
+    let (kind, place) = (
+        rights::resource(source),
+        rights::scope_words(source, namespace),
+    );
     let standing = known.source.map(|told| &told.standing);
     let trouble = match standing {
-        None | Some(Standing::Begins) => {
+        None | Some(FeedState::Begins) => {
             return says("Unknown", Reason::Pending, "the source begins".to_owned());
         }
-        Some(Standing::Follows | Standing::CatchesUp | Standing::Stands(Trouble::Full(_))) => {
+        Some(FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(Trouble::Full(_))) => {
             let part = source.watched().subresource;
             let what = part.map_or_else(String::new, |part| format!("the {part}s of "));
             let message = format!("the source follows {what}{kind} {place}");
             return says("True", Reason::AsExpected, message);
         }
-        Some(Standing::Stands(trouble)) => trouble,
+        Some(FeedState::Stands(trouble)) => trouble,
     };
     let refused = known.facts.and_then(|facts| facts.refused.as_ref());
     if let (Trouble::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (trouble, refused) {
@@ -120,7 +123,7 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> Says {
         ),
         Trouble::Forbidden(verb) => (
             Reason::Forbidden,
-            rights::yaml(source, namespace, verb, known.core),
+            rights::source_yaml(source, namespace, verb, known.core),
         ),
         Trouble::NoKind => {
             let advice = source.advice_without_kind();
@@ -184,7 +187,7 @@ pub(super) fn degraded(known: &StatusInputs<'_>) -> Option<Says> {
     let says =
         |reason, message: String| Some(Says::new(ConditionType::Degraded, "True", reason, message));
     let standing = known.source.map(|told| &told.standing);
-    if let Some(Standing::Stands(Trouble::Full(why))) = standing {
+    if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
         let message = format!("{why}; the source continues when there is room");
         return says(Reason::BacklogFull, message);
     }

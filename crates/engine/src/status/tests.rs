@@ -1,4 +1,4 @@
-use feed::{Standing, Trouble};
+use feed::{FeedState, Trouble};
 use serde_json::{Value, json};
 
 use super::*;
@@ -471,7 +471,7 @@ fn who_wants_two_copies_is_told_when_there_is_one() {
 }
 
 /// Returns an Ingestor that watches Kubernetes objects, and a report of how that stands.
-fn following(standing: Standing, gap: Option<&Gap>) -> (Ingestor, SourceState) {
+fn following(standing: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) {
     let informer = json!({ "version": "v1", "resource": "events" });
     let source = json!({ "source": { "webhook": null, "informer": informer } });
     let followed = Followed {
@@ -488,7 +488,7 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
         since: "2023-11-14T22:00:00Z".to_owned(),
         until: "2023-11-14T22:13:00Z".to_owned(),
     };
-    let (mut ingestor, told) = following(Standing::Follows, Some(&gap));
+    let (mut ingestor, told) = following(FeedState::Follows, Some(&gap));
     ingestor.status = Some(IngestorStatus {
         source: Some(told.followed.clone()),
         ..IngestorStatus::default()
@@ -514,7 +514,7 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
 fn a_source_that_waits_for_its_mapping_says_what_is_wrong_with_that() {
     let mut facts = serving();
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
-        let standing = Standing::Stands(trouble("why".to_owned()));
+        let standing = FeedState::Stands(trouble("why".to_owned()));
         let (ingestor, told) = following(standing, None);
         let known = StatusInputs {
             source: Some(&told),

@@ -6,7 +6,7 @@ use base::{testing::clock::ManualClock, time::Clock as _};
 use bytes::Bytes;
 
 use super::*;
-use crate::{Change, Page};
+use crate::{Page, WatchEvent};
 
 fn object(uid: &str, version: Version) -> Object {
     Object {
@@ -36,7 +36,7 @@ const fn following(initial: Initial) -> Following {
 
 fn after(version: Version) -> Progress {
     Progress {
-        place: Some(Place::After(version)),
+        place: Some(WatchPosition::After(version)),
         ..Progress::default()
     }
 }
@@ -63,13 +63,13 @@ impl Bench {
     }
 
     fn asks(&mut self) -> Option<Ask> {
-        self.feed.ask(self.clock.instant())
+        self.feed.next_request(self.clock.instant())
     }
 
     /// Moves the clock to the time until which the tested `Feed` waits before its next request. Returns how long
     /// the wait was.
     fn waits(&mut self) -> Duration {
-        let until = self.feed.wakes().unwrap();
+        let until = self.feed.next_wakeup().unwrap();
         let wait = until.saturating_duration_since(self.clock.instant());
         self.clock.advance(wait);
         wait
@@ -77,18 +77,18 @@ impl Bench {
 
     fn looks(&mut self, version: Version) {
         assert_eq!(self.asks(), Some(Ask::Look));
-        self.feed.looked(self.now(), version);
+        self.feed.on_current_version(self.now(), version);
     }
 
     fn watches(&mut self, from: Version) {
         assert_eq!(self.asks(), Some(Ask::Watch(from)));
-        self.feed.watching(self.now().instant);
-        self.feed.passes(self.clock.instant() + AT_ONCE);
-        assert_eq!(self.feed.standing(), Standing::Follows);
+        self.feed.on_watch_opened(self.now().instant);
+        self.feed.on_tick(self.clock.instant() + GRANTED_AFTER);
+        assert_eq!(self.feed.standing(), FeedState::Follows);
     }
 
-    fn sees(&mut self, change: Change) {
-        self.feed.changed(self.now(), change, 0.5);
+    fn sees(&mut self, change: WatchEvent) {
+        self.feed.on_watch_event(self.now(), change, 0.5);
     }
 
     fn lists(&mut self, token: Option<&str>, answer: Page) {
@@ -96,21 +96,21 @@ impl Bench {
             panic!("{:?}", self.feed)
         };
         assert_eq!(asked.as_deref(), token);
-        self.feed.listed(self.now(), answer, 100);
+        self.feed.on_page(self.now(), answer, 100);
     }
 
     fn fails(&mut self, failure: Failure) {
-        self.feed.failed(self.now(), failure, 0.5);
+        self.feed.on_failure(self.now(), failure, 0.5);
     }
 
     /// Lets the journal store the next batch of objects. Returns the versions of these objects.
     fn tells(&mut self) -> Vec<Version> {
-        let batch = self.feed.batch().unwrap_or_default();
-        self.feed.appended(self.now(), 0);
+        let batch = self.feed.take_batch().unwrap_or_default();
+        self.feed.on_appended(self.now(), 0);
         batch.iter().map(|one| one.version).collect()
     }
 
-    fn place(&self) -> Option<&Place> {
+    fn place(&self) -> Option<&WatchPosition> {
         self.feed.progress().place.as_ref()
     }
 }
@@ -118,22 +118,22 @@ impl Bench {
 #[test]
 fn without_initial_objects_it_begins_with_what_changes_next() {
     let mut bench = Bench::new(Initial::Skip, Progress::default());
-    assert_eq!(bench.feed.standing(), Standing::Begins);
+    assert_eq!(bench.feed.standing(), FeedState::Begins);
     bench.looks(40);
-    assert_eq!(bench.place(), Some(&Place::After(40)));
+    assert_eq!(bench.place(), Some(&WatchPosition::After(40)));
     bench.watches(40);
-    bench.sees(Change::Put(object("a", 41)));
-    bench.sees(Change::Put(object("b", 43)));
+    bench.sees(WatchEvent::Put(object("a", 41)));
+    bench.sees(WatchEvent::Put(object("b", 43)));
     assert_eq!(
         bench.place(),
-        Some(&Place::After(40)),
+        Some(&WatchPosition::After(40)),
         "nothing is told yet"
     );
     assert_eq!(bench.tells(), [41, 43]);
-    assert_eq!(bench.place(), Some(&Place::After(43)));
+    assert_eq!(bench.place(), Some(&WatchPosition::After(43)));
     assert_eq!(bench.feed.progress().told, 2);
-    bench.sees(Change::Bookmark(60));
-    assert_eq!(bench.place(), Some(&Place::After(60)));
+    bench.sees(WatchEvent::Bookmark(60));
+    assert_eq!(bench.place(), Some(&WatchPosition::After(60)));
 }
 
 #[test]
@@ -145,12 +145,12 @@ fn with_initial_objects_it_lists_in_pages_and_watches_from_the_first() {
         page(vec![object("a", 7), object("b", 9)], 41, Some("t1")),
     );
     assert_eq!(bench.asks(), None, "the page before waits for the journal");
-    let batch = bench.feed.batch().unwrap();
+    let batch = bench.feed.take_batch().unwrap();
     assert_eq!(batch.len(), 2);
     bench.lists(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
-    assert_eq!(bench.feed.batch(), None, "one batch at a time");
-    bench.feed.appended(bench.now(), 0);
-    let Some(Place::Within(list)) = bench.place() else {
+    assert_eq!(bench.feed.take_batch(), None, "one batch at a time");
+    bench.feed.on_appended(bench.now(), 0);
+    let Some(WatchPosition::Within(list)) = bench.place() else {
         panic!("{:?}", bench.feed)
     };
     assert_eq!((list.first, list.token.as_deref()), (Some(41), Some("t1")));
@@ -173,7 +173,7 @@ fn pages_grow_with_small_objects_and_stay_small_with_large_ones() {
         assert!(matches!(bench.asks(), Some(Ask::Page { limit: 16, .. })));
         let objects = (1..=16).map(|version| object("a", version)).collect();
         let now = bench.now();
-        bench.feed.listed(now, page(objects, 41, Some("t")), bytes);
+        bench.feed.on_page(now, page(objects, 41, Some("t")), bytes);
         bench.tells();
         assert!(matches!(bench.asks(), Some(Ask::Page { limit: asked, .. }) if asked == limit));
     }
@@ -189,7 +189,7 @@ fn a_page_that_is_too_long_is_asked_for_in_smaller_ones() {
         bench.fails(Failure::TooLong);
     }
     assert_eq!(limits, [16, 4, 1]);
-    let Standing::Stands(Trouble::Refused(why)) = bench.feed.standing() else {
+    let FeedState::Stands(Trouble::Refused(why)) = bench.feed.standing() else {
         panic!("{:?}", bench.feed)
     };
     assert!(why.contains("more than 16777216 bytes"), "{why}");
@@ -239,13 +239,13 @@ fn a_watch_that_ends_in_time_goes_on_and_any_other_end_is_looked_into() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.looks(40);
     bench.watches(40);
-    bench.sees(Change::Bookmark(44));
+    bench.sees(WatchEvent::Bookmark(44));
     bench.clock.advance(WATCH);
-    bench.feed.ended(bench.now(), 0.5);
+    bench.feed.on_watch_ended(bench.now(), 0.5);
     bench.watches(44);
     bench.clock.advance(WATCH / 2);
-    bench.feed.ended(bench.now(), 0.5);
-    assert!(!bench.feed.listens());
+    bench.feed.on_watch_ended(bench.now(), 0.5);
+    assert!(!bench.feed.needs_open_request());
     bench.waits();
     bench.looks(44);
 }
@@ -257,8 +257,8 @@ fn without_bookmarks_a_quiet_source_stays_at_a_version_that_the_server_remembers
         bench.looks(current);
         bench.watches(from);
         bench.clock.advance(WATCH);
-        bench.feed.ended(bench.now(), 0.5);
-        assert_eq!(bench.place(), Some(&Place::After(current)));
+        bench.feed.on_watch_ended(bench.now(), 0.5);
+        assert_eq!(bench.place(), Some(&WatchPosition::After(current)));
     }
     assert_eq!(bench.feed.progress().gaps, 0);
 }
@@ -270,10 +270,10 @@ fn a_watch_that_ends_at_once_without_a_line_leads_to_a_list_and_follows_nothing(
     let mut waits = Vec::new();
     for version in [40, 91, 92, 93] {
         assert_eq!(bench.asks(), Some(Ask::Watch(version)));
-        bench.feed.watching(bench.now().instant);
-        assert_eq!(bench.feed.standing(), Standing::CatchesUp);
-        bench.feed.ended(bench.now(), 0.5);
-        if bench.feed.wakes().is_some() {
+        bench.feed.on_watch_opened(bench.now().instant);
+        assert_eq!(bench.feed.standing(), FeedState::CatchesUp);
+        bench.feed.on_watch_ended(bench.now(), 0.5);
+        if bench.feed.next_wakeup().is_some() {
             waits.push(bench.waits());
             bench.looks(version);
         }
@@ -303,7 +303,7 @@ fn waits_grow_and_a_server_that_stays_away_is_told() {
     );
     assert_eq!(waits[7], API_WAITS.1.mul_f64(0.875));
     let lost = Trouble::Lost("refused".to_owned());
-    assert_eq!(bench.feed.standing(), Standing::Stands(lost));
+    assert_eq!(bench.feed.standing(), FeedState::Stands(lost));
     bench.looks(40);
     bench.watches(40);
     bench.fails(Failure::Lost {
@@ -325,8 +325,8 @@ fn a_denial_is_explained_by_what_the_server_serves() {
         bench.asks();
         bench.fails(Failure::Denied { missing: "list" });
         assert_eq!(bench.asks(), Some(Ask::Find));
-        bench.feed.found(bench.now(), found);
-        assert_eq!(bench.feed.standing(), Standing::Stands(trouble));
+        bench.feed.on_discovery(bench.now(), found);
+        assert_eq!(bench.feed.standing(), FeedState::Stands(trouble));
         assert!(bench.waits() <= Duration::from_secs(20));
         bench.looks(5);
         bench.watches(5);
@@ -340,24 +340,24 @@ fn a_journal_that_takes_nothing_closes_the_watch_and_costs_nothing() {
     for round in 0..3 {
         bench.looks(50);
         assert_eq!(bench.asks(), Some(Ask::Watch(40)));
-        bench.feed.watching(bench.now().instant);
+        bench.feed.on_watch_opened(bench.now().instant);
         // Once is no reason to tell; and then it is told until something is taken.
-        let told = bench.feed.standing() == Standing::Stands(full.clone());
+        let told = bench.feed.standing() == FeedState::Stands(full.clone());
         assert_eq!(told, round > 1);
-        bench.sees(Change::Put(object("a", 41)));
-        assert_eq!(bench.feed.batch().unwrap().len(), 1);
-        bench.sees(Change::Put(object("b", 42)));
-        bench.feed.not_appended(bench.now(), full.clone(), 0.5);
-        assert!(!bench.feed.listens());
-        assert_eq!(bench.feed.batch(), None, "nothing is kept in memory");
+        bench.sees(WatchEvent::Put(object("a", 41)));
+        assert_eq!(bench.feed.take_batch().unwrap().len(), 1);
+        bench.sees(WatchEvent::Put(object("b", 42)));
+        bench.feed.on_append_failed(bench.now(), full.clone(), 0.5);
+        assert!(!bench.feed.needs_open_request());
+        assert_eq!(bench.feed.take_batch(), None, "nothing is kept in memory");
         bench.waits();
     }
     bench.looks(50);
     assert_eq!(bench.asks(), Some(Ask::Watch(40)));
-    bench.feed.watching(bench.now().instant);
-    bench.sees(Change::Put(object("a", 41)));
+    bench.feed.on_watch_opened(bench.now().instant);
+    bench.sees(WatchEvent::Put(object("a", 41)));
     assert_eq!(bench.tells(), [41]);
-    assert_eq!(bench.feed.standing(), Standing::Follows);
+    assert_eq!(bench.feed.standing(), FeedState::Follows);
 }
 
 #[test]
@@ -365,13 +365,13 @@ fn what_no_event_can_hold_is_told_as_missed() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.looks(40);
     bench.watches(40);
-    bench.sees(Change::Put(object("a", 41)));
-    bench.feed.batch();
-    bench.feed.appended(bench.now(), 1);
+    bench.sees(WatchEvent::Put(object("a", 41)));
+    bench.feed.take_batch();
+    bench.feed.on_appended(bench.now(), 1);
     let progress = bench.feed.progress();
     let missed = progress.gap.map(|gap| gap.missed);
     assert_eq!(missed, Some(Missed::TooLarge));
-    assert_eq!(progress.place, Some(Place::After(41)));
+    assert_eq!(progress.place, Some(WatchPosition::After(41)));
 }
 
 #[test]
@@ -382,7 +382,7 @@ fn what_is_read_ahead_is_bounded() {
     let mut read = 0;
     while bench.feed.has_room() {
         read += 1;
-        bench.sees(Change::Put(object("a", read)));
+        bench.sees(WatchEvent::Put(object("a", read)));
     }
     assert_eq!(read, 500);
     bench.tells();
@@ -390,7 +390,7 @@ fn what_is_read_ahead_is_bounded() {
         body: vec![0; MOST_BYTES].into(),
         ..object("a", 600)
     };
-    bench.sees(Change::Put(large));
+    bench.sees(WatchEvent::Put(large));
     assert!(!bench.feed.has_room());
 }
 
@@ -408,9 +408,9 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
         gone: true,
         ..object(uid, version)
     };
-    bench.sees(Change::Gone(gone("a", 41)));
-    assert_eq!(bench.feed.batch().unwrap()[0].id(), "object/a/deleted");
-    bench.feed.appended(bench.now(), 0);
+    bench.sees(WatchEvent::Gone(gone("a", 41)));
+    assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/a/deleted");
+    bench.feed.on_appended(bench.now(), 0);
     bench.fails(Failure::Forgotten { token: None });
     let past = |asked: Option<Ask>, expected: Option<&str>| match asked {
         Some(Ask::Past { version, token, .. }) => {
@@ -423,27 +423,33 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
     let now = bench.now();
     bench
         .feed
-        .listed_before(now, page(before, 41, Some("p")), 100);
+        .on_earlier_page(now, page(before, 41, Some("p")), 100);
     bench.lists(
         None,
         page(vec![object("c", 4), object("e", 50)], 60, Some("t")),
     );
-    let batch: Vec<_> = bench.feed.batch().unwrap().iter().map(Object::id).collect();
+    let batch: Vec<_> = bench
+        .feed
+        .take_batch()
+        .unwrap()
+        .iter()
+        .map(Object::id)
+        .collect();
     assert_eq!(batch, ["object/b/deleted", "object/e/50"]);
-    bench.feed.appended(bench.now(), 0);
+    bench.feed.on_appended(bench.now(), 0);
     past(bench.asks(), Some("p"));
     let now = bench.now();
     bench
         .feed
-        .listed_before(now, page(vec![object("d", 5)], 41, None), 100);
-    assert!(matches!(bench.place(), Some(Place::Within(list)) if list.token.is_none()));
-    assert_eq!(bench.feed.batch().unwrap()[0].id(), "object/d/deleted");
-    bench.feed.appended(bench.now(), 0);
+        .on_earlier_page(now, page(vec![object("d", 5)], 41, None), 100);
+    assert!(matches!(bench.place(), Some(WatchPosition::Within(list)) if list.token.is_none()));
+    assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/d/deleted");
+    bench.feed.on_appended(bench.now(), 0);
     bench.lists(Some("t"), page(Vec::new(), 60, None));
     bench.watches(60);
     let gap = bench.feed.progress().gap.map(|gap| gap.missed);
     assert_eq!(gap, Some(Missed::Replaced));
-    bench.sees(Change::Bookmark(60));
+    bench.sees(WatchEvent::Bookmark(60));
     // The server has forgotten the objects, too.
     bench.fails(Failure::Forgotten { token: None });
     assert!(matches!(bench.asks(), Some(Ask::Past { version: 60, .. })));
@@ -465,9 +471,9 @@ fn a_gap_begins_when_the_source_was_last_there_and_is_one_however_often_it_is_re
     for _ in 0..3 {
         let list = page(vec![object("a", 55)], 91, None);
         bench.lists(None, list);
-        assert!(bench.feed.batch().is_some());
+        assert!(bench.feed.take_batch().is_some());
         let full = Trouble::Full(String::new());
-        bench.feed.not_appended(bench.now(), full, 0.5);
+        bench.feed.on_append_failed(bench.now(), full, 0.5);
         assert_eq!(bench.feed.progress().time, Some(Millis(400)));
         bench.waits();
         bench.looks(91);
@@ -506,12 +512,14 @@ fn versions_that_were_replaced_do_not_hide_that_deletions_may_be_missing() {
     // Another time is another gap.
     bench.watches(91);
     bench.clock.advance(WATCH / 2);
-    bench.sees(Change::Bookmark(95));
+    bench.sees(WatchEvent::Bookmark(95));
     bench.fails(Failure::Forgotten { token: None });
     let past = bench.asks();
     assert!(matches!(past, Some(Ask::Past { version: 95, .. })));
     let now = bench.now();
-    bench.feed.listed_before(now, page(Vec::new(), 95, None), 9);
+    bench
+        .feed
+        .on_earlier_page(now, page(Vec::new(), 95, None), 9);
     bench.lists(None, page(vec![object("a", 99)], 99, None));
     assert_eq!(missed(&bench), Some(Missed::Replaced));
 }

@@ -15,9 +15,9 @@ type Waits = (Duration, Duration);
 
 impl Tails {
     /// Returns the next log to read from the API server, if there is one.
-    pub fn next(&mut self, now: Now) -> Option<Log> {
-        let wakes = self.wakes.is_some_and(|at| at <= now.instant);
-        if !(self.looks || wakes) {
+    pub fn next_log(&mut self, now: Now) -> Option<Log> {
+        let wakeup = self.wakeup.is_some_and(|at| at <= now.instant);
+        if !(self.needs_scan || wakeup) {
             return None;
         }
         let reads = |tail: &Tail| matches!(tail.step, Step::Reads { .. });
@@ -25,11 +25,11 @@ impl Tails {
         let is_held = self.denied && self.tails.values().any(reads);
         if is_held {
             // What becomes of that one says when to go on.
-            (self.looks, self.wakes) = (false, None);
+            (self.needs_scan, self.wakeup) = (false, None);
             return None;
         }
-        let Some((container, restarts)) = self.find(now) else {
-            self.rest();
+        let Some((container, restarts)) = self.next_container(now) else {
+            self.schedule_wakeup();
             return None;
         };
         let since = self.lines.since.0.saturating_mul(1_000_000);
@@ -37,16 +37,16 @@ impl Tails {
         let skipped = tail.has_skipped(restarts);
         let skipped =
             skipped.then(|| tail.read_until(restarts.saturating_sub(1), self.lines.since));
-        let seeks = tail.read.filter(|last| last.restarts == restarts);
-        let seeks = seeks.map(|last| last.mark);
-        let from = seeks.map_or(since, |mark| mark.nanos);
+        let skip_until = tail.read.filter(|last| last.restarts == restarts);
+        let skip_until = skip_until.map(|last| last.mark);
+        let from = skip_until.map_or(since, |mark| mark.nanos);
         let is_current = tail.logged.restarts == restarts;
         let follows = is_current && tail.logged.runs;
         tail.held.clear();
         tail.step = Step::Reads {
             restarts,
             follows,
-            seeks,
+            skip_until,
             last: None,
             breaks_off: false,
             before: tail.read,
@@ -59,26 +59,26 @@ impl Tails {
             container,
         };
         if let Some(since) = skipped {
-            self.missed(now, Missed::Lines, since);
+            self.record_gap(now, Missed::Lines, since);
         }
         Some(log)
     }
 
     /// Records that there is no log to read now. The source looks again when something changes, such as a Pod, or
     /// when the wait for a log is over.
-    fn rest(&mut self) {
+    fn schedule_wakeup(&mut self) {
         let followed = self.tails.values().filter(|tail| tail.followed);
         self.failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
         let waits = followed.filter_map(|tail| match tail.step {
-            Step::Waits(until) if tail.due().is_some() => Some(until),
-            Step::Rests | Step::Waits(_) | Step::Reads { .. } => None,
+            Step::Waits(until) if tail.next_run_to_read().is_some() => Some(until),
+            Step::Idle | Step::Waits(_) | Step::Reads { .. } => None,
         });
-        (self.looks, self.wakes) = (false, waits.min());
+        (self.needs_scan, self.wakeup) = (false, waits.min());
     }
 
     /// Records that a log was opened, which shows that the right to read logs is there.
-    pub fn opened(&mut self, container: &Container) {
-        self.looks |= self.denied;
+    pub fn on_log_opened(&mut self, container: &Container) {
+        self.needs_scan |= self.denied;
         self.denied = false;
         if let Some(tail) = self.tails.get_mut(container)
             && matches!(tail.step, Step::Reads { follows: true, .. })
@@ -89,8 +89,8 @@ impl Tails {
 
     /// Processes a line of a container's log, which begins with its time. `is_cut`: the line was too long, and this
     /// is its beginning.
-    pub fn line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
-        let parsed = parsed(line);
+    pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
+        let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
             && let Step::Reads { breaks_off, .. } = &mut tail.step
         {
@@ -99,14 +99,14 @@ impl Tails {
         let Some((nanos, text)) = parsed else {
             return;
         };
-        self.recognise(now, container, nanos);
+        self.correct_restart_count(now, container, nanos);
         let since = self.lines.since.0.saturating_mul(1_000_000);
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
         let Step::Reads {
             restarts,
-            seeks,
+            skip_until,
             last,
             ..
         } = &mut tail.step
@@ -126,15 +126,15 @@ impl Tails {
             text,
             is_cut,
         };
-        let Some(sought) = *seeks else {
+        let Some(sought) = *skip_until else {
             if nanos >= since {
-                self.gather(now, line);
+                self.buffer_line(now, line);
             }
             return;
         };
         if mark <= sought {
             if mark == sought {
-                *seeks = None;
+                *skip_until = None;
                 tail.held.clear();
             }
             return;
@@ -144,22 +144,24 @@ impl Tails {
         let is_near = nanos.saturating_sub(sought.nanos) < NEAR;
         let bytes: usize = tail.held.iter().map(|line| line.text.len()).sum();
         if !is_near || tail.held.len() >= MOST_HELD || bytes >= MOST_HELD_BYTES {
-            *seeks = None;
-            self.release(now, container);
+            *skip_until = None;
+            self.release_held_lines(now, container);
         }
     }
 
     /// Corrects the restart count under which a log is being read, if a line's time shows that the log is that of
     /// the container's present run. While a container is started again, its Pod may still show the run before, and
     /// the log was opened as the log of that one.
-    fn recognise(&mut self, now: Now, container: &Container, nanos: i64) {
+    fn correct_restart_count(&mut self, now: Now, container: &Container, nanos: i64) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
         let present = tail.logged.restarts;
         let is_new = tail.logged.has_written(nanos);
         let Step::Reads {
-            restarts, seeks, ..
+            restarts,
+            skip_until,
+            ..
         } = &mut tail.step
         else {
             return;
@@ -167,59 +169,59 @@ impl Tails {
         if *restarts >= present || !is_new {
             return;
         }
-        let is_whole = tail.whole.max(tail.done) >= Some(*restarts);
+        let is_whole = tail.followed_to_end.max(tail.done) >= Some(*restarts);
         let read = tail
             .read
             .map_or(self.lines.since, |last| last.mark.millis());
         *restarts = present;
         // The last line that was read stands in the log of the previous start.
-        *seeks = None;
+        *skip_until = None;
         for line in std::mem::take(&mut tail.held) {
             let restarts = present;
-            self.gather(now, Line { restarts, ..line });
+            self.buffer_line(now, Line { restarts, ..line });
         }
         if !is_whole {
-            self.missed(now, Missed::Lines, read);
+            self.record_gap(now, Missed::Lines, read);
         }
     }
 
     /// Sends log lines to the journal that were held back after the log was opened again, since they could be
     /// repetitions. The last line that had been read before would have shown that, but the log doesn't have it any
     /// more. So they count as new, and lines before them may be missing, which is recorded.
-    fn release(&mut self, now: Now, container: &Container) {
+    fn release_held_lines(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
         let since = tail.read_until(tail.logged.restarts, self.lines.since);
         for line in std::mem::take(&mut tail.held) {
-            self.gather(now, line);
+            self.buffer_line(now, line);
         }
-        self.missed(now, Missed::Lines, since);
+        self.record_gap(now, Missed::Lines, since);
     }
 
-    fn gather(&mut self, now: Now, line: Line) {
+    fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
             let (restarts, mark) = (line.restarts, line.mark);
             tail.read = Some(Last { restarts, mark });
             tail.ended = false;
         }
         if line.is_cut {
-            self.missed(now, Missed::TooLarge, line.mark.millis());
+            self.record_gap(now, Missed::TooLarge, line.mark.millis());
         }
         self.bytes += line.text.len();
-        self.gathered.push(line);
+        self.buffer.push(line);
     }
 
     /// Handles the end of a container's log.
-    pub fn ended(&mut self, now: Now, container: &Container, jitter: f64) {
-        self.looks = true;
+    pub fn on_log_ended(&mut self, now: Now, container: &Container, jitter: f64) {
+        self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
         let Step::Reads {
             restarts,
             follows,
-            seeks,
+            skip_until,
             breaks_off,
             before,
             ..
@@ -228,41 +230,41 @@ impl Tails {
             return;
         };
         if breaks_off && !follows {
-            self.failed(now, container, Unread::Nothing, jitter);
+            self.on_log_failed(now, container, Unread::Nothing, jitter);
             return;
         }
         if follows {
-            tail.ended = seeks.is_none() && restarts == tail.logged.restarts;
-            if seeks.is_none() {
-                tail.whole = Some(restarts);
+            tail.ended = skip_until.is_none() && restarts == tail.logged.restarts;
+            if skip_until.is_none() {
+                tail.followed_to_end = Some(restarts);
             }
             // Whether all was read is only known when it is read again after the container's end.
-            self.waits(now, container, ENDED_WAITS, jitter);
+            self.back_off(now, container, ENDED_WAITS, jitter);
             return;
         }
-        if seeks.is_some() {
-            self.release(now, container);
+        if skip_until.is_some() {
+            self.release_held_lines(now, container);
         }
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        (tail.step, tail.failures) = (Step::Rests, 0);
+        (tail.step, tail.failures) = (Step::Idle, 0);
         // Where a node dies while it answers, the API server ends the answer as if it were whole. So a log was read
         // to its end when its last line is the same as before.
         if tail.read == before {
             tail.ended = restarts == tail.logged.restarts;
             tail.done = Some(restarts);
-            if self.gathered.is_empty() && self.flight.is_none() {
-                self.leave_untaken(container);
+            if self.buffer.is_empty() && self.in_flight.is_none() {
+                self.clear_unstored(container);
             }
-            self.leave_place(container);
+            self.unfollow_if_finished(container);
         }
-        self.leave(now, container);
+        self.drop_if_deleted(now, container);
     }
 
     /// Handles a container's log that can't be read. `jitter` is random, from 0 to 1.
-    pub fn failed(&mut self, now: Now, container: &Container, why: Unread, jitter: f64) {
-        self.looks = true;
+    pub fn on_log_failed(&mut self, now: Now, container: &Container, why: Unread, jitter: f64) {
+        self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
@@ -275,69 +277,68 @@ impl Tails {
         // Its file may be missing for a moment, and a kubelet that has just begun doesn't know its Pods yet.
         let is_sure = tail.gone || tail.failures >= FAILING_FROM;
         match why {
-            Unread::Denied => self.denied(now),
+            Unread::Denied => self.on_denied(now),
             Unread::Quiet => {
                 self.denied = false;
-                (tail.step, tail.failures) = (Step::Rests, 0);
-                self.leave_untaken(container);
+                (tail.step, tail.failures) = (Step::Idle, 0);
+                self.clear_unstored(container);
             }
             Unread::Nothing if !follows && is_sure => {
-                (tail.done, tail.step, tail.failures) = (Some(restarts), Step::Rests, 0);
+                (tail.done, tail.step, tail.failures) = (Some(restarts), Step::Idle, 0);
                 // Nothing is missing where the log went after it was read to its end, as in every rollout.
                 if !tail.ended {
                     let since = tail.read_until(restarts, self.lines.since);
-                    self.missed(now, Missed::Lines, since);
+                    self.record_gap(now, Missed::Lines, since);
                 }
-                self.leave_untaken(container);
-                self.leave_place(container);
-                self.leave(now, container);
+                self.clear_unstored(container);
+                self.unfollow_if_finished(container);
+                self.drop_if_deleted(now, container);
             }
-            Unread::Nothing | Unread::Lost => self.waits(now, container, WAITS, jitter),
+            Unread::Nothing | Unread::Lost => self.back_off(now, container, WAITS, jitter),
         }
     }
 
-    fn waits(&mut self, now: Now, container: &Container, waits: Waits, jitter: f64) {
+    fn back_off(&mut self, now: Now, container: &Container, waits: Waits, jitter: f64) {
         if let Some(tail) = self.tails.get_mut(container) {
             tail.failures = tail.failures.saturating_add(1);
             let wait = backoff(tail.failures, waits, jitter);
             tail.step = Step::Waits(now.instant + wait);
         }
-        self.leave(now, container);
+        self.drop_if_deleted(now, container);
     }
 
     /// Returns the Pod and the container whose log the caller should request, only to see whether this core still
     /// has the right to read logs. `None`: no such check is due now.
-    pub fn checks(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
+    pub fn container_to_probe(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
         let checked = *self.checked.get_or_insert(now.instant);
         if now.instant.saturating_duration_since(checked) < CHECK_EVERY {
             return None;
         }
         self.checked = Some(now.instant);
-        self.stay_crowded(now);
+        self.extend_crowded_gap(now);
         let open = |tail: &Tail| matches!(tail.step, Step::Reads { follows: true, .. });
         let found = self.tails.iter().find(|(_, tail)| open(tail));
         found.map(|(container, tail)| (tail.pod.clone(), container.name.clone()))
     }
 
     /// Stops reading all logs, since the right to read them is missing. After a while, one of them is tried again.
-    pub fn denied(&mut self, now: Now) {
-        (self.denied, self.looks) = (true, true);
+    pub fn on_denied(&mut self, now: Now) {
+        (self.denied, self.needs_scan) = (true, true);
         for tail in self.tails.values_mut() {
             tail.step = Step::Waits(now.instant + DENIED_WAIT);
         }
     }
 
-    /// Returns when to call `next`, which chooses the next log to read, and `checks`, which tests the right to read
-    /// logs.
+    /// Returns when to call `next_log` and `container_to_probe`.
     #[must_use]
-    pub fn wakes(&self) -> Option<Instant> {
+    pub fn next_wakeup(&self) -> Option<Instant> {
         let checks = self.checked.map(|at| at + CHECK_EVERY);
-        self.wakes.into_iter().chain(checks).min()
+        self.wakeup.into_iter().chain(checks).min()
     }
 }
 
 /// Returns the time at the beginning of a log line, in nanoseconds since 1970, and the line's text.
-fn parsed(line: &Bytes) -> Option<(i64, Bytes)> {
+fn parse_line(line: &Bytes) -> Option<(i64, Bytes)> {
     let end = line
         .iter()
         .position(|byte| *byte == b' ')

@@ -78,21 +78,21 @@ impl Bench {
     }
 
     fn pods(&mut self, pods: &[Object]) {
-        self.tails.pods(self.now(), pods);
+        self.tails.update_pods(self.now(), pods);
     }
 
     fn next(&mut self) -> Option<Log> {
-        self.tails.next(self.now())
+        self.tails.next_log(self.now())
     }
 
     fn writes(&mut self, name: &str, nanos: i64, text: &str) {
         let line = format!("{} {text}", time(nanos));
         self.tails
-            .line(self.now(), &container(name), &line.into(), false);
+            .on_line(self.now(), &container(name), &line.into(), false);
     }
 
     fn ends(&mut self, name: &str) {
-        self.tails.ended(self.now(), &container(name), 1.0);
+        self.tails.on_log_ended(self.now(), &container(name), 1.0);
     }
 
     fn missed(&self) -> Option<Missed> {
@@ -100,8 +100,8 @@ impl Bench {
     }
 
     fn tells(&mut self) -> Vec<String> {
-        let batch = self.tails.batch().unwrap_or_default();
-        self.tails.appended(self.now(), 0);
+        let batch = self.tails.take_batch().unwrap_or_default();
+        self.tails.on_appended(self.now(), 0);
         batch.iter().map(Line::id).collect()
     }
 }
@@ -186,14 +186,14 @@ fn a_log_that_a_server_fails_to_read_is_no_empty_one() {
     for _ in 0..=FAILING_FROM {
         assert_eq!(bench.missed(), None);
         assert!(!bench.next().unwrap().follow);
-        bench.tails.opened(&web);
-        bench.tails.line(bench.now(), &web, &why, false);
+        bench.tails.on_log_opened(&web);
+        bench.tails.on_line(bench.now(), &web, &why, false);
         bench.ends("web");
         bench.clock.advance(Duration::from_secs(20));
     }
     assert_eq!(bench.next(), None);
     assert_eq!(bench.missed(), Some(Missed::Lines));
-    assert_eq!(bench.tails.standing(), Standing::Follows);
+    assert_eq!(bench.tails.standing(), FeedState::Follows);
 }
 
 #[test]
@@ -202,7 +202,9 @@ fn a_node_that_has_just_begun_does_not_know_its_pods_yet() {
     bench.pods(&[pod("web", 0, "terminated", false)]);
     bench.next().unwrap();
     let web = container("web");
-    bench.tails.failed(bench.now(), &web, Unread::Nothing, 1.0);
+    bench
+        .tails
+        .on_log_failed(bench.now(), &web, Unread::Nothing, 1.0);
     assert_eq!(bench.next(), None, "it waits");
     bench.clock.advance(Duration::from_secs(1));
     bench.next().unwrap();
@@ -216,7 +218,7 @@ fn a_node_that_has_just_begun_does_not_know_its_pods_yet() {
 fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
     let mut bench = Bench::new(since(1));
     bench.pods(&["read", "asked", "broken"].map(|name| pod(name, 0, "running", false)));
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["read", "asked", "broken"] {
         bench.writes(name, 2 * SECOND, "last words");
@@ -235,13 +237,15 @@ fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
     let asked = container("asked");
     bench
         .tails
-        .failed(bench.now(), &asked, Unread::Nothing, 1.0);
+        .on_log_failed(bench.now(), &asked, Unread::Nothing, 1.0);
     assert_eq!(bench.missed(), None);
     let last: Vec<&Container> = bench.tails.progress().last.keys().collect();
     assert_eq!(last, [&container("broken")]);
     // Nobody knows what this one has written since its connection broke.
     let broken = container("broken");
-    bench.tails.failed(bench.now(), &broken, Unread::Lost, 1.0);
+    bench
+        .tails
+        .on_log_failed(bench.now(), &broken, Unread::Lost, 1.0);
     bench.pods(&[gone("broken")]);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
@@ -250,7 +254,7 @@ fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
 fn a_pod_that_goes_before_its_last_start_was_read_leaves_a_gap() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "running", false)]);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
     bench.writes("web", 2 * SECOND, "last words");
     bench.tells();
@@ -273,8 +277,8 @@ fn lines_that_were_cut_are_told_as_such() {
     let line = format!("{} a long", time(2 * SECOND)).into();
     bench
         .tails
-        .line(bench.now(), &container("web"), &line, true);
-    assert!(bench.tails.batch().unwrap()[0].is_cut);
+        .on_line(bench.now(), &container("web"), &line, true);
+    assert!(bench.tails.take_batch().unwrap()[0].is_cut);
     assert_eq!(bench.missed(), Some(Missed::TooLarge));
 }
 
@@ -282,8 +286,8 @@ fn lines_that_were_cut_are_told_as_such() {
 fn a_line_that_no_event_can_hold_is_a_gap_from_when_it_was_written() {
     let mut bench = Bench::reading();
     bench.writes("web", 4 * SECOND, "too long");
-    bench.tails.batch();
-    bench.tails.appended(bench.now(), 1);
+    bench.tails.take_batch();
+    bench.tails.on_appended(bench.now(), 1);
     let gap = bench.tails.progress().gap.unwrap();
     assert_eq!((gap.missed, gap.since), (Missed::TooLarge, Millis(4_000)));
 }
@@ -295,17 +299,17 @@ fn where_the_right_is_missing_one_log_asks_for_all() {
     let log = bench.next().unwrap();
     bench
         .tails
-        .failed(bench.now(), &log.container, Unread::Denied, 1.0);
+        .on_log_failed(bench.now(), &log.container, Unread::Denied, 1.0);
     assert_eq!(
         bench.tails.standing(),
-        Standing::Stands(Trouble::Forbidden("get"))
+        FeedState::Stands(Trouble::Forbidden("get"))
     );
     assert_eq!(bench.next(), None);
     bench.clock.advance(Duration::from_secs(10));
     let log = bench.next().unwrap();
     assert_eq!(bench.next(), None);
-    bench.tails.opened(&log.container);
-    assert_eq!(bench.tails.standing(), Standing::Follows);
+    bench.tails.on_log_opened(&log.container);
+    assert_eq!(bench.tails.standing(), FeedState::Follows);
     assert_ne!(bench.next().unwrap().container, log.container);
 }
 
@@ -320,19 +324,19 @@ fn no_more_containers_are_followed_than_there_are_places() {
     assert_eq!(opened, MOST_CONTAINERS);
     assert_eq!(bench.missed(), Some(Missed::Containers));
     let first = bench.tails.progress().gap.unwrap();
-    bench.tails.checks(bench.now());
+    bench.tails.container_to_probe(bench.now());
     bench.clock.advance(Duration::from_mins(6));
-    bench.tails.checks(bench.now());
+    bench.tails.container_to_probe(bench.now());
     let until = bench.now().wall;
     assert_eq!(bench.tails.progress().gap, Some(Gap { until, ..first }));
     assert_eq!(bench.tails.progress().gaps, 1);
     // What is missed besides is shown for a while before that is told again.
     let line = format!("{} a long", time(2 * SECOND)).into();
     let web = container("0000");
-    bench.tails.line(bench.now(), &web, &line, true);
+    bench.tails.on_line(bench.now(), &web, &line, true);
     for (minutes, missed) in [(4, Missed::TooLarge), (2, Missed::Containers)] {
         bench.clock.advance(Duration::from_mins(minutes));
-        bench.tails.checks(bench.now());
+        bench.tails.container_to_probe(bench.now());
         assert_eq!(bench.missed(), Some(missed));
     }
     let gone = Object {
@@ -351,7 +355,7 @@ fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
         .map(|n| pod(&format!("{n:04}"), 0, "running", false))
         .collect();
     bench.pods(&pods);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     bench.writes("0003", 2 * SECOND, "last words");
     bench.ends("0003");
@@ -372,7 +376,7 @@ fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
     assert_eq!(bench.next(), None);
     let gone = Object { gone: true, ..over };
     bench.pods(&[gone]);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     assert!(bench.tails.progress().ended.is_empty());
 }
 
@@ -407,7 +411,7 @@ fn a_log_that_is_opened_while_its_container_starts_again_is_that_of_the_new_star
 fn an_evicted_pod_does_not_name_its_containers_any_more() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "running", false)]);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
     bench.writes("web", 2 * SECOND, "last words");
     bench.tells();
@@ -424,7 +428,7 @@ fn an_evicted_pod_does_not_name_its_containers_any_more() {
         let nothing = Unread::Nothing;
         bench
             .tails
-            .failed(bench.now(), &log.container, nothing, 1.0);
+            .on_log_failed(bench.now(), &log.container, nothing, 1.0);
         bench.clock.advance(Duration::from_secs(20));
     }
     assert_eq!(bench.next(), None, "it isn't asked for again");
@@ -443,16 +447,16 @@ fn pods_that_do_not_come_again_have_gone() {
     let mut bench = Bench::new(since(1));
     let pods = ["a", "b"].map(|name| pod(name, 0, "running", false));
     bench.pods(&pods);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["a", "b"] {
         bench.writes(name, 2 * SECOND, "at work");
         bench.ends(name);
     }
     bench.tells();
-    bench.tails.recount();
+    bench.tails.relist_pods();
     bench.pods(&pods[..1]);
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     let last: Vec<&Container> = bench.tails.progress().last.keys().collect();
     assert_eq!(last, [&container("a")]);
 }
@@ -462,7 +466,7 @@ fn a_pod_whose_node_is_lost_still_shows_its_containers_as_running() {
     let mut bench = Bench::new(since(1));
     let running = pod("web", 0, "running", false);
     bench.pods(std::slice::from_ref(&running));
-    bench.tails.settled(bench.now());
+    bench.tails.pod_list_complete(bench.now());
     assert!(bench.next().unwrap().follow);
     bench.ends("web");
     bench.pods(&[with(&running, json!({ "phase": "Failed" }))]);
@@ -496,9 +500,9 @@ fn a_container_that_starts_again_after_its_end_for_good_is_not_told_twice() {
     bench.pods(&[with(&first, json!({ "initContainerStatuses": again }))]);
     assert!(!bench.next().unwrap().previous);
     bench.writes("web", 3 * SECOND, "not taken");
-    bench.tails.batch();
+    bench.tails.take_batch();
     let full = Trouble::Full(String::new());
-    bench.tails.not_appended(bench.now(), full, 1.0);
+    bench.tails.on_append_failed(bench.now(), full, 1.0);
     bench.clock.advance(Duration::from_secs(1));
     assert!(!bench.next().unwrap().previous, "all of it was told");
 }
@@ -509,14 +513,18 @@ fn while_one_log_is_asked_for_the_right_nothing_else_wakes_the_source() {
     bench.pods(&["a", "b"].map(|name| pod(name, 0, "running", false)));
     let log = bench.next().unwrap();
     let denied = Unread::Denied;
-    bench.tails.failed(bench.now(), &log.container, denied, 1.0);
+    bench
+        .tails
+        .on_log_failed(bench.now(), &log.container, denied, 1.0);
     assert_eq!(bench.next(), None);
     bench.clock.advance(DENIED_WAIT);
     let log = bench.next().unwrap();
     assert_eq!(bench.next(), None);
-    assert_eq!(bench.tails.wakes(), None);
+    assert_eq!(bench.tails.next_wakeup(), None);
     let quiet = Unread::Quiet;
-    bench.tails.failed(bench.now(), &log.container, quiet, 1.0);
+    bench
+        .tails
+        .on_log_failed(bench.now(), &log.container, quiet, 1.0);
     assert_eq!(std::iter::from_fn(|| bench.next()).count(), 2);
 }
 
@@ -527,12 +535,14 @@ fn without_a_log_to_read_no_right_is_missing() {
     bench.pods(std::slice::from_ref(&web));
     let log = bench.next().unwrap();
     let denied = Unread::Denied;
-    bench.tails.failed(bench.now(), &log.container, denied, 1.0);
-    let forbidden = Standing::Stands(Trouble::Forbidden("get"));
+    bench
+        .tails
+        .on_log_failed(bench.now(), &log.container, denied, 1.0);
+    let forbidden = FeedState::Stands(Trouble::Forbidden("get"));
     assert_eq!(bench.tails.standing(), forbidden);
     let gone = true;
     bench.pods(&[Object { gone, ..web }]);
-    assert_eq!(bench.tails.standing(), Standing::Follows);
+    assert_eq!(bench.tails.standing(), FeedState::Follows);
 }
 
 #[test]
@@ -544,15 +554,15 @@ fn a_journal_that_took_nothing_is_not_told_of_when_the_lines_have_gone() {
     for _ in 0..2 {
         bench.next().unwrap();
         bench.writes("web", 2 * SECOND, "last words");
-        bench.tails.batch();
+        bench.tails.take_batch();
         let now = bench.now();
-        bench.tails.not_appended(now, full.clone(), 1.0);
+        bench.tails.on_append_failed(now, full.clone(), 1.0);
         bench.clock.advance(Duration::from_secs(2));
     }
-    assert_eq!(bench.tails.standing(), Standing::Stands(full));
+    assert_eq!(bench.tails.standing(), FeedState::Stands(full));
     let gone = true;
     bench.pods(&[Object { gone, ..web }]);
-    assert_eq!(bench.tails.standing(), Standing::Follows);
+    assert_eq!(bench.tails.standing(), FeedState::Follows);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 
@@ -568,7 +578,7 @@ fn a_gap_begins_with_the_last_line_that_was_read() {
     let lost = Unread::Lost;
     bench
         .tails
-        .failed(bench.now(), &container("web"), lost, 1.0);
+        .on_log_failed(bench.now(), &container("web"), lost, 1.0);
     let gone = true;
     bench.pods(&[Object { gone, ..web }]);
     let gap = Gap {

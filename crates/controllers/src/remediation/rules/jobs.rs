@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use super::{LOOK_EVERY, OLDEST, Run, Stop};
+use super::{MAX_AGE, POLL_EVERY, RuleLoop, StepError};
 use crate::{
-    conditions::{Says, created_at},
+    conditions::{ConditionState, created_at},
     remediation::{
         remediator,
-        target::{forbidden, is_checked},
+        target::{missing_right, require_approval_policy},
     },
     rights,
 };
@@ -18,7 +18,7 @@ use remedy::{Refusal, jobs, steps::later};
 use resources::target::ACCOUNT;
 
 /// How long an Observation waits for something that only people can do, such as granting a right.
-const NEEDS: Duration = Duration::from_secs(10);
+const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Shortest and longest time between two counts of the unfinished Jobs while there are as many as the rule allows.
 const COUNTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
@@ -26,44 +26,49 @@ const COUNTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_sec
 /// Reason of the condition `Ready` while as many Jobs are unfinished as the rule allows.
 const LIMIT: &str = "LimitReached";
 
-impl Run {
+impl RuleLoop {
     /// Starts the Job for an Observation as soon as that is possible, or counts the Observation as passed over after
     /// a day. Meanwhile the status says what is missing.
-    pub(super) async fn start(&mut self, observation: &Observation, cron_job: &str, run: &RunJob) {
+    pub(super) async fn start_job_when_possible(
+        &mut self,
+        observation: &Observation,
+        cron_job: &str,
+        run: &RunJob,
+    ) {
         let made = created_at(&observation.metadata);
         let mut pause = COUNTS.0;
-        while later(made, OLDEST) >= self.context.now().wall {
-            let (says, wait) = match self.start_now(observation, cron_job, run).await {
+        while later(made, MAX_AGE) >= self.context.now().wall {
+            let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
                     self.status.made += 1;
                     self.waits = None;
                     return;
                 }
                 Ok(false) => {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_EVERY).await;
                     continue;
                 }
-                Err(Stop::Never(refusal)) => {
-                    self.fails(observation, &refusal.message);
+                Err(StepError::Never(refusal)) => {
+                    self.record_failure(observation, &refusal.message);
                     self.waits = None;
                     return;
                 }
-                Err(Stop::Needs(refusal)) if refusal.reason == LIMIT => {
+                Err(StepError::Needs(refusal)) if refusal.reason == LIMIT => {
                     let wait = pause;
                     pause = (pause * 2).min(COUNTS.1);
-                    (Says::new(true, LIMIT, refusal.message), wait)
+                    (ConditionState::new(true, LIMIT, refusal.message), wait)
                 }
-                Err(Stop::Needs(refusal)) => {
-                    let says = Says::new(false, refusal.reason, refusal.message);
-                    (says, NEEDS)
+                Err(StepError::Needs(refusal)) => {
+                    let condition = ConditionState::new(false, refusal.reason, refusal.message);
+                    (condition, BLOCKED_RETRY)
                 }
-                Err(Stop::Later(failure) | Stop::Unwritten(failure)) => {
-                    let says = Says::new(false, "Unavailable", failure.to_string());
-                    (says, Stop::wait(&failure))
+                Err(StepError::Later(failure) | StepError::Unwritten(failure)) => {
+                    let condition = ConditionState::new(false, "Unavailable", failure.to_string());
+                    (condition, StepError::retry_delay(&failure))
                 }
             };
-            self.waits = Some(says);
-            self.write().await;
+            self.waits = Some(condition);
+            self.write_status_if_due().await;
             tokio::time::sleep(wait).await;
         }
         self.waits = None;
@@ -71,37 +76,40 @@ impl Run {
     }
 
     /// Starts the Job for an Observation. Returns false if this core may not write at the moment.
-    async fn start_now(
+    async fn try_start_job(
         &mut self,
         observation: &Observation,
         cron_job: &str,
         run: &RunJob,
-    ) -> Result<bool, Stop> {
-        let never = |why: String| Stop::Never(Refusal::new("ExpressionErrors", why));
+    ) -> Result<bool, StepError> {
+        let never = |why: String| StepError::Never(Refusal::new("ExpressionErrors", why));
         let compiled = self.rule.as_ref().map_err(|why| never(why.clone()))?;
         let variables = compiled.variables(&observation.spec).map_err(never)?;
-        is_checked(&self.context.client, &self.stored.metadata)
+        require_approval_policy(&self.context.client, &self.stored.metadata)
             .await
-            .map_err(|stop| match stop {
+            .map_err(|error| match error {
                 // The Observation waits until there is a new rule.
-                Stop::Never(refusal) => Stop::Needs(refusal),
-                stop @ (Stop::Needs(_) | Stop::Later(_) | Stop::Unwritten(_)) => stop,
+                StepError::Never(refusal) => StepError::Needs(refusal),
+                error @ (StepError::Needs(_) | StepError::Later(_) | StepError::Unwritten(_)) => {
+                    error
+                }
             })?;
         let home = self.stored.metadata.namespace.clone().unwrap_or_default();
         let rule = self.stored.metadata.name.clone().unwrap_or_default();
-        let stopped = |failure| stopped(failure, &home);
+        let classify = |failure| classify_job_failure(failure, &home);
         let remediator = remediator(&self.context, home.clone());
         let found = remediator.batch("cronjobs", cron_job);
         let template = match remediator.read(&found).await {
             Err(failure) if failure.cause.code() == Some(404) => {
                 let why = format!("{} doesn't exist", found.title);
-                return Err(Stop::Needs(Refusal::new("TargetGone", why)));
+                return Err(StepError::Needs(Refusal::new("TargetGone", why)));
             }
-            read => read.map_err(stopped)?,
+            read => read.map_err(classify)?,
         };
         let name = self.name_for(observation);
         let about = observation.metadata.name.as_deref().unwrap_or_default();
-        let job = jobs::job(&template, (&name, &rule, about), &variables).map_err(Stop::Needs)?;
+        let job =
+            jobs::job(&template, (&name, &rule, about), &variables).map_err(StepError::Needs)?;
 
         let most = usize::try_from(run.at_once).unwrap_or(usize::MAX);
         let unfinished = match self.unfinished {
@@ -109,7 +117,7 @@ impl Run {
             _ => {
                 let completions = jobs::completions(&job);
                 let counting = remediator.unfinished(&rule, completions).await;
-                counting.map_err(stopped)?
+                counting.map_err(classify)?
             }
         };
         self.unfinished = Some(unfinished);
@@ -117,7 +125,7 @@ impl Run {
             let since = observation.metadata.creation_timestamp.as_ref();
             let since = since.map(|at| at.0.to_string()).unwrap_or_default();
             let why = format!("{unfinished} Jobs run; Observations wait since {since}");
-            return Err(Stop::Needs(Refusal::new(LIMIT, why)));
+            return Err(StepError::Needs(Refusal::new(LIMIT, why)));
         }
         let owner = self.context.status_owner(&self.uid);
         if owner.is_none() {
@@ -128,11 +136,11 @@ impl Run {
         match remediator.start(&name, &job).await {
             Ok(()) => self.unfinished = Some(unfinished + 1),
             // By a core that has ended before it counted the Job.
-            Err(failure) if is_there(&failure) => {}
+            Err(failure) if is_already_exists(&failure) => {}
             Err(failure) => {
                 // The API server may have created the Job.
                 self.unfinished = None;
-                return Err(stopped(failure));
+                return Err(classify(failure));
             }
         }
         Ok(true)
@@ -141,12 +149,12 @@ impl Run {
 
 /// Returns whether the API server has refused to create an object because there is one of its name. A quota that
 /// has just changed answers with 409, too.
-fn is_there(failure: &Failure) -> bool {
+fn is_already_exists(failure: &Failure) -> bool {
     matches!(&failure.cause, Cause::Refused { reason, .. } if reason == "AlreadyExists")
 }
 
 /// Returns how an Observation goes on after the API server has refused a call for its Job.
-fn stopped(failure: Failure, home: &str) -> Stop {
+fn classify_job_failure(failure: Failure, home: &str) -> StepError {
     let grant = || {
         rights::grant(
             &format!("{} {} in namespace {home}", failure.verb, failure.object),
@@ -156,11 +164,11 @@ fn stopped(failure: Failure, home: &str) -> Stop {
             "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
         )
     };
-    if let Some(refusal) = forbidden(&failure, grant) {
-        return Stop::Needs(refusal);
+    if let Some(refusal) = missing_right(&failure, grant) {
+        return StepError::Needs(refusal);
     }
     match failure.cause.code() {
-        Some(400 | 413 | 422) => Stop::Never(Refusal::new("Refused", failure.to_string())),
-        _ => Stop::Later(failure),
+        Some(400 | 413 | 422) => StepError::Never(Refusal::new("Refused", failure.to_string())),
+        _ => StepError::Later(failure),
     }
 }

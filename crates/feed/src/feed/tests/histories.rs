@@ -87,11 +87,11 @@ impl Server {
     }
 
     /// Returns the next change from the open watch.
-    fn next(&mut self) -> Option<Change> {
+    fn next(&mut self) -> Option<WatchEvent> {
         let told = self.watch?;
         if told < self.floor {
             self.watch = None;
-            return (!self.is_silent).then(|| Change::Error {
+            return (!self.is_silent).then(|| WatchEvent::Error {
                 code: 410,
                 message: String::new(),
             });
@@ -100,10 +100,10 @@ impl Server {
         self.watch = Some(*version);
         let object = shown(*id, *version);
         Some(if *exists {
-            Change::Put(object)
+            WatchEvent::Put(object)
         } else {
             let gone = true;
-            Change::Gone(Object { gone, ..object })
+            WatchEvent::Gone(Object { gone, ..object })
         })
     }
 
@@ -172,7 +172,7 @@ impl World {
         let lost = !calm && self.random.random_ratio(1, 30);
         self.answer(lost);
         for _ in 0..self.random.random_range(0..4) {
-            if self.bench.feed.listens()
+            if self.bench.feed.needs_open_request()
                 && self.bench.feed.has_room()
                 && let Some(change) = self.server.next()
             {
@@ -196,7 +196,7 @@ impl World {
             && self.since.is_none()
         {
             self.since = Some(match (self.following.initial, place) {
-                (Initial::Skip, Place::After(version)) => *version,
+                (Initial::Skip, WatchPosition::After(version)) => *version,
                 _ => 0,
             });
         }
@@ -228,7 +228,7 @@ impl World {
             self.server.watch = None;
         }
         if self.server.watch.is_none() {
-            self.bench.feed.ended(now, 0.5);
+            self.bench.feed.on_watch_ended(now, 0.5);
         }
         let Some(ask) = self.bench.asks() else {
             return;
@@ -241,10 +241,10 @@ impl World {
         let most = self.random.random_range(1..9);
         let newest = self.server.version;
         match ask {
-            Ask::Look => self.bench.feed.looked(now, newest),
+            Ask::Look => self.bench.feed.on_current_version(now, newest),
             Ask::Page { limit, token } => {
                 match self.server.page(newest, limit.min(most), token.as_deref()) {
-                    Ok(page) => self.bench.feed.listed(now, page, 100),
+                    Ok(page) => self.bench.feed.on_page(now, page, 100),
                     Err(failure) => self.bench.fails(failure),
                 }
             }
@@ -253,11 +253,11 @@ impl World {
                 limit,
                 token,
             } => match self.server.page(version, limit.min(most), token.as_deref()) {
-                Ok(page) => self.bench.feed.listed_before(now, page, 100),
+                Ok(page) => self.bench.feed.on_earlier_page(now, page, 100),
                 Err(failure) => self.bench.fails(failure),
             },
             Ask::Watch(from) => {
-                self.bench.feed.watching(now.instant);
+                self.bench.feed.on_watch_opened(now.instant);
                 self.server.watch = Some(from);
                 self.server.ends = Some(now.instant + WATCH);
             }
@@ -266,7 +266,7 @@ impl World {
     }
 
     fn append(&mut self, lost: bool) {
-        let Some(batch) = self.bench.feed.batch() else {
+        let Some(batch) = self.bench.feed.take_batch() else {
             return;
         };
         // A batch whose answer is lost may be in the journal in part.
@@ -280,9 +280,9 @@ impl World {
         let now = self.bench.now();
         if lost {
             let trouble = Trouble::NoGateway(String::new());
-            self.bench.feed.not_appended(now, trouble, 0.5);
+            self.bench.feed.on_append_failed(now, trouble, 0.5);
         } else {
-            self.bench.feed.appended(now, 0);
+            self.bench.feed.on_appended(now, 0);
         }
     }
 
@@ -291,7 +291,7 @@ impl World {
         for _ in 0..600 {
             self.step(true);
         }
-        assert_eq!(self.bench.feed.standing(), Standing::Follows);
+        assert_eq!(self.bench.feed.standing(), FeedState::Follows);
         assert!(self.server.next().is_none());
         self.save();
         let since = self.since.unwrap();

@@ -79,7 +79,7 @@ impl World {
             })
             .collect();
         self.bench.pods(&shown);
-        self.bench.tails.settled(self.bench.now());
+        self.bench.tails.pod_list_complete(self.bench.now());
     }
 
     fn disturb(&mut self) {
@@ -117,7 +117,9 @@ impl World {
             let written = &self.pods[&log.container.pod];
             if written.gone {
                 let nothing = Unread::Nothing;
-                self.bench.tails.failed(now, &log.container, nothing, 0.5);
+                self.bench
+                    .tails
+                    .on_log_failed(now, &log.container, nothing, 0.5);
                 continue;
             }
             let back = usize::from(log.previous) + 1;
@@ -131,17 +133,19 @@ impl World {
         let mut ended = Vec::new();
         for (container, (start, at, follow)) in &mut self.open {
             let written = &self.pods[&container.pod];
-            let told = self.bench.tails.gathered.len();
+            let told = self.bench.tails.buffer.len();
             for _ in 0..self.random.random_range(0..4) {
                 if let Some(nanos) = written.starts[*start].get(*at) {
                     let line = format!("{} x", time(*nanos));
-                    self.bench.tails.line(now, container, &line.into(), false);
+                    self.bench
+                        .tails
+                        .on_line(now, container, &line.into(), false);
                     *at += 1;
                 }
             }
             let is_over = *start + 1 < written.starts.len() || !written.runs || !*follow;
             // A node that dies while it answers.
-            let has_new = self.bench.tails.gathered.len() > told;
+            let has_new = self.bench.tails.buffer.len() > told;
             let is_cut_short = !*follow && has_new && self.random.random_ratio(1, 10);
             if is_cut_short || is_over && *at == written.starts[*start].len() {
                 ended.push(container.clone());
@@ -149,7 +153,7 @@ impl World {
         }
         for container in ended {
             self.open.remove(&container);
-            self.bench.tails.ended(now, &container, 0.5);
+            self.bench.tails.on_log_ended(now, &container, 0.5);
         }
         // Connections that broke.
         let reads = self.bench.tails.tails.iter();
@@ -159,13 +163,15 @@ impl World {
             .filter(|container| !self.open.contains_key(container))
             .collect();
         for container in lost {
-            self.bench.tails.failed(now, &container, Unread::Lost, 0.5);
+            self.bench
+                .tails
+                .on_log_failed(now, &container, Unread::Lost, 0.5);
         }
     }
 
     fn append(&mut self, lost: bool) {
         let now = self.bench.now();
-        let Some(batch) = self.bench.tails.batch() else {
+        let Some(batch) = self.bench.tails.take_batch() else {
             return;
         };
         let taken = if lost {
@@ -176,10 +182,10 @@ impl World {
         self.journal.extend(batch.iter().take(taken).map(Line::id));
         if lost {
             let trouble = Trouble::NoGateway(String::new());
-            self.bench.tails.not_appended(now, trouble, 0.5);
+            self.bench.tails.on_append_failed(now, trouble, 0.5);
             self.open.clear();
         } else {
-            self.bench.tails.appended(now, 0);
+            self.bench.tails.on_appended(now, 0);
         }
         if self.random.random_ratio(1, 2) {
             self.saved = self.bench.tails.progress().clone();

@@ -40,7 +40,7 @@ pub struct Following {
 /// Position from which a source continues to read the changes of its objects. The journal has every change before
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum WatchPosition {
     /// Reading continues with the changes after this `resourceVersion`.
     After(Version),
     /// Reading continues with the next page of this list.
@@ -93,7 +93,7 @@ pub struct Gap {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Position in the changes of the followed objects from which to continue; `None`: nothing was read yet.
-    pub place: Option<Place>,
+    pub place: Option<WatchPosition>,
     /// Time at which all changes up to the position `place` had been read.
     pub time: Option<Millis>,
     /// Number of object versions that the source has sent to the journal.
@@ -122,7 +122,7 @@ impl Gap {
     }
 }
 
-impl Place {
+impl WatchPosition {
     /// Returns the newest `resourceVersion` that the source has seen. The API server must have reached it, unless
     /// it was restored to an earlier state.
     pub(crate) fn newest(&self) -> Version {
