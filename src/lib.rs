@@ -48,7 +48,14 @@ pub mod engine {
 }
 /// Acceptance of events: from the HTTP request to the journal, with the signature schemes.
 pub mod gateway {
+    pub use ::{judge, mapping_lints};
     pub use ::gateway::*;
+    #[doc(hidden)]
+    pub use ::mapping_lints as hopeless;
+    pub use endpoint::{
+        address, encoding::ACCEPTED as ACCEPTED_ENCODINGS, limits, prefer, problem, replay, routes,
+        tenant,
+    };
     pub use verify::{self, sign};
 }
 /// The journal that makes accepted events durable, its data types, and the protocol by which cores in other

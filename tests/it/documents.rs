@@ -292,7 +292,7 @@ fn every_reason_of_a_destination_is_explained() {
         "crates/controllers/src/destinations/report.rs",
         "crates/controllers/src/destinations/run.rs",
         "crates/controllers/src/destinations/status.rs",
-        "crates/gateway/src/send/request.rs",
+        "crates/outbound/src/request.rs",
     ] {
         let code = fs::read_to_string(root().join(file)).unwrap();
         found.extend(reason.captures_iter(&code).map(|one| one[1].to_owned()));

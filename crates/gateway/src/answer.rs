@@ -12,7 +12,7 @@ use http::{
 };
 use http_body_util::Full;
 
-use super::{
+use endpoint::{
     encoding,
     handshake::Greeting,
     problem::{self, Kind, Problem},

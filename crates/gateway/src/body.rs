@@ -15,9 +15,9 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::Body;
 
-use super::{
+use super::options::Limits;
+use endpoint::{
     limits::network_of,
-    options::Limits,
     problem::{Kind, Problem},
 };
 
@@ -233,7 +233,7 @@ where
         };
         length = length.saturating_add(data.len());
         if length > max {
-            return Err(too_large(max));
+            return Err(Problem::too_large(max));
         }
         if let Some(counted) = &mut memory {
             counted.grow(data.len())?;
@@ -263,10 +263,6 @@ where
 fn more(read: usize, next: usize, end: usize) -> usize {
     let left = end.saturating_sub(read);
     read.max(RESERVED).min(left).max(next)
-}
-
-pub(super) fn too_large(max: usize) -> Problem {
-    Kind::TooLarge.because(format!("the body has more than {max} bytes"))
 }
 
 #[cfg(test)]

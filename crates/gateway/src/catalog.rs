@@ -23,13 +23,13 @@ use k8s_openapi::jiff::Timestamp;
 
 pub use self::input::{Action, Found, Input, Listing, NamespaceRead, Settled, Unreadable};
 use self::{entry::Entry, key_objects::AllKeyObjects};
-use super::{
-    routes::{Spec, Table},
-    secrets::{Holder, SecretRead, WatchKey},
-    tenant::Tenant,
-};
+use super::secrets::{Holder, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::Allowance};
 use base::IngestorUid;
+use endpoint::{
+    routes::{Spec, Table},
+    tenant::Tenant,
+};
 use journal::SpecText;
 use verify::Place;
 

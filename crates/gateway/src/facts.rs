@@ -9,11 +9,9 @@ use std::{
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::{
-    limits::{Quota, TokenBucket},
-    refusals::{Book, RefusedRequest},
-};
+use super::refusals::{Book, RefusedRequest};
 use base::{IngestorUid, time::Clock};
+use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{Changes, Cursor, Since},
     facts::{FactSource, Facts, RefusedRequests},

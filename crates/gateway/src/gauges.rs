@@ -10,7 +10,8 @@ use prometheus::{
 };
 use tokio::sync::Semaphore;
 
-use super::{body::Budget, facts::FactTable, limits::Addresses};
+use super::{body::Budget, facts::FactTable};
+use endpoint::limits::Addresses;
 use ops::metrics::INGESTOR;
 
 #[derive(Debug)]

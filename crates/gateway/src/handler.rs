@@ -31,22 +31,24 @@ use uuid::Uuid;
 
 use super::{
     access::Sight,
-    address,
     answer::{Answer, Base, Connection, REQUEST_ID},
     body::{self, Budget, Payload},
     facts::FactTable,
     fetched::Fetched,
     framing::Framing,
-    handshake::{self, Greeting},
-    limits::Addresses,
     metrics::Metrics,
     options::Options,
-    problem::{Kind, Problem},
-    routes::{self, Route, Table},
     sender_score::{Outcome, SenderScore},
     sources::Sources,
 };
 use base::{tasks::Tasks, time::Clock};
+use endpoint::{
+    address,
+    handshake::{self, Greeting},
+    limits::Addresses,
+    problem::{Kind, Problem},
+    routes::{self, Route, Table},
+};
 use journal::port::{Letters, Log};
 use ops::{ready::Readiness, recent::Recent, telemetry::context};
 

@@ -15,48 +15,30 @@
 
 mod access;
 mod activity;
-pub mod address;
 mod answer;
 mod body;
 pub mod catalog;
 mod connection;
 mod control;
-mod encoding;
 mod facts;
 mod fetched;
 mod frames;
 mod framing;
 mod gauges;
 mod handler;
-mod handshake;
-pub mod judge;
-pub mod limits;
 mod listener;
-pub mod mapping_lints;
-mod media;
 mod metrics;
 pub mod options;
-pub mod prefer;
-pub mod problem;
 mod refusals;
 mod remainder;
-pub mod replay;
-pub mod routes;
 pub mod secrets;
-mod send;
 mod sender_score;
 mod serving;
 mod slow_lane;
 mod sources;
-pub mod tenant;
 pub mod tls;
 mod watch;
 mod watched_socket;
-
-/// Name of [`mapping_lints`] in earlier releases.
-pub use mapping_lints as hopeless;
-
-pub use encoding::ACCEPTED as ACCEPTED_ENCODINGS;
 
 use core::net::SocketAddr;
 use std::{fmt, io, sync::Arc, time::Duration};
@@ -80,18 +62,20 @@ use self::{
     fetched::Fetched,
     gauges::{Levels, Refusing},
     handler::{Shared, region::KnownRegions},
-    limits::{Addresses, Quota},
     listener::{Host, Listener},
     metrics::Metrics,
-    routes::Table,
-    send::Out,
     slow_lane::SlowLane,
     sources::Sources,
     tls::Certificates,
 };
 use base::{tasks::Tasks, time::Clock};
+use endpoint::{
+    limits::{Addresses, Quota},
+    routes::Table,
+};
 use journal::{Journal, Parts, facts::FactSource, outgoing::Sender};
 use ops::ready::{Gate, Readiness};
+use outbound::Outbound;
 use region::{Regions, Taker};
 use remote::limit::SourceLimit;
 
@@ -165,7 +149,7 @@ pub struct Handle {
     gate: Gate,
     ended: channel::Receiver<bool>,
     abort: CancellationToken,
-    out: Out,
+    out: Outbound,
 }
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
@@ -300,7 +284,7 @@ impl Gateway {
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| own_url(address, certificates.is_some()));
         let (gate, access) = (with.readiness.gate(GATE), with.readiness.gate(ACCESS));
-        let out = Out::new(
+        let out = Outbound::new(
             with.client.clone(),
             Arc::clone(&with.clock),
             with.tasks.clone(),

@@ -14,16 +14,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    address,
     connection::{self, Peer},
     handler::Shared,
-    limits::network_of,
     options::Options,
     sender_score::SenderScore,
     serving::{Serving, Socket},
     slow_lane::SlowLane,
     tls::Certificates,
 };
+use endpoint::{address, limits::network_of};
 
 /// Wait before the next connection is accepted if the kernel has no file descriptors or memory for it. Some
 /// connections must close first.

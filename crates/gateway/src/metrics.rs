@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use prometheus::{Histogram, IntCounter, IntGauge, Registry};
 
-use super::problem::Kind;
+use endpoint::problem::Kind;
 use ops::metrics::{Registrar, STEP_BUCKETS};
 use verify::Rejected;
 

@@ -6,9 +6,9 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use http::HeaderName;
 use ipnet::IpNet;
 
-use super::limits::Quota;
 use api::tenant::{self, Allowance};
 use config::bounds;
+use endpoint::limits::Quota;
 
 #[derive(Clone, Debug)]
 pub struct Options {

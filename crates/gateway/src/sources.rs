@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::tenant::Tenant;
 use base::{IngestorUid, time::Clock};
+use endpoint::tenant::Tenant;
 use parking_lot::RwLock;
 use remote::limit::SourceLimit;
 

@@ -16,7 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(super) use self::linger::{LINGER, LINGER_SILENCE};
 use self::{linger::Linger, refusal::own_refusal};
-use super::{activity::Activity, frames::Frames, problem::Kind};
+use super::{activity::Activity, frames::Frames};
+use endpoint::problem::Kind;
 
 /// Function that is called when the HTTP library refuses a request by itself. This happens at most once per
 /// connection, because the connection then ends.

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
-use gateway::{
-    ACCEPTED_ENCODINGS,
-    options::Limits,
+use endpoint::{
+    encoding::ACCEPTED as ACCEPTED_ENCODINGS,
     problem::{CONTRACT_VERSION, Kind, MEDIA_TYPE},
     replay::MAX_KEY,
 };
+use gateway::options::Limits;
 
 /// Returns the `OpenAPI` document of a gateway, with the limits that apply without any configuration.
 #[must_use]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  capture ──▶ Captured ──┐
-//!  file or cluster ──▶ Ingestor, keys ──▶ gateway::judge ──▶ steps ──▶ report
+//!  file or cluster ──▶ Ingestor, keys ──▶ judge ──▶ steps ──▶ report
 //!                                              └─ a signature that doesn't fit ─▶ causes
 //! ```
 
@@ -26,7 +26,7 @@ use self::{
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach, request};
-use gateway::{judge, routes::Endpoint};
+use endpoint::routes::Endpoint;
 use verify::{Place, Request, SecretBytes, Unusable, Verifier};
 
 /// Environment variable that may hold the secret for verifying a request: other users of the machine see flags, but

@@ -8,14 +8,7 @@ use std::sync::{
 use k8s_openapi::jiff::Timestamp;
 
 use super::{Found, Name, claim_of, key_objects::AllKeyObjects, name_of, spec_of};
-use crate::{
-    limits::{Quota, TokenBucket},
-    mapping_lints,
-    problem::Kind,
-    routes::{self, Absent, Copies, Endpoint, InvalidEndpoint, Route, Spec, State},
-    secrets::{Holder, SecretRead},
-    tenant::Tenant,
-};
+use crate::secrets::{Holder, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
     condition::Reason,
@@ -23,6 +16,12 @@ use api::{
 };
 use base::{IngestorUid, SpecDigest};
 use decide::pipeline::Compiled;
+use endpoint::{
+    limits::{Quota, TokenBucket},
+    problem::Kind,
+    routes::{self, Absent, Copies, Endpoint, InvalidEndpoint, Route, Spec, State},
+    tenant::Tenant,
+};
 use journal::facts::{Facts, MAY_READ, Refusal, SecretState, Unused};
 use verify::{Descriptor, Place, Source, Unusable, Verifier};
 

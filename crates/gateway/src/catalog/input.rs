@@ -6,13 +6,10 @@ use std::{
 };
 
 use super::Name;
-use crate::{
-    routes::Table,
-    secrets::{Holder, SecretRead, WatchKey},
-    tenant::Tenant,
-};
+use crate::secrets::{Holder, SecretRead, WatchKey};
 use api::{Ingestor, tenant::Allowance};
 use base::{IngestorUid, SpecDigest};
+use endpoint::{routes::Table, tenant::Tenant};
 use journal::{SpecText, facts::Facts};
 
 /// Input of the gateway's catalog of Ingestors: a change that a Kubernetes watch has reported, or an answer of the

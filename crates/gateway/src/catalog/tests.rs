@@ -8,8 +8,8 @@ use secrecy::SecretSlice;
 use serde_json::json;
 
 use super::*;
-use crate::{problem::Kind, routes::State};
 use base::SpecDigest;
+use endpoint::{problem::Kind, routes::State};
 use journal::facts::{Facts, Refusal, SecretState};
 
 fn ingestor(name: &str, created: &str, patch: &serde_json::Value) -> Ingestor {

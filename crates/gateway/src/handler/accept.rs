@@ -21,13 +21,15 @@ use super::{
 use crate::{
     answer::{Answer, Reads},
     body::{BodyMemory, Payload},
+};
+use base::{Millis, PayloadDigest, RecordId};
+use decide::body;
+use endpoint::{
     encoding, media, prefer,
     problem::{Kind, Problem},
     replay,
     routes::{Route, State, location},
 };
-use base::{Millis, PayloadDigest, RecordId};
-use decide::body;
 use journal::{AppendError, End};
 use ops::telemetry::context;
 use verify::{Accepted, Refused, Rejected, Request};

@@ -19,10 +19,9 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body;
 
 use super::{Origin, Refusal, Shared, keys::certificates};
-use crate::{
-    address, body, encoding,
-    framing::Framing,
-    media,
+use crate::framing::Framing;
+use endpoint::{
+    address, encoding, media,
     problem::{Kind, Problem},
     routes::{Route, State},
 };
@@ -141,7 +140,7 @@ impl Shared {
             usize::try_from(length).is_ok_and(|length| length > max)
                 || usize::try_from(length).is_err()
         }) {
-            return Err(body::too_large(max));
+            return Err(Problem::too_large(max));
         }
         Ok(())
     }

@@ -16,15 +16,14 @@ use http::{HeaderMap, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
 use super::Shared;
-use crate::{
-    answer::Reads,
-    body::BodyMemory,
+use crate::{answer::Reads, body::BodyMemory};
+use base::{Event, Key, LetterId, Millis, Origin, PayloadDigest, Record, RecordId, SpecDigest};
+use endpoint::{
     media,
     problem::Kind,
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
-use base::{Event, Key, LetterId, Millis, Origin, PayloadDigest, Record, RecordId, SpecDigest};
 use journal::{AppendError, Appended, Seen, port::owned};
 use ops::{admin::events::replay_event, recent::Kept};
 

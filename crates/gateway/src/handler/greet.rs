@@ -1,4 +1,4 @@
-//! Answers the validation requests of webhook providers, which are no events: see [`crate::handshake`].
+//! Answers the validation requests of webhook providers, which are no events: see [`endpoint::handshake`].
 
 use core::net::IpAddr;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::request::Parts;
 
 use super::{Origin, Pending, Refusal, Shared, checks::framing};
-use crate::{
+use endpoint::{
     handshake::{self, Greeting},
     routes::{Route, State},
 };

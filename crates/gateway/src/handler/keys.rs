@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use tracing::{info, warn};
 
 use super::{Pending, Shared};
-use crate::{
+use endpoint::{
     address,
     handshake::Greeting,
     problem::{Kind, Problem},

@@ -11,14 +11,14 @@ use super::{
     Shared,
     deliver::{Delivered, Verified},
 };
-use crate::{
-    answer::{Answer, Reads},
+use crate::answer::{Answer, Reads};
+use api::ingestor::Placement;
+use base::{Event, PayloadDigest};
+use endpoint::{
     problem::{Kind, Problem},
     replay::{self, Changed},
     routes::{Route, Spec, State},
 };
-use api::ingestor::Placement;
-use base::{Event, PayloadDigest};
 use journal::{AppendError, port::owned};
 use region::{Handed, Outcome, Placed, Regions, Standing, Taker};
 

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::problem::{Kind, MEDIA_TYPE};
+use endpoint::problem::{Kind, MEDIA_TYPE};
 
 /// Returns the problem document for a refusal that the HTTP library has written by itself. Such a refusal has a 4xx
 /// status line, and lacks the request id that every response of the gateway has.

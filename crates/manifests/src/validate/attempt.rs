@@ -20,10 +20,8 @@ use decide::{
     pipeline::{Compiled, Verdict},
 };
 use delivery::{Choice, Item, Rules, formats};
-use gateway::{
-    judge::{self, Headers},
-    routes::Endpoint,
-};
+use endpoint::routes::Endpoint;
+use judge::Headers;
 use remedy::rules::Rule;
 
 /// Captured request or objects on which documents are tried.

@@ -23,7 +23,7 @@ use api::{
 };
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
 use decide::{pipeline::Compiled, vocabulary};
-use gateway::{mapping_lints, routes::Endpoint};
+use endpoint::routes::Endpoint;
 use verify::{Descriptor, SecretBytes, Several};
 
 /// Severity of a complaint about an object.

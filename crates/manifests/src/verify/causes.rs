@@ -10,7 +10,7 @@ use super::{
     verifier,
 };
 use api::ingestor::Auth;
-use gateway::judge::signed;
+use judge::signed;
 use verify::{Bad, Place, Rejected, Request, SecretBytes, Verifier};
 
 /// Everything with which a request is verified, to find out why its signature doesn't fit.

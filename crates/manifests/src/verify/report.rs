@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use super::causes::Cause;
 use command::output::printable;
-use gateway::{judge::Step, problem::Kind};
+use endpoint::problem::Kind;
+use judge::Step;
 
 /// Result of verifying a captured request.
 #[derive(Clone, Debug, Serialize)]

@@ -4,7 +4,7 @@
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::*;
-use crate::routes::Route;
+use endpoint::routes::Route;
 
 /// Creates a random message to the catalog (the gateway's view of all Ingestors), such as that a Secret has
 /// changed. It uses one of a few names, so that messages often affect the same objects.

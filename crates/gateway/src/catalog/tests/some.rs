@@ -3,7 +3,7 @@
 use http::HeaderMap;
 
 use super::*;
-use crate::routes::Route;
+use endpoint::routes::Route;
 
 fn other() -> Name {
     ("team".to_owned(), "other".to_owned())

@@ -380,6 +380,12 @@ impl Kind {
 }
 
 impl Problem {
+    /// Creates the refusal of a body that has more than `max` bytes.
+    #[must_use]
+    pub fn too_large(max: usize) -> Self {
+        Kind::TooLarge.because(format!("the body has more than {max} bytes"))
+    }
+
     /// Creates the refusal of a request that no entry of `auth` accepts. The sender learns the reason only if its
     /// header `X-Zen-Contract-Version` or `X-Request-Id` is wrong, or if a valid signature is for another tenant.
     #[must_use]

@@ -1,17 +1,19 @@
 //! Finds fields of valid Ingestors that can't work: expressions that read something that no event has, and settings
 //! that contradict each other.
 
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
 mod constants;
 mod senders;
 
 use cel::{Lookup, Program, Scope, Variable};
 use decide::{media, vocabulary};
 
-use super::routes::Endpoint;
 use api::{
     Ingestor,
     ingestor::{Field, Inside, Normalize},
 };
+use endpoint::routes::Endpoint;
 
 /// Field of a valid Ingestor that can't work as it is written, such as an expression that reads a missing header.
 #[derive(Clone, Debug, PartialEq, Eq)]

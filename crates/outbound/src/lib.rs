@@ -3,6 +3,8 @@
 //! A core says which Observations, and the gateway finds out where to and in which form. So a core reads no
 //! Secret, and can name no address.
 
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
 mod memory;
 mod rate_limit;
 mod redact;
@@ -16,8 +18,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::delivery::{Counts, Digest, Item, answer::Verdict, answer::verdict, formats::Style};
 use bytes::Bytes;
+use delivery::{Counts, Digest, Item, answer::Verdict, answer::verdict, formats::Style};
 use fetch::{Bounds, Guard, KeepAlive};
 use futures::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, Response, header};
@@ -73,7 +75,7 @@ const fn v4(address: Ipv4Addr, prefix: u8) -> IpNet {
 
 /// Sends Observations to the receivers of Destinations, each message in a task of its own.
 #[derive(Clone)]
-pub(super) struct Out(Arc<Inner>);
+pub struct Outbound(Arc<Inner>);
 
 struct Inner {
     client: Client,
@@ -100,13 +102,13 @@ struct ReceiverState {
     connection: KeepAlive,
 }
 
-impl fmt::Debug for Out {
+impl fmt::Debug for Outbound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Out").finish_non_exhaustive()
+        f.debug_struct("Outbound").finish_non_exhaustive()
     }
 }
 
-impl Sender for Out {
+impl Sender for Outbound {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let known = self.0.known(&sending.destination);
         let inner = Arc::clone(&self.0);
@@ -126,8 +128,8 @@ impl Sender for Out {
     }
 }
 
-impl Out {
-    pub(super) fn new(
+impl Outbound {
+    pub fn new(
         client: Client,
         clock: Arc<dyn Clock>,
         tasks: Tasks,

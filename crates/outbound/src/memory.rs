@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::delivery::Item;
+use delivery::Item;
 use uuid::Uuid;
 
 use super::request::hashed;

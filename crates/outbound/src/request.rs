@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use ::delivery::{
+use bytes::Bytes;
+use delivery::{
     Digest, Item, Rules,
     formats::{self, Style},
 };
-use bytes::Bytes;
 use http::{Method, Request, Uri, header::CONTENT_TYPE};
 use http_body_util::Full;
 use ipnet::IpNet;

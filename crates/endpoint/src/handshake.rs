@@ -24,15 +24,15 @@ const JSON: &str = "application/json";
 
 /// Response to a provider's validation request. Its status is 200.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Greeting {
-    pub(super) content_type: &'static str,
-    pub(super) body: String,
+pub struct Greeting {
+    pub content_type: &'static str,
+    pub body: String,
     /// Headers of this response in addition to those that every response has.
-    pub(super) headers: Vec<(HeaderName, String)>,
+    pub headers: Vec<(HeaderName, String)>,
 }
 
 impl Greeting {
-    pub(super) fn text(body: &str) -> Self {
+    pub fn text(body: &str) -> Self {
         Self {
             content_type: TEXT,
             body: body.to_owned(),
@@ -66,15 +66,15 @@ impl Greeting {
 
 /// Habits of a webhook provider that decide how its events are answered, and how repeated ones are recognized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Habits {
+pub struct Habits {
     /// Whether the provider treats a 202 as a failure and sends the event again.
-    pub(super) wants_200: bool,
+    pub wants_200: bool,
     /// Whether the provider puts an id or a time into each event's body, and none into a header. Two requests with
     /// equal bodies are then the same delivery.
-    pub(super) names_in_body: bool,
+    pub names_in_body: bool,
 }
 
-pub(super) const fn habits(of: Handshake) -> Habits {
+pub const fn habits(of: Handshake) -> Habits {
     Habits {
         wants_200: matches!(of, Handshake::Meta | Handshake::Okta | Handshake::Zoom),
         // Two changes of one object may look the same to Microsoft Graph.
@@ -86,7 +86,7 @@ pub(super) const fn habits(of: Handshake) -> Habits {
 }
 
 /// Returns whether the sender repeats a request only after a 5xx. After a 429 or a 408, it would drop the event.
-pub(super) fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
+pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
     // Amazon SNS, and Bitbucket Cloud: Data Center has no such header, and repeats nothing.
     let senders = ["x-amz-sns-message-type", "x-hook-uuid"];
     handshake == Some(Handshake::Okta) || senders.iter().any(|name| headers.contains_key(*name))
@@ -94,7 +94,7 @@ pub(super) fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bo
 
 /// Answers a provider's validation request that comes without a signature. `rate` is the endpoint's rate limit,
 /// which the answer may name.
-pub(super) fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
+pub fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
     let query = || body::pairs(head.uri.query().unwrap_or_default()).unwrap_or_default();
     let asked = |name: &str| {
         let found = query().into_iter().find(|(known, _)| known == name);
@@ -142,14 +142,14 @@ pub(super) fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> O
 
 /// Returns whether Azure Event Grid sends this request to validate the endpoint. Such a request needs no signature:
 /// Azure documents the credentials of its events, but none for this request.
-pub(super) fn asks_unsigned(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
+pub fn asks_unsigned(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
     handshake == Some(Handshake::EventGrid)
         && text(headers, "aeg-event-type") == Some("SubscriptionValidation")
 }
 
 /// A provider's validation request that comes in a body, before the provider sends events.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Question {
+pub enum Question {
     /// Slack expects its challenge back in the response.
     Slack(String),
     /// Zoom expects its token back, and the token's HMAC under the key that Zoom shares with the endpoint.
@@ -161,7 +161,7 @@ pub(super) enum Question {
 }
 
 /// Returns the provider's validation request that a body contains. `None`: the request is an event.
-pub(super) fn question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
+pub fn question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
     match handshake {
         Handshake::Slack => {
             let asked: SlackQuestion = serde_json::from_slice(small(body)?).ok()?;
@@ -194,7 +194,7 @@ pub(super) fn question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -
 
 impl Question {
     /// Returns the response to a validation request that needs no signature.
-    pub(super) fn open_answer(&self) -> Option<Greeting> {
+    pub fn open_answer(&self) -> Option<Greeting> {
         let Self::EventGrid(code) = self else {
             return None;
         };
@@ -203,7 +203,7 @@ impl Question {
 
     /// Returns the response to a signed request by which a provider tests the endpoint. `None`: the response must
     /// be signed, too, and no entry of `auth` can do that.
-    pub(super) fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<Greeting> {
+    pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<Greeting> {
         match self {
             Self::Ping => Some(Greeting::text("")),
             Self::EventGrid(_) => self.open_answer(),

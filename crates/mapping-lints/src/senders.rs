@@ -3,8 +3,8 @@
 use http::{Method, StatusCode};
 
 use super::Finding;
-use crate::routes::Endpoint;
 use api::ingestor::{Auth, Handshake};
+use endpoint::routes::Endpoint;
 use verify::{Descriptor, Provider, SCHEMES};
 
 /// Headers that can't identify a delivery, because they name the hook, shop or repository and so are the same in

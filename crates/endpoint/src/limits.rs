@@ -294,7 +294,7 @@ impl Addresses {
 
 /// Returns the network that counts as one client: an IPv4 address, or the /64 network of an IPv6 address, which
 /// belongs to one host.
-pub(super) fn network_of(address: IpAddr) -> IpAddr {
+pub fn network_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => {
             let bits = v6.to_bits() & (u128::MAX << 64);

@@ -18,7 +18,7 @@ const JSON: &str = "application/json";
 const QUOTED: usize = 60;
 
 /// Checks that the endpoint accepts the request's media type.
-pub(super) fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
+pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
     if media_type(headers).is_some_and(|content_type| endpoint.accepts(content_type)) {
         return Ok(());
     }
@@ -33,7 +33,7 @@ pub(super) fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Prob
 }
 
 /// Returns the request's `Content-Type`. Some senders write it twice, which is harmless if both name the same type.
-pub(super) fn media_type(headers: &HeaderMap) -> Option<&str> {
+pub fn media_type(headers: &HeaderMap) -> Option<&str> {
     let values = headers.get_all(CONTENT_TYPE).iter();
     let mut values = values.filter(|value| !names_none(value));
     let Some(first) = values.next() else {
@@ -52,7 +52,7 @@ pub(super) fn media_type(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Returns the media type that is assumed if a request names none. Such senders, Argo CD among them, send JSON.
-pub(super) fn assumed(headers: &HeaderMap) -> Option<&'static str> {
+pub fn assumed(headers: &HeaderMap) -> Option<&'static str> {
     let mut values = headers.get_all(CONTENT_TYPE).iter();
     values.all(names_none).then_some(JSON)
 }

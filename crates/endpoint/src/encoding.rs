@@ -20,7 +20,7 @@ const WINDOW: u64 = 8 * 1_024 * 1_024;
 
 /// Compression of a request's body, as `Content-Encoding` names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Coding {
+pub enum Coding {
     Gzip,
     Zstd,
     Deflate,
@@ -31,7 +31,7 @@ pub(super) enum Coding {
 ///
 /// # Errors
 /// The header names an unsupported compression, or several compressions (415).
-pub(super) fn declared(headers: &HeaderMap) -> Result<Option<Coding>, Problem> {
+pub fn declared(headers: &HeaderMap) -> Result<Option<Coding>, Problem> {
     let mut found = None;
     let values = headers.get_all(CONTENT_ENCODING).iter();
     for name in values.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')) {
@@ -59,7 +59,7 @@ fn unsupported() -> Problem {
 impl Coding {
     /// Returns whether a request's body begins like data in this compression. It doesn't if a proxy has unpacked
     /// the body and left the `Content-Encoding` header.
-    pub(super) fn is_in(self, body: &[u8]) -> bool {
+    pub fn is_in(self, body: &[u8]) -> bool {
         match self {
             Self::Gzip => body.starts_with(&[0x1f, 0x8b]),
             Self::Zstd => {
@@ -80,7 +80,7 @@ impl Coding {
     /// # Errors
     /// The unpacked body would have more than `max` bytes (413), the body can't be unpacked (400), or `room`
     /// refuses the memory.
-    pub(super) fn unpack(
+    pub fn unpack(
         self,
         body: &[u8],
         max: usize,

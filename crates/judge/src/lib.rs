@@ -3,6 +3,8 @@
 //! A gateway stops at the first check that a request fails. Here each is made, so that all that has to be
 //! mended is told at once.
 
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
 use http::{
     HeaderName,
     header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE},
@@ -10,13 +12,13 @@ use http::{
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use super::{
-    body, encoding, media,
+use base::{IngestorUid, PayloadDigest};
+use endpoint::{
+    encoding, media,
     problem::{Kind, Problem},
     replay,
     routes::Endpoint,
 };
-use base::{IngestorUid, PayloadDigest};
 use verify::{Accepted, Refused, Rejected, Request, Verifier};
 
 /// Names and values of an event's headers.
@@ -145,7 +147,7 @@ fn method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem>
 fn size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
     let (bytes, max) = (request.body.len(), endpoint.max_body);
     if bytes > max {
-        let problem = body::too_large(max);
+        let problem = Problem::too_large(max);
         return Err(problem.inside(format!("it has {bytes} bytes, and maxBodyBytes is {max}")));
     }
     Ok(format!("{bytes} of {max} bytes"))

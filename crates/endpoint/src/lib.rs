@@ -1,0 +1,15 @@
+//! The rules of a webhook endpoint: which requests it accepts, how many, which of them are repeated deliveries, and
+//! how it refuses the others. Does no I/O: gateways apply the rules to sockets, and commands to files.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod address;
+pub mod encoding;
+pub mod handshake;
+pub mod limits;
+pub mod media;
+pub mod prefer;
+pub mod problem;
+pub mod replay;
+pub mod routes;
+pub mod tenant;
