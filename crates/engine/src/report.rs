@@ -283,8 +283,7 @@ impl Reporter {
         events(&metrics.backlog, backlog);
         events(&metrics.due, backlog.saturating_sub(idle.sum()));
         let wall = self.shared.clock.now();
-        let late = standing.front.map_or(0, |at| wall.0.saturating_sub(at.0));
-        metrics.late(u64::try_from(late).map_or(Duration::ZERO, Duration::from_millis));
+        metrics.late(standing.front.map_or(Duration::ZERO, |at| wall.since(at)));
         set(&metrics.held, standing.held);
         set(&metrics.active, self.shared.slots.len());
         set(&metrics.width, self.shared.limiter.width());

@@ -277,8 +277,7 @@ impl Writer {
     }
 
     fn visible(&self, work: &Work) {
-        let millis = self.clock.now().0.saturating_sub(work.accepted_at.0);
-        let after = Duration::from_millis(u64::try_from(millis).unwrap_or(0));
+        let after = self.clock.now().since(work.accepted_at);
         self.metrics.visible(after);
     }
 

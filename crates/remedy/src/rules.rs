@@ -14,7 +14,7 @@ use cel::{Budget, Program, Scope, Value, Variable};
 use delivery::event;
 use serde_json::Map;
 
-use crate::steps::{later, time};
+use crate::steps::time;
 
 /// After a remediation has ended, its `RemediationRule` creates no other one for the same target for this long.
 const PAUSE: Duration = Duration::from_mins(10);
@@ -243,12 +243,12 @@ pub fn has_room<'a>(
         let phase = status.and_then(|status| status.phase);
         let is_open = matches!(phase, None | Some(Phase::Proposed | Phase::Running));
         let ended = time(status.and_then(|status| status.ended_at.as_ref()));
-        let is_recent = ended.is_some_and(|ended| later(ended, PAUSE) > now);
+        let is_recent = ended.is_some_and(|ended| ended.plus(PAUSE) > now);
         if one.spec.target == *target && (is_open || is_recent) {
             return false;
         }
         // Those that end before they begin, since their target is gone, would have no limit.
-        let is_vain = ended.is_some_and(|ended| later(ended, HOUR) > now)
+        let is_vain = ended.is_some_and(|ended| ended.plus(HOUR) > now)
             && status.is_some_and(|status| status.began_at.is_none());
         unfinished += usize::from(is_open || is_vain);
     }
@@ -279,7 +279,7 @@ pub fn begins_alone<'a>(
         let begun = ours.filter(|one| {
             let status = one.status.as_ref().filter(|it| it.approved_by.is_none());
             let began = time(status.and_then(|status| status.began_at.as_ref()));
-            began.is_some_and(|began| later(began, within) > now) && is_it(one)
+            began.is_some_and(|began| began.plus(within) > now) && is_it(one)
         });
         begun.count()
     };

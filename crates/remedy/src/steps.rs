@@ -55,12 +55,12 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let decision = approval.filter(|_| is_new).map(|one| one.decision);
     let by = |at: Option<&String>, after: Duration, step: Step| {
         let at = time(at).unwrap_or(now);
-        let due = later(at, after);
+        let due = at.plus(after);
         if due <= now { step } else { Step::Wait(due) }
     };
     let made = remediation.metadata.creation_timestamp.as_ref();
     let made = made.map_or(now, |at| Millis(at.0.as_millisecond()));
-    let is_over = |at: Millis| later(at, EXPIRES) <= now;
+    let is_over = |at: Millis| at.plus(EXPIRES) <= now;
     let is_old = |at: Option<&String>| time(at).is_some_and(is_over);
     match (status.phase, decision) {
         // Nobody watches what a rule has made, and people are told of what fails.
@@ -69,7 +69,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         (None, _) => Step::Propose,
         (Some(Phase::Proposed), Some(Decision::Approve)) => {
             let proposed = time(status.proposed_at.as_ref());
-            if proposed.is_some_and(|at| later(at, BEGINS) <= now) {
+            if proposed.is_some_and(|at| at.plus(BEGINS) <= now) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Begin
@@ -163,13 +163,6 @@ pub fn time(text: Option<&String>) -> Option<Millis> {
     Some(Millis(at.as_millisecond()))
 }
 
-/// Returns the time `at` plus `after`.
-#[must_use]
-pub fn later(at: Millis, after: Duration) -> Millis {
-    let after = i64::try_from(after.as_millis()).unwrap_or(i64::MAX);
-    Millis(at.0.saturating_add(after))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -202,7 +195,7 @@ mod tests {
     #[test]
     fn a_decision_is_carried_out_once_and_in_its_phase() {
         let proposed = json!({ "phase": "Proposed", "proposedAt": "2026-01-01T00:00:00Z" });
-        let waits = Step::Wait(later(NOW, EXPIRES));
+        let waits = Step::Wait(NOW.plus(EXPIRES));
         assert_eq!(step(json!({}), Some("Approve")), Step::Propose);
         assert_eq!(step(proposed.clone(), None), waits);
         assert_eq!(step(proposed.clone(), Some("Approve")), Step::Begin);

@@ -15,7 +15,7 @@ use ops::kube::{
 };
 use remedy::{
     Refusal,
-    steps::{Step, later, next, reason_to_wait, why_ended},
+    steps::{Step, next, reason_to_wait, why_ended},
 };
 use resources::{
     status::{Target, replace},
@@ -111,19 +111,16 @@ impl NamespaceRemediations {
                 break;
             };
             let now = self.now();
-            let left = |until: Millis| {
-                Duration::from_millis(u64::try_from(until.0.saturating_sub(now.0)).unwrap_or(0))
-            };
             let version = one.metadata.resource_version.clone();
             if let Some((of, until)) = self.blocked.get(name)
                 && *of == version
                 && *until > now
             {
-                return Ok(left(*until));
+                return Ok(until.since(now));
             }
             let step = next(one, now);
             if let Step::Wait(until) = step {
-                return Ok(left(until));
+                return Ok(until.since(now));
             }
             let done = match self.step(one, step).await {
                 Ok(done) => done,
@@ -137,7 +134,7 @@ impl NamespaceRemediations {
                     self.all.remove(name);
                 }
                 StepOutcome::Again(wait) => {
-                    let until = later(self.now(), wait);
+                    let until = self.now().plus(wait);
                     self.blocked.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }

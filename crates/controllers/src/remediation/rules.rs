@@ -33,10 +33,7 @@ use ops::kube::{
     call::{self, Call},
     failure::{Failure, Verb},
 };
-use remedy::{
-    rules::{self, Rule},
-    steps::later,
-};
+use remedy::rules::{self, Rule};
 use resources::{
     objects::Objects,
     status::{Target, replace_or_get},
@@ -227,7 +224,7 @@ impl RuleLoop {
         let meta = &observation.metadata;
         let made = meta.creation_timestamp.as_ref()?.0;
         let own = self.stored.metadata.creation_timestamp.as_ref()?.0;
-        let is_old = later(Millis(made.as_millisecond()), MAX_AGE) < self.context.now().wall;
+        let is_old = Millis(made.as_millisecond()).plus(MAX_AGE) < self.context.now().wall;
         // One that has waited too long for its Job is counted.
         if made < own || is_old && self.stored.spec.action.run.is_none() {
             return None;

@@ -19,7 +19,7 @@ use ops::kube::call;
 use remedy::{
     Refusal, hidden, plan,
     rules::begins_alone,
-    steps::{BY_RULE, is_busy, later, reason_to_wait},
+    steps::{BY_RULE, is_busy, reason_to_wait},
     verify,
 };
 
@@ -216,7 +216,7 @@ impl NamespaceRemediations {
         let within = within.unwrap_or(WITHIN);
         let changed = one.status.as_ref().and_then(|it| it.changed_at.as_ref());
         let changed = remedy::steps::time(changed).unwrap_or_default();
-        if later(changed, within) > self.now() {
+        if changed.plus(within) > self.now() {
             return Ok(StepOutcome::Again(VERIFY_EVERY));
         }
         let error = helped.err().map(|error| format!(": {error}"));

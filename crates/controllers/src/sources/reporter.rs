@@ -225,9 +225,8 @@ impl Reporter {
 
 /// Returns the monotonic instant of an earlier wall-clock time.
 fn instant_of(now: Now, at: Millis) -> Instant {
-    let ago = u64::try_from(now.wall.0.saturating_sub(at.0)).unwrap_or_default();
-    let moment = now.instant.checked_sub(Duration::from_millis(ago));
-    moment.unwrap_or(now.instant)
+    let instant = now.instant.checked_sub(now.wall.since(at));
+    instant.unwrap_or(now.instant)
 }
 
 impl Drop for Reporter {

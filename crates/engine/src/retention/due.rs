@@ -1,13 +1,12 @@
 //! Decides whether an Observation's TTL has expired, and whether a journal may still need the Observation. It does
 //! no I/O.
 
-use k8s_openapi::jiff::Timestamp;
-
 use api::{
     annotations::{INGESTOR_UID, RECORD, WINDOW_END},
     observation::Applied,
 };
 use base::{LogId, Millis, Position, RecordId};
+use controllers::conditions::parse_time;
 use resources::observations::Aging;
 
 /// Time after the end of an Observation's deduplication window, in milliseconds, from which no journal gets an
@@ -53,7 +52,7 @@ pub fn due(object: &Aging, now: Millis) -> Due {
     if window_is_open(object, now) {
         return Due::No;
     }
-    let before = annotation(object, WINDOW_END).and_then(time);
+    let before = annotation(object, WINDOW_END).and_then(parse_time);
     let record = annotation(object, RECORD).and_then(record);
     match (annotation(object, INGESTOR_UID), record) {
         (Some(ingestor), Some(record)) => Due::Unless {
@@ -70,7 +69,7 @@ pub fn due(object: &Aging, now: Millis) -> Due {
 /// Returns whether events may still be counted in an Observation.
 #[must_use]
 pub fn window_is_open(object: &Aging, now: Millis) -> bool {
-    let end = annotation(object, WINDOW_END).and_then(time);
+    let end = annotation(object, WINDOW_END).and_then(parse_time);
     end.is_some_and(|end| now.0 < end.0.saturating_add(SETTLING_MS))
 }
 
@@ -97,11 +96,6 @@ fn logs(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
     let counted = applied.iter().filter_map(|one| log(&one.log));
     let others = counted.filter(|log| *log != record.log);
     [record.log].into_iter().chain(others).collect()
-}
-
-fn time(text: &str) -> Option<Millis> {
-    let time: Timestamp = text.parse().ok()?;
-    Some(Millis(time.as_millisecond()))
 }
 
 #[cfg(test)]

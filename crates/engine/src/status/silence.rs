@@ -57,9 +57,8 @@ pub(crate) fn silence_lasts(
     let after = expected_every(ingestor)?;
     let silent = condition(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
-    let left = overdue_at(since, after).0.saturating_sub(now.0);
-    let left = u64::try_from(left).ok().filter(|left| *left > 0);
-    Some(left.map_or(LOOK_AGAIN, Duration::from_millis))
+    let left = overdue_at(since, after).since(now);
+    Some(if left.is_zero() { LOOK_AGAIN } else { left })
 }
 
 /// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
@@ -120,13 +119,8 @@ fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
 
 /// Returns when an event is overdue. Times in a status are rounded down to the second.
 fn overdue_at(since: Timestamp, after: Duration) -> Millis {
-    let after = i64::try_from(after.as_millis()).unwrap_or(i64::MAX);
-    Millis(
-        since
-            .as_millisecond()
-            .saturating_add(after)
-            .saturating_add(1_000),
-    )
+    let due = Millis(since.as_millisecond()).plus(after);
+    due.plus(Duration::from_secs(1))
 }
 
 #[cfg(test)]

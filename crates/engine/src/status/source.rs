@@ -13,6 +13,7 @@ use api::{
 };
 use base::Millis;
 use controllers::{
+    conditions::parse_time,
     rights,
     sources::{ACCOUNT, SourceState},
 };
@@ -165,8 +166,8 @@ fn recent_gap<'a>(
     let stored = || ingestor.status.as_ref()?.source.as_ref();
     let followed = source.map_or_else(stored, |told| Some(&told.followed));
     let gap = followed?.last_gap.as_ref()?;
-    let until: jiff::Timestamp = gap.until.parse().ok()?;
-    let left = RECENT - now.0.saturating_sub(until.as_millisecond());
+    let until = parse_time(&gap.until)?;
+    let left = RECENT - now.0.saturating_sub(until.0);
     (left > 0).then_some((gap, left))
 }
 

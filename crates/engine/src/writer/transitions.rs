@@ -5,7 +5,7 @@
 //! decides each step, so a core may end between any two calls.
 
 use api::annotations::RECEIVED_AT;
-use k8s_openapi::jiff::Timestamp;
+use controllers::conditions::parse_time;
 use ops::kube::failure::{Failure, Verb};
 
 use super::{Writer, met, object};
@@ -42,8 +42,8 @@ impl Writer {
             }
             is_transition = stored.spec.ended != work.item.spec.ended;
             let received_at = annotations.get(RECEIVED_AT);
-            let received_at = received_at.and_then(|at| at.parse::<Timestamp>().ok());
-            let is_older = received_at.is_some_and(|at| at.as_millisecond() < work.accepted_at.0);
+            let received_at = received_at.and_then(|at| parse_time(at));
+            let is_older = received_at.is_some_and(|at| at < work.accepted_at);
             // Another gateway may bring an event that this transition has overtaken.
             if is_transition && !is_older {
                 break;

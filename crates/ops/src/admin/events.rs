@@ -79,7 +79,8 @@ pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
 
 // === answers ===
 
-struct Refused(StatusCode, String);
+/// An error answer of the admin port, with its status and what went wrong.
+pub(super) struct Refused(pub(super) StatusCode, pub(super) String);
 
 impl Refused {
     fn no_letter(name: &str) -> Self {

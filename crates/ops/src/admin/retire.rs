@@ -12,7 +12,7 @@ use std::{fmt, io, sync::Arc};
 use axum::{
     Json, Router,
     extract::{Query, State},
-    http::{StatusCode, header},
+    http::StatusCode,
     middleware,
     response::{IntoResponse, Response},
     routing::get,
@@ -20,8 +20,8 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    events::Refused,
     token::{self, Token},
-    wire::Problem,
 };
 
 /// Progress of a gateway's retirement, after which the gateway can be removed.
@@ -88,15 +88,8 @@ async fn retire(State(gateway): State<Arc<dyn Retiring>>, Query(asked): Query<As
     match done {
         Ok(standing) => Json(standing).into_response(),
         Err(error) => {
-            let status = StatusCode::INTERNAL_SERVER_ERROR;
-            let problem = Problem {
-                status: status.as_u16(),
-                detail: format!(
-                    "change the retirement beside the journal: {error}; it is as it was"
-                ),
-            };
-            let kind = [(header::CONTENT_TYPE, "application/problem+json")];
-            (status, kind, Json(problem)).into_response()
+            let why = format!("change the retirement beside the journal: {error}; it is as it was");
+            Refused(StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
         }
     }
 }

@@ -84,8 +84,7 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
         }
         let made = object.metadata.creation_timestamp;
         let made = made.map_or(i64::MAX, |at| at.0.as_millisecond());
-        let wait = i64::try_from(IN_FORCE.as_millis()).unwrap_or(i64::MAX);
-        since = since.max(Millis(made.saturating_add(wait)));
+        since = since.max(Millis(made).plus(IN_FORCE));
     }
     Ok(Approvals::CheckedSince { since, policy })
 }

@@ -9,7 +9,7 @@ use prometheus::{
     proto::MetricFamily,
 };
 
-use journal::{Journal, Tally};
+use journal::{Journal, Tally, totals};
 
 /// Metrics of a journal, as sums over all Ingestors. The counts of a single one are in its status and in
 /// `/tallies`, so that the number of series does not grow with what users create.
@@ -144,11 +144,7 @@ impl Collector for JournalMetrics {
         for (gauge, value) in self.sizes.iter().zip(sizes) {
             gauge.set(value);
         }
-        self.available.set(if stats.unavailable.is_none() {
-            1.0
-        } else {
-            0.0
-        });
+        self.available.set(f64::from(stats.unavailable.is_none()));
         self.collectors().flat_map(Collector::collect).collect()
     }
 }
@@ -156,25 +152,11 @@ impl Collector for JournalMetrics {
 /// Returns the sum of the event counts of several Ingestors.
 #[must_use]
 pub fn total(tallies: impl IntoIterator<Item = Tally>) -> Tally {
-    tallies
-        .into_iter()
-        .fold(Tally::default(), |mut sum, tally| {
-            sum.requests += tally.requests;
-            sum.replays += tally.replays;
-            sum.observed += tally.observed;
-            sum.filtered += tally.filtered;
-            sum.deduplicated += tally.deduplicated;
-            sum.dead_lettered += tally.dead_lettered;
-            sum.damaged += tally.damaged;
-            sum.items.observed += tally.items.observed;
-            sum.items.filtered += tally.items.filtered;
-            sum.items.deduplicated += tally.items.deduplicated;
-            sum.items.dead_lettered += tally.items.dead_lettered;
-            sum.backlog += tally.backlog;
-            sum.backlog_bytes += tally.backlog_bytes;
-            sum.last_accepted_at = sum.last_accepted_at.max(tally.last_accepted_at);
-            sum
-        })
+    let mut sum = Tally::default();
+    for tally in tallies {
+        totals::add(&mut sum, &tally);
+    }
+    sum
 }
 
 #[expect(

@@ -14,7 +14,7 @@ use crate::{
 };
 use api::{Observation, rule::RunJob};
 use ops::kube::failure::{Cause, Failure};
-use remedy::{Refusal, jobs, steps::later};
+use remedy::{Refusal, jobs};
 use resources::target::ACCOUNT;
 
 /// How long an Observation waits for something that only people can do, such as granting a right.
@@ -37,7 +37,7 @@ impl RuleLoop {
     ) {
         let made = created_at(&observation.metadata);
         let mut pause = COUNTS.0;
-        while later(made, MAX_AGE) >= self.context.now().wall {
+        while made.plus(MAX_AGE) >= self.context.now().wall {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
                     self.status.made += 1;
