@@ -7,7 +7,7 @@ use api::condition::ConditionType;
 use base::Millis;
 
 /// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
-pub const LONGEST_MESSAGE: usize = 4_096;
+const LONGEST_MESSAGE: usize = 4_096;
 
 /// Rounds a time down to the second, as the Kubernetes API writes times.
 pub fn time(at: Millis) -> Timestamp {
@@ -29,7 +29,8 @@ pub(crate) fn created_at(meta: &ObjectMeta) -> Millis {
 /// Status, reason and message of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionState {
-    pub is_true: bool,
+    /// `None` stands for the status `Unknown`.
+    pub is_true: Option<bool>,
     pub reason: String,
     pub message: String,
 }
@@ -37,7 +38,7 @@ pub struct ConditionState {
 impl ConditionState {
     pub fn new(is_true: bool, reason: &str, message: impl Into<String>) -> Self {
         Self {
-            is_true,
+            is_true: Some(is_true),
             reason: reason.to_owned(),
             message: message.into(),
         }
@@ -52,7 +53,11 @@ impl ConditionState {
         generation: Option<i64>,
         now: Millis,
     ) -> Condition {
-        let status = if self.is_true { "True" } else { "False" };
+        let status = match self.is_true {
+            Some(true) => "True",
+            Some(false) => "False",
+            None => "Unknown",
+        };
         let end = self.message.floor_char_boundary(LONGEST_MESSAGE);
         let same = old
             .iter()

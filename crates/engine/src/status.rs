@@ -7,10 +7,7 @@ pub mod waiting;
 
 use std::time::Duration;
 
-use k8s_openapi::{
-    apimachinery::pkg::apis::meta::v1::{Condition, Time},
-    jiff::Timestamp,
-};
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 
 pub(super) use self::{
     refused::news,
@@ -25,7 +22,7 @@ use api::{
 };
 use base::Millis;
 use controllers::{
-    conditions::{LONGEST_MESSAGE, time},
+    conditions::{ConditionState, time},
     sources::SourceState,
 };
 use journal::{
@@ -73,15 +70,6 @@ pub struct StatusInputs<'a> {
 /// How long the condition `Degraded` reports the last dead letter or failed expression, in milliseconds.
 pub(super) const RECENT: i64 = 10 * 60 * 1_000;
 
-/// A Kubernetes condition without its times.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Says {
-    kind: ConditionType,
-    status: &'static str,
-    reason: Reason,
-    message: String,
-}
-
 /// Urgency of a change of an Ingestor's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StatusChange {
@@ -108,19 +96,20 @@ pub fn project(known: &StatusInputs<'_>) -> IngestorStatus {
     let heard = known.facts.map(|facts| facts.refused_requests.as_slice());
     let refused_before = before.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event(&known.tally, before);
-    let says = [
-        Some(accepted(known)),
-        Some(ready(known)),
-        Some(missing(waiting).unwrap_or_else(|| degraded(known))),
-        unauthenticated(known),
-        protected(known),
-        silence::silent(known, last_event_time.as_deref()),
+    let degraded = missing(waiting).unwrap_or_else(|| degraded(known));
+    let silent = silence::silent(known, last_event_time.as_deref());
+    let states = [
+        (ConditionType::Accepted, Some(accepted(known))),
+        (ConditionType::Ready, Some(ready(known))),
+        (ConditionType::Degraded, Some(degraded)),
+        (ConditionType::Unauthenticated, unauthenticated(known)),
+        (ConditionType::Protected, protected(known)),
+        (ConditionType::Silent, silent),
     ];
     let old = before.map_or(&[][..], |status| status.conditions.as_slice());
-    let mut conditions: Vec<Condition> = says
+    let mut conditions: Vec<Condition> = states
         .into_iter()
-        .flatten()
-        .map(|says| says.stamp(old, generation, known.now))
+        .filter_map(|(kind, state)| Some(state?.to_condition(kind, old, generation, known.now)))
         .collect();
     if let Some(before) = source::unheard(known) {
         let ready = conditions
@@ -175,25 +164,19 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     }
 }
 
-fn accepted(known: &StatusInputs<'_>) -> Says {
+fn accepted(known: &StatusInputs<'_>) -> ConditionState {
     if known.ingestor.spec.source.inside().is_some() {
         return source::accepted(known);
     }
-    let says =
-        |status, reason, message| Says::new(ConditionType::Accepted, status, reason, message);
     if let Some(owner) = known.conflict {
         let message = format!(
             "the older Ingestor {} has the same path: choose another spec.source.webhook.path",
             owner.name
         );
-        return says("False", Reason::PathConflict, message);
+        return condition_false(Reason::PathConflict, message);
     }
     let Some(facts) = known.facts else {
-        return says(
-            "Unknown",
-            Reason::Pending,
-            "no gateway has it yet".to_owned(),
-        );
+        return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
     if let Some(refused) = &facts.refused {
         let then = match refused {
@@ -204,23 +187,19 @@ fn accepted(known: &StatusInputs<'_>) -> Says {
             }
             Refusal::Configuration(_) => "; the endpoint refuses all requests until this is fixed",
         };
-        return says("False", reason(refused), format!("{refused}{then}"));
+        return condition_false(reason(refused), format!("{refused}{then}"));
     }
     // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's
     // absence.
     if !known.ingestor.spec.enabled && facts.generation.is_none() {
-        let message = "the spec is valid; spec.enabled is false".to_owned();
-        return says("True", Reason::AsExpected, message);
+        let message = "the spec is valid; spec.enabled is false";
+        return condition_true(Reason::AsExpected, message);
     }
     if facts.generation != known.ingestor.metadata.generation {
-        let message = "no gateway has loaded this generation yet".to_owned();
-        return says("Unknown", Reason::Pending, message);
+        let message = "no gateway has loaded this generation yet";
+        return condition_unknown(Reason::Pending, message);
     }
-    says(
-        "True",
-        Reason::AsExpected,
-        "the spec is in force".to_owned(),
-    )
+    condition_true(Reason::AsExpected, "the spec is in force")
 }
 
 const fn reason(refused: &Refusal) -> Reason {
@@ -230,32 +209,25 @@ const fn reason(refused: &Refusal) -> Reason {
     }
 }
 
-fn ready(known: &StatusInputs<'_>) -> Says {
-    let says = |status, reason, message: &str| {
-        Says::new(ConditionType::Ready, status, reason, message.to_owned())
-    };
+fn ready(known: &StatusInputs<'_>) -> ConditionState {
     if !known.ingestor.spec.enabled {
-        return says("False", Reason::Disabled, "spec.enabled is false");
+        return condition_false(Reason::Disabled, "spec.enabled is false");
     }
     if let Some(inside) = known.ingestor.spec.source.inside() {
         return source::ready(known, inside);
     }
     if known.conflict.is_some() {
-        return says(
-            "False",
-            Reason::PathConflict,
-            "the path belongs to another Ingestor",
-        );
+        return condition_false(Reason::PathConflict, "the path belongs to another Ingestor");
     }
     if known.unserved {
         let message = "no gateway is available, so senders get no answer: check the gateways' Pods";
-        return says("False", Reason::GatewayUnavailable, message);
+        return condition_false(Reason::GatewayUnavailable, message);
     }
     let Some(facts) = known.facts else {
-        return says("Unknown", Reason::Pending, "no gateway has it yet");
+        return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
     if facts.serving {
-        return says("True", Reason::AsExpected, &serves(facts));
+        return condition_true(Reason::AsExpected, serves(facts));
     }
     let reason = match &facts.secret {
         SecretState::Missing { .. } => Reason::SecretMissing,
@@ -264,12 +236,12 @@ fn ready(known: &StatusInputs<'_>) -> Says {
         SecretState::NoKeys { .. } => Reason::KeysUnavailable,
         SecretState::Usable => {
             return match &facts.refused {
-                Some(refused) => says("False", reason(refused), &refused.to_string()),
-                None => says("Unknown", Reason::Pending, "a gateway is loading it"),
+                Some(refused) => condition_false(reason(refused), refused.to_string()),
+                None => condition_unknown(Reason::Pending, "a gateway is loading it"),
             };
         }
     };
-    says("False", reason, &facts.secret.to_string())
+    condition_false(reason, facts.secret.to_string())
 }
 
 /// Returns the condition's message for an endpoint that accepts requests. It names the entries of `auth` that don't
@@ -292,7 +264,7 @@ fn serves(facts: &Facts) -> String {
 
 /// Returns the condition that names missing gateways with unfinished events. It comes first, since nothing else
 /// that may be wrong is as urgent.
-fn missing(waiting: &[Waiting]) -> Option<Says> {
+fn missing(waiting: &[Waiting]) -> Option<ConditionState> {
     let told = waiting.iter().filter_map(|one| {
         let since = one.missing_since.as_ref()?;
         let Waiting {
@@ -311,111 +283,75 @@ fn missing(waiting: &[Waiting]) -> Option<Says> {
             .to_owned(),
     );
     let message = told.join("; ");
-    Some(Says::new(
-        ConditionType::Degraded,
-        "True",
-        Reason::GatewayMissing,
-        message,
-    ))
+    Some(condition_true(Reason::GatewayMissing, message))
 }
 
-fn degraded(known: &StatusInputs<'_>) -> Says {
-    let says = |reason, message: &str| {
-        Says::new(ConditionType::Degraded, "True", reason, message.to_owned())
-    };
+fn degraded(known: &StatusInputs<'_>) -> ConditionState {
     let recent = |told: Option<&(Millis, String)>| {
         told.filter(|(at, _)| known.now.0.saturating_sub(at.0) < RECENT)
             .map(|(_, message)| message.clone())
     };
     if let Some(held) = known.held {
-        return says(Reason::WritesHeld, held);
+        return condition_true(Reason::WritesHeld, held);
     }
     if known.facts.is_some_and(|facts| facts.share_full) {
         let message = "the backlog has used up its share of the journal; senders get 429";
-        return says(Reason::BacklogFull, message);
+        return condition_true(Reason::BacklogFull, message);
     }
     if known.ingestor.spec.output.observation.max_per_minute == Some(0) {
-        return says(
+        return condition_true(
             Reason::Paused,
             "maxPerMinute is 0; events wait in the journal",
         );
     }
-    if let Some(says) = source::degraded(known) {
-        return says;
+    if let Some(degraded) = source::degraded(known) {
+        return degraded;
     }
     if let Some(letter) = recent(known.letter) {
-        return says(Reason::DeadLetters, &letter);
+        return condition_true(Reason::DeadLetters, letter);
     }
     if let Some(error) = recent(known.expression) {
-        return says(Reason::ExpressionErrors, &error);
+        return condition_true(Reason::ExpressionErrors, error);
     }
-    let message = "events are processed".to_owned();
-    Says::new(
-        ConditionType::Degraded,
-        "False",
-        Reason::AsExpected,
-        message,
-    )
+    let message = "events are processed";
+    condition_false(Reason::AsExpected, message)
 }
 
-fn unauthenticated(known: &StatusInputs<'_>) -> Option<Says> {
-    let says = |reason, message| {
-        Some(Says::new(
-            ConditionType::Unauthenticated,
-            "True",
-            reason,
-            message,
-        ))
-    };
+fn unauthenticated(known: &StatusInputs<'_>) -> Option<ConditionState> {
     if paths::accepts_unsigned(known.ingestor) {
-        let message = "auth has an entry `none`: anybody can send events".to_owned();
-        return says(Reason::AuthNone, message);
+        let message = "auth has an entry `none`: anybody can send events";
+        return Some(condition_true(Reason::AuthNone, message));
     }
     let issuer = paths::accepts_strangers_of(known.ingestor)?;
     let message = format!(
         "anybody can get a token of {issuer} for this audience: demand claims that only your sender has"
     );
-    says(Reason::AnyonesToken, message)
+    Some(condition_true(Reason::AnyonesToken, message))
 }
 
-fn protected(known: &StatusInputs<'_>) -> Option<Says> {
+fn protected(known: &StatusInputs<'_>) -> Option<ConditionState> {
     let placement = known.ingestor.spec.placement.as_ref();
     placement.filter(|placement| placement.copies > 1)?;
-    let (status, reason, message) = if known.facts.is_some_and(|facts| facts.single) {
+    Some(if known.facts.is_some_and(|facts| facts.single) {
         let message = "only one region accepts events: new events are lost if its disks are lost";
-        ("False", Reason::SingleCopy, message)
+        condition_false(Reason::SingleCopy, message)
     } else {
-        ("True", Reason::AsExpected, "two regions store each event")
-    };
-    let message = message.to_owned();
-    Some(Says::new(ConditionType::Protected, status, reason, message))
+        condition_true(Reason::AsExpected, "two regions store each event")
+    })
 }
 
-impl Says {
-    fn new(kind: ConditionType, status: &'static str, reason: Reason, message: String) -> Self {
-        let end = message.floor_char_boundary(LONGEST_MESSAGE);
-        Self {
-            kind,
-            status,
-            reason,
-            message: message.get(..end).unwrap_or_default().to_owned(),
-        }
-    }
+fn condition_true(reason: Reason, message: impl Into<String>) -> ConditionState {
+    ConditionState::new(true, reason.as_str(), message)
+}
 
-    /// Returns the Kubernetes condition with its times. The time of the last transition stays while the condition's
-    /// status stays.
-    fn stamp(self, old: &[Condition], generation: Option<i64>, now: Millis) -> Condition {
-        let before = old.iter().find(|one| one.type_ == self.kind.as_str());
-        let same = before.filter(|one| one.status == self.status);
-        Condition {
-            type_: self.kind.as_str().to_owned(),
-            status: self.status.to_owned(),
-            reason: self.reason.as_str().to_owned(),
-            message: self.message,
-            observed_generation: generation,
-            last_transition_time: same
-                .map_or_else(|| Time(time(now)), |one| one.last_transition_time.clone()),
-        }
+fn condition_false(reason: Reason, message: impl Into<String>) -> ConditionState {
+    ConditionState::new(false, reason.as_str(), message)
+}
+
+fn condition_unknown(reason: Reason, message: &str) -> ConditionState {
+    ConditionState {
+        is_true: None,
+        ..condition_false(reason, message)
     }
 }
 

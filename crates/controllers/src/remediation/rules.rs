@@ -383,7 +383,7 @@ impl RuleLoop {
             Ok(_) => ConditionState::new(true, "AsExpected", "the spec is in force"),
         };
         let ready = match (self.informer.feed.standing(), &self.waits, &self.failure) {
-            _ if !accepted.is_true => accepted.clone(),
+            _ if accepted.is_true == Some(false) => accepted.clone(),
             (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
                 ConditionState::new(false, "Forbidden", why)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use serde_json::{Value, json};
 
-use super::{Says, StatusInputs, time};
+use super::{ConditionState, StatusInputs, condition_false, condition_true, time};
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
@@ -21,16 +21,14 @@ const COMES_BACK: Duration = Duration::from_hours(1);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Returns the condition `Silent`. `None`: people needn't know whether events come.
-pub(super) fn silent(known: &StatusInputs<'_>, last_event: Option<&str>) -> Option<Says> {
+pub(super) fn silent(known: &StatusInputs<'_>, last_event: Option<&str>) -> Option<ConditionState> {
     let after = expected_every(known.ingestor)?;
-    let says =
-        |status, reason, message| Some(Says::new(ConditionType::Silent, status, reason, message));
     let status = known.ingestor.status.as_ref();
     match status.and_then(condition) {
         Some(before) if before.status == "True" => {
             let told = status.and_then(|status| status.last_event_time.as_deref());
             if last_event == told {
-                return says("True", Reason::EventOverdue, before.message.clone());
+                return Some(condition_true(Reason::EventOverdue, before.message.clone()));
             }
         }
         Some(before) => {
@@ -39,13 +37,13 @@ pub(super) fn silent(known: &StatusInputs<'_>, last_event: Option<&str>) -> Opti
             if overdue_at(since, after) <= known.now && known.served_for.is_some_and(came_back) {
                 let every = duration::format(after);
                 let message = format!("no event since {since}, and one is expected every {every}");
-                return says("True", Reason::EventOverdue, message);
+                return Some(condition_true(Reason::EventOverdue, message));
             }
         }
         None => {}
     }
-    let message = "events come as expected".to_owned();
-    says("False", Reason::AsExpected, message)
+    let message = "events come as expected";
+    Some(condition_false(Reason::AsExpected, message))
 }
 
 /// Returns after which time the condition `Silent` in `status` has to be judged again, even if nothing happens.
@@ -68,13 +66,17 @@ pub(crate) fn silence_news(
     new: &IngestorStatus,
     now: Millis,
 ) -> Option<(String, Value)> {
-    let is_true = |silent: &&Condition| silent.status == "True";
-    let before = ingestor.status.as_ref().and_then(condition).filter(is_true);
+    let is_silent = |silent: &&Condition| silent.status == "True";
+    let before = ingestor
+        .status
+        .as_ref()
+        .and_then(condition)
+        .filter(is_silent);
     let (id, ended, text) = match (before, condition(new)) {
-        (None, Some(after)) if is_true(&after) => {
+        (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
-        (Some(before), after) if !after.as_ref().is_some_and(is_true) => {
+        (Some(before), after) if !after.as_ref().is_some_and(is_silent) => {
             let id = format!("ended/{}", before.last_transition_time.0);
             let event = new.last_event_time.as_ref().filter(|_| after.is_some());
             let text = event.map_or_else(
@@ -127,7 +129,13 @@ fn overdue_at(since: Timestamp, after: Duration) -> Millis {
 mod tests {
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-    use super::{super::project, *};
+    use super::{
+        super::{
+            project,
+            tests::{ingestor, known},
+        },
+        *,
+    };
     use journal::Tally;
 
     const MINUTE: i64 = 60_000;
@@ -142,20 +150,8 @@ mod tests {
 
     impl Backup {
         fn new() -> Self {
-            let object = json!({
-                "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-                "metadata": { "name": "backup", "namespace": "team", "uid": "u" },
-                "spec": {
-                    "source": { "webhook": { "auth": [{ "none": {} }] } },
-                    "normalize": {
-                        "category": { "value": "operations" }, "severity": { "value": "info" },
-                        "eventType": { "value": "backup" },
-                    },
-                    "silentAfter": "1h",
-                },
-            });
             Self {
-                ingestor: serde_json::from_value(object).unwrap(),
+                ingestor: ingestor(&json!({ "silentAfter": "1h" })),
                 last_event: None,
                 told: Vec::new(),
             }
@@ -164,23 +160,13 @@ mod tests {
         /// Lets a core look at the Ingestor. If `ends`, the core ends before it writes the status.
         fn look(&mut self, now: i64, served_for: Option<i64>, ends: bool) {
             let status = project(&StatusInputs {
-                ingestor: &self.ingestor,
                 tally: Tally {
                     last_accepted_at: self.last_event,
                     ..Tally::default()
                 },
-                whole: true,
-                waiting: &[],
-                facts: None,
-                unserved: false,
                 served_for: served_for.map(|millis| Duration::from_millis(millis.unsigned_abs())),
-                conflict: None,
-                held: None,
-                source: None,
-                letter: None,
-                expression: None,
-                core: None,
                 now: Millis(now),
+                ..known(&self.ingestor, None)
             });
             if let Some((id, spec)) = silence_news(&self.ingestor, &status, Millis(now)) {
                 let told = (id, spec["ended"] == true);

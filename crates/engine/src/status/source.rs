@@ -5,7 +5,10 @@ use std::time::Duration;
 use feed::{FeedState, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{RECENT, Says, StatusInputs, reason};
+use super::{
+    ConditionState, RECENT, StatusInputs, condition_false, condition_true, condition_unknown,
+    reason,
+};
 use api::{
     Ingestor,
     condition::{ConditionType, Reason},
@@ -57,11 +60,8 @@ pub(super) fn unheard<'a>(known: &StatusInputs<'a>) -> Option<&'a Condition> {
     })
 }
 
-pub(super) fn accepted(known: &StatusInputs<'_>) -> Says {
-    let says = |status, reason, message: &str| {
-        Says::new(ConditionType::Accepted, status, reason, message.to_owned())
-    };
-    let pending = |message| says("Unknown", Reason::Pending, message);
+pub(super) fn accepted(known: &StatusInputs<'_>) -> ConditionState {
+    let pending = |message| condition_unknown(Reason::Pending, message);
     let Some(facts) = known.facts else {
         return pending("no gateway has it yet");
     };
@@ -71,7 +71,7 @@ pub(super) fn accepted(known: &StatusInputs<'_>) -> Says {
         Some(Refusal::Configuration(_)) => {
             let message =
                 "a gateway has an older release without support for this source: update it";
-            says("Unknown", Reason::GatewayUnavailable, message)
+            condition_unknown(Reason::GatewayUnavailable, message)
         }
         Some(refused @ Refusal::Expression(_)) => {
             let then = if facts.serving {
@@ -79,18 +79,16 @@ pub(super) fn accepted(known: &StatusInputs<'_>) -> Says {
             } else {
                 ""
             };
-            says("False", reason(refused), &format!("{refused}{then}"))
+            condition_false(reason(refused), format!("{refused}{then}"))
         }
         None if facts.generation != known.ingestor.metadata.generation => {
             pending("the gateway has no mapping of this generation yet")
         }
-        None => says("True", Reason::AsExpected, "the spec is in force"),
+        None => condition_true(Reason::AsExpected, "the spec is in force"),
     }
 }
 
-pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> Says {
-    let says =
-        |status, reason, message: String| Says::new(ConditionType::Ready, status, reason, message);
+pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
     let namespace = known.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
     let (kind, place) = (
@@ -100,20 +98,20 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> Says {
     let standing = known.source.map(|told| &told.standing);
     let trouble = match standing {
         None | Some(FeedState::Begins) => {
-            return says("Unknown", Reason::Pending, "the source begins".to_owned());
+            return condition_unknown(Reason::Pending, "the source begins");
         }
         Some(FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(Trouble::Full(_))) => {
             let part = source.watched().subresource;
             let what = part.map_or_else(String::new, |part| format!("the {part}s of "));
             let message = format!("the source follows {what}{kind} {place}");
-            return says("True", Reason::AsExpected, message);
+            return condition_true(Reason::AsExpected, message);
         }
         Some(FeedState::Stands(trouble)) => trouble,
     };
     let refused = known.facts.and_then(|facts| facts.refused.as_ref());
     if let (Trouble::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (trouble, refused) {
         // No gateway takes events without a mapping.
-        return says("False", reason(refused), refused.to_string());
+        return condition_false(reason(refused), refused.to_string());
     }
     let (reason, message) = match trouble {
         Trouble::Forbidden("impersonate") => (
@@ -152,7 +150,7 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> Says {
         | Trouble::NoMapping(why)
         | Trouble::OldGateway(why) => (Reason::GatewayUnavailable, why.clone()),
     };
-    says("False", reason, message)
+    condition_false(reason, message)
 }
 
 /// Returns the last period in which changes of followed objects or logs may be missing, and for how many more
@@ -184,13 +182,11 @@ pub(crate) fn fades(
 
 /// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
 /// wait in the gateway, or if some of their changes were missed lately.
-pub(super) fn degraded(known: &StatusInputs<'_>) -> Option<Says> {
-    let says =
-        |reason, message: String| Some(Says::new(ConditionType::Degraded, "True", reason, message));
+pub(super) fn degraded(known: &StatusInputs<'_>) -> Option<ConditionState> {
     let standing = known.source.map(|told| &told.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
         let message = format!("{why}; the source continues when there is room");
-        return says(Reason::BacklogFull, message);
+        return Some(condition_true(Reason::BacklogFull, message));
     }
     let (gap, _) = recent_gap(known.ingestor, known.source, known.now)?;
     let what = match gap.missed {
@@ -208,5 +204,5 @@ pub(super) fn degraded(known: &StatusInputs<'_>) -> Option<Says> {
     };
     let (since, until) = (&gap.since, &gap.until);
     let message = format!("between {since} and {until}, {what}");
-    says(Reason::ChangesMissed, message)
+    Some(condition_true(Reason::ChangesMissed, message))
 }

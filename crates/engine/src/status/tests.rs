@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use api::ingestor::{Followed, Gap, Missed};
 
-fn ingestor(spec: &Value) -> Ingestor {
+pub(super) fn ingestor(spec: &Value) -> Ingestor {
     let mut object = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
         "metadata": { "name": "github", "namespace": "team", "uid": "u", "generation": 3 },
@@ -29,7 +29,7 @@ fn serving() -> Facts {
     }
 }
 
-fn known<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> StatusInputs<'a> {
+pub(super) fn known<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> StatusInputs<'a> {
     StatusInputs {
         ingestor,
         tally: Tally::default(),
@@ -382,39 +382,23 @@ fn told(tally: Tally) -> Ingestor {
     ingestor
 }
 
-const SEEN: Tally = Tally {
-    requests: 10,
-    observed: 6,
-    dead_lettered: 1,
-    backlog: 3,
-    last_accepted_at: Some(Millis(1_600_000_000_000)),
-    ..EMPTY
-};
-
-const EMPTY: Tally = Tally {
-    requests: 0,
-    replays: 0,
-    observed: 0,
-    filtered: 0,
-    deduplicated: 0,
-    dead_lettered: 0,
-    damaged: 0,
-    items: journal::ItemTally {
-        observed: 0,
-        filtered: 0,
-        deduplicated: 0,
-        dead_lettered: 0,
-    },
-    backlog: 0,
-    backlog_bytes: 0,
-    last_accepted_at: None,
-};
+/// Returns the counts that the former owner has written.
+fn seen() -> Tally {
+    Tally {
+        requests: 10,
+        observed: 6,
+        dead_lettered: 1,
+        backlog: 3,
+        last_accepted_at: Some(Millis(1_600_000_000_000)),
+        ..Tally::default()
+    }
+}
 
 #[test]
 fn taking_an_ingestor_over_is_no_change() {
-    let (ingestor, facts) = (told(SEEN), serving());
+    let (ingestor, facts) = (told(seen()), serving());
     let after = project(&StatusInputs {
-        tally: SEEN,
+        tally: seen(),
         ..known(&ingestor, Some(&facts))
     });
     let mut owned = after.clone();
@@ -429,14 +413,14 @@ fn taking_an_ingestor_over_is_no_change() {
 
 #[test]
 fn counters_never_fall_while_a_log_is_not_reached() {
-    let (ingestor, facts) = (told(SEEN), serving());
+    let (ingestor, facts) = (told(seen()), serving());
     let before = ingestor.status.clone().unwrap();
     // One of two logs has never been reached.
     let part = Tally {
         requests: 12,
         observed: 4,
         backlog: 1,
-        ..EMPTY
+        ..Tally::default()
     };
     let after = project(&StatusInputs {
         tally: part,
