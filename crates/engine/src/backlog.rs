@@ -17,7 +17,7 @@ impl Backlog for Shared {
     }
 
     fn buckets(&self) -> usize {
-        self.epochs().1.len()
+        self.tenures().1.len()
     }
 
     fn oldest<'a>(

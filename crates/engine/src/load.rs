@@ -9,55 +9,51 @@ use std::{
     time::Duration,
 };
 
-use base::{Bucket, Epoch};
+use base::Bucket;
 
 use self::rates::Load;
-use super::shared::Shared;
+use super::{metrics::set_gauge, shared::Shared};
 
 /// How often the load of the owned buckets is measured.
 const EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the events a second in the buckets (shards) that this core owns, until the engine stops.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut load = Load::default();
     let mut seen: BTreeMap<Bucket, u64> = BTreeMap::new();
     let (mut version, mut ingestors) = (None, BTreeMap::new());
     let changes = shared.ingestors.changes();
     loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            () = tokio::time::sleep(EVERY) => {}
-        }
+        tokio::time::sleep(EVERY).await;
         let now = *changes.borrow();
         if version != Some(now) {
             version = Some(now);
             ingestors = shared.ingestors.by_bucket();
         }
-        let (_, epochs) = shared.epochs();
-        let owned = i64::try_from(epochs.len()).unwrap_or(i64::MAX);
-        shared.metrics.owned.set(owned);
-        let ended = since(&shared, &epochs, &mut seen);
+        let (_, tenures) = shared.tenures();
+        set_gauge(&shared.metrics.owned, tenures.len());
+        let ended = finished_since_last(&shared, tenures.keys().copied(), &mut seen);
         if let Some(loads) = load.measure(shared.clock.instant(), &ended, &ingestors) {
-            shared.tell_load(loads);
+            shared.with_owned(|owned| owned.load(loads));
         }
     }
 }
 
-fn since(
+/// Returns how many events of each owned bucket were finished since the counts in `seen`, and updates these.
+fn finished_since_last(
     shared: &Shared,
-    epochs: &BTreeMap<Bucket, Epoch>,
+    owned: impl Iterator<Item = Bucket>,
     seen: &mut BTreeMap<Bucket, u64>,
 ) -> BTreeMap<Bucket, u64> {
     let count = |bucket: Bucket| {
         let count = shared.ended.get(usize::from(bucket.0))?;
         Some(count.load(Ordering::Relaxed))
     };
-    let owned = epochs.keys();
     owned
         .filter_map(|bucket| {
-            let now = count(*bucket)?;
-            let before = seen.insert(*bucket, now).unwrap_or(now);
-            Some((*bucket, now.saturating_sub(before)))
+            let now = count(bucket)?;
+            let before = seen.insert(bucket, now).unwrap_or(now);
+            Some((bucket, now.saturating_sub(before)))
         })
         .collect()
 }

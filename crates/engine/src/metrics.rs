@@ -186,11 +186,8 @@ impl Metrics {
 
     /// Sets how many Observations the cluster has, and their limit.
     pub fn observations(&self, observations: StoredObservations) {
-        let StoredObservations { count, limit } = observations;
-        self.observations
-            .set(i64::try_from(count).unwrap_or(i64::MAX));
-        self.observations_limit
-            .set(i64::try_from(limit).unwrap_or(i64::MAX));
+        set_gauge(&self.observations, observations.count);
+        set_gauge(&self.observations_limit, observations.limit);
     }
 
     /// Sets the age of the oldest event that waits for nothing but this core.
@@ -202,4 +199,8 @@ impl Metrics {
     pub fn visible(&self, after: Duration) {
         self.end_to_end.observe(after.as_secs_f64());
     }
+}
+
+pub(crate) fn set_gauge(gauge: &IntGauge, value: impl TryInto<i64>) {
+    gauge.set(value.try_into().unwrap_or(i64::MAX));
 }

@@ -421,13 +421,6 @@ impl Owned {
         self.work.get(&bucket).and_then(Work::effective)
     }
 
-    /// Returns the epoch (fencing token) of each bucket for whose Ingestors this core may begin writes.
-    pub(super) fn epochs(&self) -> BTreeMap<Bucket, Epoch> {
-        let all = self.work.iter();
-        all.filter_map(|(bucket, work)| Some((*bucket, work.effective()?)))
-            .collect()
-    }
-
     /// Returns the current period of ownership of each bucket for which writes may begin. The map is reused until a
     /// bucket may have changed.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {

@@ -10,11 +10,10 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
-use api::ingestor::{Followers, Missing, followers, missing};
+use api::ingestor::{Missing, missing};
 use base::{Bucket, Epoch, Holder, LogId};
 use journal::{Claim, Fenced, SubscriptionError};
 
@@ -24,25 +23,28 @@ use super::{
     shared::Shared,
 };
 
-/// How long to wait for each journal's answer with the highest epoch (fencing token of a bucket) that it remembers.
-/// A leader asks for these if the `ShardMap` object is lost, and waits longer than this in total.
-const SURVEY: Duration = Duration::from_millis(400);
-
 /// If a journal has answered nothing for this long, the release of a bucket doesn't wait for it. Even a slow disk
 /// stores something in far less time. With one more second of patience, the release takes about 3 seconds, and a
 /// leader waits longer before it takes a bucket from an owner that doesn't react.
 const SILENT: Duration = Duration::from_secs(2);
 
 impl Shared {
-    /// Calls `say`, which changes the state of the owned buckets, and carries out the steps that it returns.
-    fn say<T>(&self, say: impl FnOnce(&mut Owned) -> (Vec<Act>, T)) -> T {
+    /// Changes the state of the owned buckets, and carries out the steps that `change` returns.
+    fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Act>) {
+        self.with_owned(|owned| {
+            let acts = change(owned);
+            self.carry_out(owned, acts);
+        });
+    }
+
+    /// Calls `change` under the lock, and has the notices sent that it leaves.
+    pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut Owned) -> T) -> T {
         let mut owned = self.owned.lock();
-        let (acts, told) = say(&mut owned);
-        self.carry_out(&mut owned, acts);
+        let result = change(&mut owned);
         if owned.has_notice() {
             self.notices.notify_one();
         }
-        told
+        result
     }
 
     fn carry_out(&self, owned: &mut Owned, acts: Vec<Act>) {
@@ -95,7 +97,7 @@ impl Shared {
     // === commands ===
 
     pub(super) fn became(&self, holder: Option<Holder>) {
-        self.say(|owned| (owned.became(holder), ()));
+        self.update_owned(|owned| owned.became(holder));
         for log in self.logs.all() {
             if let Some(session) = log.session() {
                 session.over.cancel();
@@ -121,22 +123,12 @@ impl Shared {
         self.each(buckets, Owned::drop_bucket);
     }
 
-    /// Calls `say` for each bucket, to change that bucket's state, and carries out the steps that `say` returns.
-    fn each<T: Copy>(&self, buckets: &[T], mut say: impl FnMut(&mut Owned, T) -> Vec<Act>) {
-        self.say(|owned| {
-            let acts = buckets.iter().flat_map(|bucket| say(owned, *bucket));
-            (acts.collect(), ())
+    /// Changes the state of each bucket, and then carries out the steps for all of them.
+    fn each<T: Copy>(&self, buckets: &[T], mut change: impl FnMut(&mut Owned, T) -> Vec<Act>) {
+        self.update_owned(|owned| {
+            let acts = buckets.iter().flat_map(|bucket| change(owned, *bucket));
+            acts.collect()
         });
-    }
-
-    pub(super) fn open_gate(&self, open: bool) {
-        let moved = self
-            .gate
-            .send_if_modified(|now| std::mem::replace(now, open) != open);
-        if moved {
-            self.metrics.gate.set(i64::from(open));
-            info!(open, "the write gate has moved");
-        }
     }
 
     // === logs ===
@@ -178,7 +170,7 @@ impl Shared {
 
     pub(super) fn closed(&self, log: &Log, session: &Session) {
         session.over.cancel();
-        self.say(|owned| (owned.closed(log.id, session.number), ()));
+        self.update_owned(|owned| owned.closed(log.id, session.number));
         log.set_session(None);
         log.clear();
     }
@@ -203,18 +195,16 @@ impl Shared {
                 log.calm();
             }
         }
-        self.say(|owned| {
-            let acts = owned.answered(log.id, session.number, claims, answer);
-            (acts, ())
-        });
+        self.update_owned(|owned| owned.answered(log.id, session.number, claims, answer));
     }
 
     /// Handles a journal's refusal to store results of this core, or its notice that another core owns a bucket.
     pub(super) fn refused(&self, log: &Log, fenced: &Fenced) {
         self.metrics.fenced.inc();
-        let (above, strange) = self.say(|owned| {
-            let refused = owned.refused(log.id, fenced);
-            (refused.acts, (refused.above, refused.strange))
+        let (above, strange) = self.with_owned(|owned| {
+            let rejection = owned.refused(log.id, fenced);
+            self.carry_out(owned, rejection.acts);
+            (rejection.above, rejection.strange)
         });
         if above {
             info!(log = %log.id, %fenced, "another core has claimed a bucket; its work stops here");
@@ -228,21 +218,20 @@ impl Shared {
     /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
     /// by its epoch (fencing token). If so, that owner is reported to the `coordination` crate, but only once.
     pub(super) fn stored(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.say(|owned| (Vec::new(), owned.stored(bucket, epoch, holder)))
+        self.with_owned(|owned| owned.stored(bucket, epoch, holder))
     }
 
     /// Records that this core's work on a bucket in one journal has ended, so that the bucket can be released.
     pub(super) fn queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
-        self.say(|owned| {
+        self.update_owned(|owned| {
             let current = claimed.log.claimed(bucket);
             let same = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
-            let acts = if same && claimed.is_idle() {
+            if same && claimed.is_idle() {
                 owned.idle(log, bucket)
             } else {
                 Vec::new()
-            };
-            (acts, ())
+            }
         });
     }
 
@@ -255,7 +244,11 @@ impl Shared {
             let log = self.logs.get(log);
             log.is_none_or(|log| log.is_unreachable() || silent(&log))
         };
-        let given_up = self.say(|owned| owned.overdue(now, unreachable));
+        let given_up = self.with_owned(|owned| {
+            let (acts, given_up) = owned.overdue(now, unreachable);
+            self.carry_out(owned, acts);
+            given_up
+        });
         for (log, buckets) in given_up {
             warn!(
                 %log, buckets,
@@ -311,12 +304,6 @@ impl Shared {
         self.owned.lock().epoch(bucket)
     }
 
-    /// Returns the name of this core, and the epoch (fencing token) of each bucket for which it may write.
-    pub(super) fn epochs(&self) -> (Option<Holder>, BTreeMap<Bucket, Epoch>) {
-        let owned = self.owned.lock();
-        (owned.holder().cloned(), owned.epochs())
-    }
-
     /// Returns the name of this core, and the buckets for which it may write.
     pub(super) fn tenures(&self) -> (Option<Holder>, Arc<BTreeMap<Bucket, Tenure>>) {
         let mut owned = self.owned.lock();
@@ -335,46 +322,11 @@ impl Shared {
         true
     }
 
-    /// Returns how many events wait in the buckets that this core owns. Those in missing gateways don't count.
-    pub(super) fn backlog(&self) -> u64 {
-        let (_, epochs) = self.epochs();
-        let all = self.logs.backlogs(self.clock.instant()).into_iter();
-        all.filter(|(uid, _)| epochs.contains_key(&Bucket::of(uid)))
-            .map(|(_, events)| events)
-            .sum()
-    }
-
     /// Returns the gateways that can't be reached although they have unfinished events, as the Ingestors' statuses
     /// say.
     pub(super) fn missing(&self) -> Vec<Missing> {
         let all = self.ingestors.all();
         missing(all.iter().filter_map(|(_, one)| one.status.as_ref()))
-    }
-
-    /// Returns the state of all Ingestors that read Kubernetes objects or logs, according to their statuses.
-    pub(super) fn followers(&self) -> Followers {
-        let all = self.ingestors.all();
-        followers(all.iter().map(|(_, one)| &**one))
-    }
-
-    /// Returns the highest epoch (fencing token of a bucket) in each journal, and that in the Ingestors' statuses.
-    pub(super) async fn survey(&self) -> Vec<Epoch> {
-        let logs = self.logs.all();
-        let asked = join_all(logs.iter().map(|log| {
-            // A log that doesn't answer delays the others by no more than this.
-            tokio::time::timeout(SURVEY, log.queues.highest_epoch())
-        }));
-        let answers = asked.await.into_iter().flatten();
-        let mut epochs: Vec<Epoch> = answers.flatten().collect();
-        if self.listed().await {
-            let all = self.ingestors.all();
-            let owners = all
-                .iter()
-                .filter_map(|(_, one)| one.status.as_ref()?.owner.as_ref());
-            let stored = owners.filter_map(|owner| u64::try_from(owner.epoch).ok());
-            epochs.extend(stored.max().map(Epoch));
-        }
-        epochs
     }
 
     /// Counts finished events of a bucket, from which its load is measured.
@@ -384,31 +336,14 @@ impl Shared {
             count.fetch_add(events, Ordering::Relaxed);
         }
     }
-
-    pub(super) fn tell_load(&self, loads: Vec<(Bucket, u32)>) {
-        self.say(|owned| {
-            owned.load(loads);
-            (Vec::new(), ())
-        });
-    }
 }
 
 /// Sends reports to the `coordination` crate, such as that a bucket was released. Several go in one message, but
 /// only once the channel has room: until then, a report that has become wrong can still be withdrawn.
 pub(super) async fn tell(shared: Arc<Shared>, to: mpsc::Sender<Vec<Notice>>) {
-    loop {
-        let room = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            room = to.reserve() => room,
-        };
-        let Ok(room) = room else {
-            return;
-        };
+    while let Ok(room) = to.reserve().await {
         while !shared.owned.lock().has_notice() {
-            tokio::select! {
-                () = shared.stop.cancelled() => return,
-                () = shared.notices.notified() => {}
-            }
+            shared.notices.notified().await;
         }
         let mut owned = shared.owned.lock();
         room.send(std::iter::from_fn(|| owned.notice()).collect());

@@ -36,6 +36,7 @@ use resources::status::{self as wire, Target};
 use super::{
     events::Events,
     exhausted::{Exhausted, is_exhausted},
+    metrics::set_gauge,
     shared::Shared,
     status::{StatusChange, StatusInputs, change, fades, project, silence_lasts},
     verdict::{Verdict, verdict},
@@ -128,9 +129,8 @@ struct Due {
 }
 
 /// Writes the statuses of the owned Ingestors until the engine stops.
-pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: u32) {
+pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: u32) -> ! {
     let mut specs = shared.ingestors.changes();
-    let stop = shared.stop.clone();
     let mut reporter = Reporter {
         shared,
         exhausted: Exhausted::default(),
@@ -145,15 +145,11 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
         prunes: false,
         missing: (BTreeSet::new(), None),
     };
-    while !stop.is_cancelled() {
+    loop {
         let mut known = reporter.facts();
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = reporter.look() => {}
-        }
+        reporter.look().await;
         tokio::time::sleep(LOOK_EVERY).await;
         tokio::select! {
-            () = stop.cancelled() => return,
             () = tokio::time::sleep(LOOK_AT_LEAST_EVERY) => {}
             Ok(()) = specs.changed() => {}
             () = any_changed(&mut known) => {}
@@ -270,24 +266,18 @@ impl Reporter {
 
     fn gauge(&self, now: Instant) {
         let metrics = &self.shared.metrics;
-        let events = |gauge: &prometheus::IntGauge, count: u64| {
-            gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
-        };
-        let set = |gauge: &prometheus::IntGauge, value: usize| {
-            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-        };
         // An Ingestor with events that wait has a queue that runs, also while it is paused or held.
         let standing = self.shared.accounts.standing(self.view.working(), now);
         let backlog = self.view.backlog();
         let idle = standing.idle.iter().map(|uid| self.view.backlog_of(uid));
-        events(&metrics.backlog, backlog);
-        events(&metrics.due, backlog.saturating_sub(idle.sum()));
+        set_gauge(&metrics.backlog, backlog);
+        set_gauge(&metrics.due, backlog.saturating_sub(idle.sum()));
         let wall = self.shared.clock.now();
         metrics.late(standing.front.map_or(Duration::ZERO, |at| wall.since(at)));
-        set(&metrics.held, standing.held);
-        set(&metrics.active, self.shared.slots.len());
-        set(&metrics.width, self.shared.limiter.width());
-        set(&metrics.in_flight, self.shared.limiter.in_use());
+        set_gauge(&metrics.held, standing.held);
+        set_gauge(&metrics.active, self.shared.slots.len());
+        set_gauge(&metrics.width, self.shared.limiter.width());
+        set_gauge(&metrics.in_flight, self.shared.limiter.in_use());
     }
 
     fn outlook(&self, uid: &IngestorUid, now: Instant) -> Outlook {
@@ -404,17 +394,11 @@ impl Reporter {
         if ours != u64::try_from(due.owner.epoch).ok() || !self.shared.may_start() {
             return false;
         }
-        let meta = &due.ingestor.metadata;
         if let Err(failure) = self.tell_silence(&due).await {
             self.note(due.uid, Err(failure), false);
             return true;
         }
-        let target = Target {
-            namespace: meta.namespace.clone().unwrap_or_default(),
-            name: meta.name.clone().unwrap_or_default(),
-            uid: due.uid.0.to_string(),
-            resource_version: meta.resource_version.clone().unwrap_or_default(),
-        };
+        let target = Target::of(&due.ingestor.metadata);
         let written = wire::write(&self.context.client, &target, &due.owner, &due.status);
         let outcome = self.shared.writer.call(Verb::Patch, written).await;
         let anothers = match &outcome {

@@ -103,21 +103,20 @@ impl Turn {
 /// Removes expired Observations again and again until it is stopped. The pause between two searches is `every`. It
 /// is longer if other cores take turns with this one, or if a search takes long.
 pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
+    stop.run_until_cancelled(sweep_for_ever(sweeper, every))
+        .await;
+}
+
+async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
     let (mut wait, mut turn) = (every, Turn::default());
     loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(wait) => {}
-        }
+        tokio::time::sleep(wait).await;
         if !turn.comes(sweeper.backlog.buckets()) {
             wait = every;
             continue;
         }
         let begun = sweeper.clock.instant();
-        let swept = tokio::select! {
-            () = stop.cancelled() => return,
-            swept = sweeper.sweep() => swept,
-        };
+        let swept = sweeper.sweep().await;
         let took = sweeper.clock.instant().saturating_duration_since(begun);
         wait = pause(every, took);
         match swept {

@@ -3,6 +3,7 @@
 use std::sync::{Arc, atomic::AtomicU64};
 
 use parking_lot::Mutex;
+use prometheus::Registry;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -18,11 +19,13 @@ use super::{
     sources::Sources,
     specs::Specs,
     standby::Standby,
+    start::{Options, Ports},
     storage::Storage,
     twins::Twins,
     writer::Writer,
 };
 use pacing::{account::Accounts, limiter::Limiter};
+use resources::observations::Observations;
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -58,22 +61,27 @@ pub(super) struct Shared {
     random: Mutex<StdRng>,
 }
 
-/// Parts from which `Shared` is created, the state that all tasks of this crate use.
-pub(super) struct Parts {
-    pub(super) writer: Writer,
-    pub(super) storage: Arc<Storage>,
-    pub(super) limiter: Arc<Limiter>,
-    pub(super) metrics: Metrics,
-    pub(super) sources: Arc<Sources>,
-    pub(super) clock: Arc<dyn Clock>,
-    pub(super) seed: u64,
-    pub(super) stop: CancellationToken,
-}
-
 impl Shared {
-    pub(super) fn new(parts: Parts) -> Self {
-        Self {
-            logs: Logs::new(parts.clock.instant()),
+    /// Creates the state of an engine that owns nothing, and registers its metrics.
+    pub(super) fn new(
+        options: &Options,
+        ports: &Ports,
+        registry: &Registry,
+        stop: CancellationToken,
+    ) -> prometheus::Result<Self> {
+        let clock = &ports.clock;
+        let metrics = Metrics::register(registry)?;
+        let storage = Arc::new(Storage::new(options.max_observations));
+        let limiter = Limiter::new(Arc::clone(clock));
+        let writer = Writer::new(
+            Observations::new(ports.client.clone()),
+            Arc::clone(&limiter),
+            metrics.clone(),
+            Arc::clone(clock),
+            Arc::clone(&storage),
+        );
+        Ok(Self {
+            logs: Logs::new(clock.instant()),
             owned: Mutex::default(),
             notices: Notify::new(),
             releasing: Notify::new(),
@@ -81,21 +89,21 @@ impl Shared {
             standby: Standby::default(),
             ended: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
             twins: Mutex::default(),
-            writer: parts.writer,
-            storage: parts.storage,
-            limiter: parts.limiter,
+            writer,
+            storage,
+            limiter,
             specs: Specs::default(),
             ingestors: Arc::default(),
             namespaces: Arc::default(),
             accounts: Accounts::default(),
-            sources: parts.sources,
-            metrics: parts.metrics,
-            clock: parts.clock,
+            sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
+            metrics,
+            clock: Arc::clone(clock),
             slots: Slots::default(),
             draining: CancellationToken::new(),
-            stop: parts.stop,
-            random: Mutex::new(StdRng::seed_from_u64(parts.seed)),
-        }
+            stop,
+            random: Mutex::new(StdRng::seed_from_u64(options.seed)),
+        })
     }
 
     /// Returns a random number, uniform in 0..1.

@@ -47,14 +47,13 @@ impl Standby {
 }
 
 /// Compiles the settings of Ingestors in buckets that this core would take over next, until the engine stops.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut changes = shared.ingestors.changes();
     let (mut warmed, mut cursor) = (BTreeSet::new(), Cursor::default());
     // When to look at Ingestors that have changed; `None` if there are none.
     let mut due = None;
     loop {
         tokio::select! {
-            () = shared.stop.cancelled() => return,
             () = shared.standby.changed.notified() => {}
             Ok(()) = changes.changed(), if due.is_none() => {
                 due = Some(shared.clock.instant() + LOOK_EVERY);
@@ -83,7 +82,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
 async fn warm(shared: &Shared, ingestors: Vec<IngestorUid>) {
     let found = ingestors.iter().filter_map(|uid| shared.ingestors.get(uid));
     for ingestor in found.take(MOST) {
-        if let Some(text) = text(shared, &ingestor) {
+        if let Some(text) = spec_text(shared, &ingestor) {
             // A spec that doesn't compile is reported when an event needs it.
             drop(
                 shared
@@ -96,7 +95,7 @@ async fn warm(shared: &Shared, ingestors: Vec<IngestorUid>) {
 }
 
 /// Returns the settings by which the Ingestor's events are processed, as the text that its gateway stores.
-fn text(shared: &Shared, ingestor: &Ingestor) -> Option<String> {
+pub(super) fn spec_text(shared: &Shared, ingestor: &Ingestor) -> Option<String> {
     let namespace = ingestor.metadata.namespace.as_deref()?;
     let uid = shared.namespaces.uid(namespace)?;
     DecisionSpec::of(ingestor, &uid).to_text().ok()

@@ -11,6 +11,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::join_all;
 use kube::Client;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -21,29 +22,19 @@ use tracing::{info, warn};
 pub use super::owned::Notice;
 
 use crate::retention;
-use api::ingestor::{Followers, Missing};
+use api::ingestor::{Followers, Missing, followers};
 use base::{Bucket, Epoch, Holder, LogId, tasks::Tasks, time::Clock};
-use controllers::{Context, sources::Sources};
+use controllers::Context;
 use journal::Source;
 use ops::{
     admin::fleet::StoredObservations,
     ready::{Gate, Readiness},
 };
-use resources::observations::Observations;
 
 use super::{
-    closed::Closed,
-    context, follow, load,
-    log::Log,
-    metrics::Metrics,
-    ownership, report,
-    shared::{Parts, Shared},
-    standby,
-    storage::{self, Storage},
-    watch,
-    writer::Writer,
+    closed::Closed, context, follow, load, log::Log, ownership, report, shared::Shared, standby,
+    storage, watch,
 };
-use pacing::limiter::Limiter;
 
 /// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors
 /// is complete, and events can be processed.
@@ -135,39 +126,34 @@ impl Engine {
         readiness: &Readiness,
         tasks: &Tasks,
     ) -> Result<Handle, Error> {
-        let metrics = Metrics::register(registry)?;
-        let sources = Arc::new(Sources::new(registry, Arc::clone(&ports.clock))?);
-        let storage = Arc::new(Storage::new(options.max_observations));
-        let limiter = Limiter::new(Arc::clone(&ports.clock));
-        let writer = Writer::new(
-            Observations::new(ports.client.clone()),
-            Arc::clone(&limiter),
-            metrics.clone(),
-            Arc::clone(&ports.clock),
-            Arc::clone(&storage),
-        );
-        let shared = Arc::new(Shared::new(Parts {
-            writer,
-            storage,
-            limiter,
-            metrics,
-            sources,
-            clock: Arc::clone(&ports.clock),
-            seed: options.seed,
-            stop: tasks.token().child_token(),
-        }));
+        let stop = tasks.token().child_token();
+        let shared = Arc::new(Shared::new(&options, &ports, registry, stop)?);
         registry.register(Box::new(Closed::new(&shared)?))?;
         let pod_uid = options.pod_uid.clone();
         let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
         let (to, notices) = mpsc::channel(NOTICES);
         spawn(options, context, &shared, readiness, tasks);
-        tasks.spawn("engine: notices", ownership::tell(Arc::clone(&shared), to));
+        let sending = ownership::tell(Arc::clone(&shared), to);
+        spawn_until_stopped("engine: notices", sending, &shared, tasks);
         Ok(Handle {
             shared,
             tasks: tasks.clone(),
             notices: Arc::new(Mutex::new(Some(notices))),
         })
     }
+}
+
+/// Runs a task of the engine, which is dropped wherever it waits when the engine stops.
+fn spawn_until_stopped(
+    name: &'static str,
+    task: impl Future + Send + 'static,
+    shared: &Shared,
+    tasks: &Tasks,
+) {
+    let stop = shared.stop.clone();
+    tasks.spawn(name, async move {
+        stop.run_until_cancelled(Box::pin(task)).await;
+    });
 }
 
 fn spawn(
@@ -179,17 +165,21 @@ fn spawn(
 ) {
     let [list, events] = GATES.map(|name| readiness.gate(name));
     let watching = watch::ingestors(Arc::clone(shared), context.client.clone(), list);
-    tasks.spawn("engine: ingestors", watching);
+    spawn_until_stopped("engine: ingestors", watching, shared, tasks);
     let watching = watch::namespaces(Arc::clone(shared), context.client.clone());
-    tasks.spawn("engine: namespaces", watching);
+    spawn_until_stopped("engine: namespaces", watching, shared, tasks);
     tasks.spawn("engine: events", serve(Arc::clone(shared), events));
-    tasks.spawn("engine: load", load::run(Arc::clone(shared)));
-    tasks.spawn("engine: storage", storage::run(Arc::clone(shared)));
-    tasks.spawn("engine: releases", releases(Arc::clone(shared)));
-    tasks.spawn("engine: standby", standby::run(Arc::clone(shared)));
+    let load = load::run(Arc::clone(shared));
+    spawn_until_stopped("engine: load", load, shared, tasks);
+    let storage = storage::run(Arc::clone(shared));
+    spawn_until_stopped("engine: storage", storage, shared, tasks);
+    let releases = expedite_releases(Arc::clone(shared));
+    spawn_until_stopped("engine: releases", releases, shared, tasks);
+    let standby = standby::run(Arc::clone(shared));
+    spawn_until_stopped("engine: standby", standby, shared, tasks);
     let writes = options.status_writes_per_second;
     let reporting = report::run(Arc::clone(shared), context, writes);
-    tasks.spawn("engine: status", reporting);
+    spawn_until_stopped("engine: status", reporting, shared, tasks);
     let sweeping = retention::run(
         retention::Sweeper::new(
             shared.writer.clone(),
@@ -228,17 +218,18 @@ const CONNECTIONS: usize = 4;
 /// slow with them is no reason to keep the core waiting.
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
+/// How long to wait for each journal's answer with the highest epoch that it remembers. A leader asks for these if
+/// the `ShardMap` object is lost, and waits longer than this in total.
+const SURVEY_WITHIN: Duration = Duration::from_millis(400);
+
 /// How often to check whether a bucket that is to be released has waited long enough for a journal that can't be
 /// reached. It waits for ten times as long as this.
 const HURRY_EVERY: Duration = Duration::from_millis(100);
 
-async fn releases(shared: Arc<Shared>) {
+async fn expedite_releases(shared: Arc<Shared>) -> ! {
     loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            () = shared.releasing.notified() => {}
-        }
-        while !shared.stop.is_cancelled() && shared.hurry_releases() {
+        shared.releasing.notified().await;
+        while shared.hurry_releases() {
             tokio::time::sleep(HURRY_EVERY).await;
         }
     }
@@ -291,7 +282,11 @@ impl Handle {
     /// Allows or forbids this core to begin writes to the API server, and to ask journals for events or store
     /// results there. Calls under way end in any case, and reading goes on. After the start they are forbidden.
     pub fn gate(&self, open: bool) {
-        self.shared.open_gate(open);
+        let gate = &self.shared.gate;
+        if gate.send_if_modified(|now| std::mem::replace(now, open) != open) {
+            self.shared.metrics.gate.set(i64::from(open));
+            info!(open, "the write gate has moved");
+        }
     }
 
     /// Sets the buckets that this core would take over next. The rules for their Ingestors' events are compiled
@@ -333,7 +328,12 @@ impl Handle {
     /// in missing gateways don't count.
     #[must_use]
     pub fn backlog(&self) -> u64 {
-        self.shared.backlog()
+        let (_, tenures) = self.shared.tenures();
+        let all = self.shared.logs.backlogs(self.shared.clock.instant());
+        let ours = all
+            .iter()
+            .filter(|(uid, _)| tenures.contains_key(&Bucket::of(uid)));
+        ours.map(|(_, events)| events).sum()
     }
 
     /// Returns how many Observations the cluster has, and from which number on events wait.
@@ -352,14 +352,30 @@ impl Handle {
     /// Returns the state of all Ingestors that read Kubernetes objects or logs, according to their statuses.
     #[must_use]
     pub fn followers(&self) -> Followers {
-        self.shared.followers()
+        let all = self.shared.ingestors.all();
+        followers(all.iter().map(|(_, one)| &**one))
     }
 
     /// Returns the highest epoch (fencing token of a bucket) in each journal, and the highest in an Ingestor's
     /// status. A lost `ShardMap` is made anew from them. Waits for the first list of Ingestors, and leaves out
     /// journals that can't be reached.
     pub async fn survey(&self) -> Vec<Epoch> {
-        self.shared.survey().await
+        let logs = self.shared.logs.all();
+        let asked = join_all(logs.iter().map(|log| {
+            // A log that doesn't answer delays the others by no more than this.
+            tokio::time::timeout(SURVEY_WITHIN, log.queues.highest_epoch())
+        }));
+        let answers = asked.await.into_iter().flatten();
+        let mut epochs: Vec<Epoch> = answers.flatten().collect();
+        if self.shared.listed().await {
+            let all = self.shared.ingestors.all();
+            let owners = all
+                .iter()
+                .filter_map(|(_, one)| one.status.as_ref()?.owner.as_ref());
+            let stored = owners.filter_map(|owner| u64::try_from(owner.epoch).ok());
+            epochs.extend(stored.max().map(Epoch));
+        }
+        epochs
     }
 
     /// Makes this core the owner of every bucket, for tests with a single core. Its name is `pod#n`, and its epoch

@@ -65,10 +65,10 @@ impl Storage {
 }
 
 /// Counts the stored Observations again and again until the engine stops.
-pub(super) async fn run(shared: Arc<Shared>) {
+pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
     let mut is_counted = true;
-    while !shared.stop.is_cancelled() {
+    loop {
         let due = storage.limit.lock().due(shared.clock.instant());
         for namespace in due {
             let counting = shared.writer.observations().count(namespace.as_deref());
@@ -89,7 +89,6 @@ pub(super) async fn run(shared: Arc<Shared>) {
         }
         shared.metrics.observations(storage.observations());
         tokio::select! {
-            () = shared.stop.cancelled() => {}
             () = storage.wanted.notified() => {}
             () = tokio::time::sleep(CHECK_EVERY) => {}
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::{FutureExt as _, StreamExt as _};
+use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api, Client, ResourceExt as _,
@@ -33,7 +33,7 @@ pub(super) async fn ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     let stream = watcher(api, client::watching()).modify(strip);
     let mut stream = std::pin::pin!(stream.backoff(Waits::default()));
     let mut trouble = Trouble::default();
-    while let Some(event) = until_stopped(&shared, stream.next()).await {
+    while let Some(event) = stream.next().await {
         match event {
             Ok(event) => {
                 let first = !shared.ingestors.is_complete();
@@ -50,7 +50,7 @@ pub(super) async fn ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
                     gate.shut(why);
                 }
                 let wait = trouble.interrupted("Ingestors", &error, shared.clock.instant());
-                until_stopped(&shared, tokio::time::sleep(wait).map(Some)).await;
+                tokio::time::sleep(wait).await;
             }
         }
     }
@@ -65,7 +65,7 @@ pub(super) async fn namespaces(shared: Arc<Shared>, client: Client) {
     loop {
         let mut stream = std::pin::pin!(watcher(api.clone(), client::watching()));
         let error = loop {
-            match until_stopped(&shared, stream.next()).await {
+            match stream.next().await {
                 Some(Ok(event)) => {
                     waits.reset();
                     shared.namespaces.apply(event);
@@ -77,19 +77,7 @@ pub(super) async fn namespaces(shared: Arc<Shared>, client: Client) {
         shared.namespaces.forget();
         let more = trouble.interrupted("namespaces", &error, shared.clock.instant());
         let wait = waits.next().unwrap_or_default() + more;
-        if until_stopped(&shared, tokio::time::sleep(wait).map(Some))
-            .await
-            .is_none()
-        {
-            return;
-        }
-    }
-}
-
-async fn until_stopped<T>(shared: &Shared, next: impl Future<Output = Option<T>>) -> Option<T> {
-    tokio::select! {
-        () = shared.stop.cancelled() => None,
-        next = next => next,
+        tokio::time::sleep(wait).await;
     }
 }
 

@@ -532,7 +532,9 @@ impl Edge {
             let ours: Vec<Bucket> = self.epochs.keys().copied().collect();
             assert_eq!(worked, ours);
         }
-        assert_eq!(self.owned.epochs(), self.epochs);
+        let tenures = self.owned.tenures();
+        let epochs = tenures.iter().map(|(bucket, it)| (*bucket, it.epoch));
+        assert_eq!(epochs.collect::<BTreeMap<_, _>>(), self.epochs);
     }
 }
 

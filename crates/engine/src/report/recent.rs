@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::{shared::Shared, status::RECENT};
-use api::{DecisionSpec, Ingestor};
+use crate::{shared::Shared, standby::spec_text, status::RECENT};
+use api::Ingestor;
 use base::{Millis, SpecDigest};
 use journal::facts::Facts;
 use pacing::account::{Ledger, Told};
@@ -39,13 +39,10 @@ impl Recent {
         };
         let [letter, expression] = [letter, expression].map(|told| told.filter(is_so));
         let ends = [letter, expression].into_iter().flatten();
-        let left = ends.map(|told| told.what.0.0.saturating_add(RECENT).saturating_sub(now.0));
+        let left = ends.map(|told| Millis(told.what.0.0.saturating_add(RECENT)).since(now));
         let what = |told: Option<&Told>| told.map(|told| told.what.clone());
         Self {
-            lasts: left
-                .min()
-                .and_then(|left| u64::try_from(left).ok())
-                .map(Duration::from_millis),
+            lasts: left.min(),
             letter: what(letter),
             expression: what(expression),
         }
@@ -57,7 +54,5 @@ impl Recent {
 fn in_force(shared: &Shared, ingestor: &Ingestor, facts: Option<&Facts>) -> Option<SpecDigest> {
     let generation = ingestor.metadata.generation;
     facts.filter(|facts| facts.refused.is_none() && facts.generation == generation)?;
-    let namespace = ingestor.metadata.namespace.as_deref()?;
-    let spec = DecisionSpec::of(ingestor, &shared.namespaces.uid(namespace)?);
-    spec.to_text().ok().map(|text| SpecDigest::of(&text))
+    spec_text(shared, ingestor).map(|text| SpecDigest::of(&text))
 }
