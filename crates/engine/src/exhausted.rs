@@ -7,6 +7,7 @@
 
 use std::{
     collections::HashMap,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -37,20 +38,18 @@ pub(super) struct Exhausted {
 
 impl Exhausted {
     /// Creates a Kubernetes Event for one Ingestor whose status can't be written any more, if it had none lately.
-    /// Others wait for the next call, so that they don't delay status writes. `ours` has the Ingestors of this
-    /// core, which is called `holder`, each with the epoch (number) of its ownership.
-    pub(super) async fn look<'a>(
+    /// Others wait for the next call, so that they don't delay status writes.
+    pub(super) async fn look(
         &mut self,
         events: &Events,
         now: Instant,
-        holder: &str,
-        mut ours: impl Iterator<Item = (&'a IngestorUid, &'a Ingestor, Epoch)>,
+        exhausted: Vec<(&IngestorUid, Arc<Ingestor>)>,
     ) {
         self.quiet.retain(|_, until| now < *until);
-        let found = ours.find(|(uid, ingestor, epoch)| {
-            is_exhausted(ingestor, holder, *epoch) && !self.quiet.contains_key(*uid)
-        });
-        let Some((uid, ingestor, _)) = found else {
+        let found = exhausted
+            .into_iter()
+            .find(|(uid, _)| !self.quiet.contains_key(*uid));
+        let Some((uid, ingestor)) = found else {
             return;
         };
         let (namespace, name) = (
@@ -61,7 +60,7 @@ impl Exhausted {
             ingestor = %format_args!("{namespace}/{name}"),
             "its status.owner has the highest possible epoch, so its status can't be written any more: delete it and create it again"
         );
-        let told = events.tell(ingestor, "EpochExhausted", "WriteStatus", NOTE);
+        let told = events.tell(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
         let told = told.await;
         let wait = if told { TELL_EVERY } else { RETRY };
         self.quiet.insert(uid.clone(), now + wait);

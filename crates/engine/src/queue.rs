@@ -221,7 +221,8 @@ impl Window {
         let lane = self.lanes.get_mut(&name)?;
         let most = if lane.singly { 1 } else { most.max(1) };
         let first = lane.waiting.front()?;
-        let (kind, home) = (kind(&first.item.dedup), Arc::clone(&first.home));
+        let kind = mem::discriminant(&first.item.dedup);
+        let home = Arc::clone(&first.home);
         let same = |work: &&Work| {
             let here = Arc::ptr_eq(&work.home, &home) || work.home == home;
             here && mem::discriminant(&work.item.dedup) == kind
@@ -316,8 +317,8 @@ impl Window {
     }
 
     fn sleep(&mut self, name: &Arc<str>, until: Instant) {
-        self.set_state(name, LaneState::Asleep(until));
-        if self.lanes.contains_key(name) {
+        if let Some(lane) = self.lanes.get_mut(name) {
+            lane.state = LaneState::Asleep(until);
             self.asleep.insert((until, Arc::clone(name)));
         }
     }
@@ -340,12 +341,6 @@ impl Window {
             }
             None if lane.behind.is_none() => drop(self.lanes.remove(name)),
             Some(_) | None => {}
-        }
-    }
-
-    fn set_state(&mut self, name: &Arc<str>, state: LaneState) {
-        if let Some(lane) = self.lanes.get_mut(name) {
-            lane.state = state;
         }
     }
 
@@ -483,10 +478,6 @@ impl Window {
     pub fn clear(&mut self) {
         *self = Self::default();
     }
-}
-
-fn kind(dedup: &DedupKind) -> mem::Discriminant<DedupKind> {
-    mem::discriminant(dedup)
 }
 
 #[cfg(test)]

@@ -186,9 +186,9 @@ impl Reporter {
         for uid in self.view.learn(&self.shared, now, known) {
             self.turns.touch(uid);
         }
-        let Some(holder) = self.view.holder().cloned() else {
+        if self.view.holder().is_none() {
             return;
-        };
+        }
         self.gauge(now);
         self.gauge_missing(now);
         for uid in self.turns.take_stale(now) {
@@ -198,7 +198,7 @@ impl Reporter {
             self.shut = Some(now);
             return;
         }
-        self.tell_exhausted(now, &holder).await;
+        self.tell_exhausted(now).await;
         let budget = usize::try_from(self.per_second).unwrap_or(usize::MAX);
         let pace = Duration::from_secs(1) / self.per_second;
         let (mut tried, mut refusals) = (0, 0);
@@ -252,16 +252,11 @@ impl Reporter {
         self.turns.put(uid, place);
     }
 
-    async fn tell_exhausted(&mut self, now: Instant, holder: &Holder) {
-        let stuck = self.stuck.iter().filter_map(|uid| {
-            let ingestor = self.shared.ingestors.get(uid)?;
-            Some((uid.clone(), ingestor, self.view.epoch(Bucket::of(uid))?))
-        });
+    async fn tell_exhausted(&mut self, now: Instant) {
+        let stuck = self.stuck.iter();
+        let stuck = stuck.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
         let stuck: Vec<_> = stuck.collect();
-        let ours = stuck.iter();
-        let ours = ours.map(|(uid, ingestor, epoch)| (uid, &**ingestor, *epoch));
-        let events = &self.events;
-        self.exhausted.look(events, now, &holder.0, ours).await;
+        self.exhausted.look(&self.events, now, stuck).await;
     }
 
     fn gauge(&self, now: Instant) {

@@ -409,8 +409,7 @@ impl Written {
         )
     }
 
-    /// Returns the result for a batch of events that was not written, since the core couldn't check whether their
-    /// namespace still exists. All of them are tried again.
+    /// Returns the result for a batch of events that was not written. All of them are tried again.
     pub(super) const fn not_tried(trouble: Trouble) -> Self {
         Self {
             ends: Vec::new(),
@@ -420,15 +419,17 @@ impl Written {
     }
 
     fn held(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
+        Self::not_tried(Trouble::from_failure(reason, scope, failure))
+    }
+}
+
+impl Trouble {
+    pub(super) fn from_failure(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
         Self {
-            ends: Vec::new(),
-            singly: false,
-            trouble: Some(Trouble {
-                reason,
-                message: failure.to_string(),
-                scope,
-                retry_after: failure.cause.retry_after(),
-            }),
+            reason,
+            message: failure.to_string(),
+            scope,
+            retry_after: failure.cause.retry_after(),
         }
     }
 }

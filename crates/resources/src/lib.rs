@@ -3,6 +3,7 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod discovery;
 pub mod logs;
 pub mod objects;
 pub mod observations;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use feed::{Ask, Failure, Found, LONGEST_PAGE, Page, Version, WATCH, object};
 use http::{HeaderMap, Response, StatusCode};
 use kube::{Client, client::Body, core::Status};
-use serde::Deserialize;
 
+use crate::discovery::ApiResourceList;
 use ops::kube::{
     call::{self, Call, TIME_LIMIT, percent},
     failure::{Cause, Verb},
@@ -46,20 +46,6 @@ pub enum Answer {
     Watches(Lines<Body>),
     Found(Found),
     Failed(Failure),
-}
-
-#[derive(Deserialize)]
-struct Served {
-    #[serde(default)]
-    resources: Vec<Resource>,
-}
-
-#[derive(Deserialize)]
-struct Resource {
-    name: String,
-    namespaced: bool,
-    #[serde(default)]
-    verbs: Vec<String>,
 }
 
 impl std::fmt::Debug for Objects {
@@ -257,9 +243,7 @@ fn refused(
 }
 
 fn found(body: &[u8], resource: &str) -> Found {
-    let served = serde_json::from_slice(body).unwrap_or(Served {
-        resources: Vec::new(),
-    });
+    let served: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
     let found = served.resources.iter().find(|one| one.name == *resource);
     let Some(found) = found else {
         return Found::Nothing;

@@ -124,7 +124,7 @@ impl Observations {
         name: &str,
         body: Bytes,
     ) -> Result<Stored, Failure> {
-        let uri = format!("{}&{}", collection(namespace), "fieldValidation=Strict");
+        let uri = collection(namespace);
         let call = write(Verb::Create, namespace, name, uri, body);
         call::send_for(&self.client, call).await
     }
@@ -134,11 +134,7 @@ impl Observations {
     /// # Errors
     /// The API server would refuse the Observation, or gives no usable answer.
     pub async fn dry_run(&self, namespace: &str, name: &str, body: Bytes) -> Result<(), Failure> {
-        let uri = format!(
-            "{}&{}",
-            collection(namespace),
-            "fieldValidation=Strict&dryRun=All"
-        );
+        let uri = collection(namespace) + "&dryRun=All";
         let call = write(Verb::DryRun, namespace, name, uri, body);
         call::send(&self.client, call).await.map(drop)
     }
@@ -277,7 +273,7 @@ pub fn time(at: Millis) -> MetaTime {
 
 fn collection(namespace: &str) -> String {
     let path = Observation::url_path(&(), Some(namespace));
-    format!("{path}?fieldManager={FIELD_MANAGER}")
+    format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict")
 }
 
 fn one(namespace: &str, name: &str) -> String {

@@ -1,16 +1,15 @@
 //! Reads, patches and deletes the object that a remediation changes, also on trial, with the rights that the
 //! remediation's namespace has been given.
 
-use bytes::Bytes;
 use kube::Client;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::discovery::{ApiResource, ApiResourceList};
 use api::{annotations::RULE_LABEL, remediation};
 use ops::kube::{
     FIELD_MANAGER,
     accounts::{self, CoreAccount},
-    call::{self, Call, JSON, MERGE_PATCH},
+    call::{self, Call, MERGE_PATCH},
     failure::{Cause, Failure, Verb},
 };
 
@@ -44,19 +43,6 @@ pub struct Found {
     uri: String,
 }
 
-#[derive(Deserialize)]
-struct Served {
-    #[serde(default)]
-    resources: Vec<Resource>,
-}
-
-#[derive(Deserialize)]
-struct Resource {
-    name: String,
-    kind: String,
-    namespaced: bool,
-}
-
 impl std::fmt::Debug for Remediator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Remediator({})", self.namespace)
@@ -84,12 +70,12 @@ impl Remediator {
             None => ("", format!("/api/{version}")),
         };
         let call = call(Verb::Get, version, root.clone(), &Value::Null);
-        let served: Served = match call::send_for(&self.client, call).await {
+        let served: ApiResourceList = match call::send_for(&self.client, call).await {
             Ok(served) => served,
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
             Err(failure) => return Err(failure),
         };
-        let is_it = |one: &&Resource| one.kind == target.kind && !one.name.contains('/');
+        let is_it = |one: &&ApiResource| one.kind == target.kind && !one.name.contains('/');
         let Some(found) = served.resources.iter().find(is_it) else {
             return Ok(None);
         };
@@ -243,19 +229,13 @@ fn has_ended(job: &Value) -> bool {
 }
 
 fn call(verb: Verb, object: &str, uri: String, body: &Value) -> Call {
-    Call {
-        verb,
-        object: object.to_owned(),
-        uri,
-        content_type: if verb == Verb::Patch {
-            MERGE_PATCH
-        } else {
-            JSON
-        },
-        body: if body.is_null() {
-            Bytes::new()
-        } else {
-            Bytes::from(body.to_string())
-        },
+    let mut call = Call::new(verb, object, uri);
+    if verb == Verb::Patch {
+        call.content_type = MERGE_PATCH;
+    }
+    if body.is_null() {
+        call
+    } else {
+        call.with(body.to_string())
     }
 }

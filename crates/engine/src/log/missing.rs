@@ -117,36 +117,32 @@ impl Logs {
     /// Returns how long each gateway has been unreachable, as a stage: 0 is less than 30 seconds, and 3 is five
     /// minutes or more. Each stage changes the Ingestors' statuses. `None`: the gateways never reached.
     pub(crate) fn steps(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
+        let all = self.outages(now).into_iter();
+        let all = all.map(|(id, lost_for)| (Some(id), step(lost_for)));
+        all.chain([(None, step(self.age(now)))]).collect()
+    }
+
+    /// Returns for how long each journal has been unreachable, also those of gateways that have left.
+    fn outages(&self, now: Instant) -> Vec<(LogId, Duration)> {
         let by_id = self.by_id.read();
         let left = self.left.lock();
-        let there = by_id.iter();
-        let there = there.map(|(id, log)| (Some(*id), log.lost_for(now)));
+        let there = by_id.iter().map(|(id, log)| (*id, log.lost_for(now)));
         let away = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let away = away.map(|(id, left)| (Some(*id), left.lost_for(now)));
-        let all = there.chain(away).chain([(None, self.age(now))]);
-        all.map(|(id, lost_for)| (id, step(lost_for))).collect()
+        let away = away.map(|(id, left)| (*id, left.lost_for(now)));
+        there.chain(away).collect()
     }
 
     /// Returns whether all gateways have been unreachable for so long that senders can't reach one either.
     pub(crate) fn is_unserved(&self, now: Instant) -> bool {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let there = by_id.values().map(|log| log.lost_for(now));
-        let away = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let away = away.map(|(_, left)| left.lost_for(now));
-        let mut all = there.chain(away).chain([self.age(now)]);
-        all.all(|lost_for| lost_for >= UNSERVED)
+        let mut all = self.outages(now).into_iter();
+        self.age(now) >= UNSERVED && all.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
     /// Returns whether a gateway was lost a short while ago, and may have accepted events that this core doesn't
     /// know of. One that is missing for longer isn't waited for.
     pub(crate) fn is_any_lost(&self, now: Instant) -> bool {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let there = by_id.values().map(|log| log.lost_for(now));
-        let away = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let mut all = there.chain(away.map(|(_, left)| left.lost_for(now)));
-        all.any(|lost_for| !lost_for.is_zero() && lost_for < MISSING)
+        let mut all = self.outages(now).into_iter();
+        all.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
     }
 
     /// Returns how long ago this core was started, and so began to look for gateways.

@@ -171,17 +171,15 @@ impl Queue {
     /// event is finished already, this one ends without a write.
     pub(super) fn admit(&mut self, decided: Decided) {
         let (record, items) = (&decided.record, decided.decision.items);
-        let Some(delivery) = decided.delivery else {
-            return self
-                .window
-                .admit(record, &decided.home, items, decided.size);
-        };
-        if self.shared.twins.lock().has_twin_of(&delivery) {
+        let is_twin = |delivery| self.shared.twins.lock().has_twin_of(&delivery);
+        if decided.delivery.is_some_and(is_twin) {
             return self.window.admit_twin(record, items.len());
         }
         self.window
             .admit(record, &decided.home, items, decided.size);
-        self.window.keep_delivery(record.id.position, delivery);
+        if let Some(delivery) = decided.delivery {
+            self.window.keep_delivery(record.id.position, delivery);
+        }
     }
 
     /// Collects the outcomes of finished events, and remembers their requests to recognise duplicates from other

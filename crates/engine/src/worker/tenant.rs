@@ -4,7 +4,7 @@
 use crate::{
     queue::{Batch, Home},
     shared::Shared,
-    verdict::{self, DeadReason},
+    verdict::{DeadReason, Verdict, verdict},
     writer::{Scope, Trouble, Writer, Written},
 };
 use ops::kube::failure::Verb;
@@ -33,25 +33,19 @@ pub(super) async fn tenant(shared: &Shared, home: &Home) -> Tenant {
             DeadReason::NamespaceReplaced,
             format!("namespace {name} has the UID {uid}; the event was accepted for {recorded}"),
         ),
-        Err(failure) => match verdict::verdict(&failure) {
-            verdict::Verdict::Dead(reason) => Tenant::Dead(reason, failure.to_string()),
-            verdict::Verdict::HoldName(reason) | verdict::Verdict::HoldIngestor(reason) => {
+        Err(failure) => match verdict(&failure) {
+            Verdict::Dead(reason) => Tenant::Dead(reason, failure.to_string()),
+            Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => {
+                Tenant::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
+            }
+            Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
                 Tenant::Unknown(Trouble {
-                    reason,
+                    reason: HoldReason::Unexpected,
                     message: failure.to_string(),
                     scope: Scope::Ingestor,
-                    retry_after: failure.cause.retry_after(),
+                    retry_after: None,
                 })
             }
-            verdict::Verdict::Look
-            | verdict::Verdict::ReadAgain
-            | verdict::Verdict::BeginAnew
-            | verdict::Verdict::AskPlain => Tenant::Unknown(Trouble {
-                reason: HoldReason::Unexpected,
-                message: failure.to_string(),
-                scope: Scope::Ingestor,
-                retry_after: None,
-            }),
         },
     }
 }
