@@ -12,10 +12,10 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod backlog;
-mod closed;
+mod closed_endpoints;
 mod context;
 mod events;
-mod exhausted;
+mod exhausted_epochs;
 mod follow;
 mod load;
 mod log;
@@ -23,6 +23,7 @@ pub mod metrics;
 mod owned;
 mod ownership;
 pub mod queue;
+pub mod redelivery;
 mod report;
 pub mod retention;
 mod shared;
@@ -32,7 +33,6 @@ mod standby;
 pub mod start;
 pub mod status;
 mod storage;
-pub mod twins;
 mod unanswered;
 pub mod verdict;
 mod watch;
@@ -40,3 +40,5 @@ mod worker;
 pub mod writer;
 
 pub use controllers::{ingestors, sources};
+#[doc(hidden)]
+pub use redelivery as twins;

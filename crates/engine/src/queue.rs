@@ -20,7 +20,7 @@ use base::{Letter, Millis, PayloadDigest, Position, Record, SpecDigest};
 use journal::Ended;
 
 use self::{open::Open, pass::Passed};
-use crate::twins::Delivery;
+use crate::redelivery::Delivery;
 use decide::{
     aggregate::ItemId,
     names,

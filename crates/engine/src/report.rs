@@ -7,10 +7,10 @@
 //! A look is at those Ingestors alone of which something has changed: `view` says which they are,
 //! `turns` in which order they are written.
 
-mod counted;
+mod counts;
+mod notify;
 mod recent;
-mod telling;
-mod turns;
+mod schedule;
 mod view;
 
 use std::{
@@ -25,7 +25,7 @@ use tracing::warn;
 
 use self::{
     recent::Recent,
-    turns::{Schedule, Turns},
+    schedule::{Schedule, Turns},
     view::View,
 };
 use api::{Ingestor, IngestorStatus, Owner};
@@ -35,7 +35,7 @@ use resources::status::{self as wire, Target};
 
 use super::{
     events::Events,
-    exhausted::{Exhausted, is_exhausted},
+    exhausted_epochs::{Exhausted, is_exhausted},
     metrics::set_gauge,
     shared::Shared,
     status::{StatusChange, StatusInputs, change, fades, project, silence_lasts},

@@ -15,13 +15,13 @@ use super::{
     log::Logs,
     metrics::Metrics,
     owned::Owned,
+    redelivery::Twins,
     slots::Slots,
     sources::Sources,
     specs::Specs,
     standby::Standby,
     start::{Options, Ports},
     storage::Storage,
-    twins::Twins,
     writer::Writer,
 };
 use pacing::{account::Accounts, limiter::Limiter};

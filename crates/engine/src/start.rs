@@ -32,8 +32,8 @@ use ops::{
 };
 
 use super::{
-    closed::Closed, context, follow, load, log::Log, ownership, report, shared::Shared, standby,
-    storage, watch,
+    closed_endpoints::Closed, context, follow, load, log::Log, ownership, report, shared::Shared,
+    standby, storage, watch,
 };
 
 /// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors

@@ -5,7 +5,7 @@ use std::{mem, sync::Arc};
 use base::{Letter, Millis, Position, Record, SpecDigest};
 use journal::{End, Ended, Items};
 
-use crate::twins::Delivery;
+use crate::redelivery::Delivery;
 
 /// An event that is being processed, whose outcome isn't in the journal yet.
 #[derive(Debug)]

@@ -14,9 +14,9 @@ use super::{
 use crate::{
     log::ClaimedBucket,
     queue::Home,
+    redelivery::Delivery,
     shared::Shared,
     specs::{Decider, Error},
-    twins::Delivery,
     verdict::DeadReason,
     writer::{Scope, Trouble},
 };
