@@ -13,7 +13,7 @@ use super::shared::Shared;
 
 impl Backlog for Shared {
     fn is_ours(&self, ingestor: &IngestorUid) -> bool {
-        self.may_start() && self.epoch(Bucket::of(ingestor)).is_some()
+        self.is_gate_open() && self.epoch(Bucket::of(ingestor)).is_some()
     }
 
     fn buckets(&self) -> usize {
@@ -27,7 +27,7 @@ impl Backlog for Shared {
     ) -> BoxFuture<'a, Option<Option<Millis>>> {
         async move {
             let mut oldest: Option<Millis> = None;
-            for log in self.logs.unless_away(logs, self.clock.instant())? {
+            for log in self.logs.all_unless_missing(logs, self.clock.instant())? {
                 // A log whose bucket isn't claimed, or that can't be reached, may hold records of
                 // any age, so the answer is unknown.
                 let claimed = log.claimed(Bucket::of(ingestor))?;
@@ -43,7 +43,7 @@ impl Backlog for Shared {
         let ingestor = ingestor.clone();
         async move {
             let now = self.clock.instant();
-            let Some(logs) = self.logs.unless_away(&[record.log], now) else {
+            let Some(logs) = self.logs.all_unless_missing(&[record.log], now) else {
                 return false;
             };
             let Some(log) = logs.into_iter().find(|log| log.id == record.log) else {

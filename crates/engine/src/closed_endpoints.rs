@@ -16,10 +16,10 @@ use api::{
 };
 
 /// Maximum number of closed endpoints, which refuse all events, that the metric names. This limits its time series.
-const NAMED: usize = 100;
+const MAX_LABELLED: usize = 100;
 
 #[derive(Debug)]
-pub(super) struct Closed {
+pub(super) struct ClosedEndpoints {
     /// State of the event processing on this core. The reference is weak, since the registry of metrics may exist
     /// for longer and must not keep the journals open.
     shared: Weak<Shared>,
@@ -28,7 +28,7 @@ pub(super) struct Closed {
     described: IntGaugeVec,
 }
 
-impl Closed {
+impl ClosedEndpoints {
     pub(super) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
         let described = gauge()?;
         let shared = Arc::downgrade(shared);
@@ -54,13 +54,13 @@ fn series(all: Vec<Endpoint>) -> Vec<MetricFamily> {
         }
         State::Open | State::Pending | State::Closed { .. } => None,
     });
-    for labels in closed.take(NAMED) {
+    for labels in closed.take(MAX_LABELLED) {
         gauge.with_label_values(&labels).set(1);
     }
     gauge.collect()
 }
 
-impl Collector for Closed {
+impl Collector for ClosedEndpoints {
     fn desc(&self) -> Vec<&Desc> {
         self.described.desc()
     }

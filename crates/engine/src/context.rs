@@ -47,7 +47,7 @@ pub(super) fn spawn(
     let sources = sources::manage(Arc::clone(&context), Arc::clone(&shared.sources));
     let shared = Arc::clone(shared);
     tasks.spawn("engine: sources", async move {
-        if shared.listed().await {
+        if shared.wait_for_ingestors().await {
             sources.await;
         }
     });
@@ -65,7 +65,7 @@ impl Ownership for Shared {
     }
 
     fn may_write(&self) -> bool {
-        self.may_start()
+        self.is_gate_open()
     }
 
     fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
@@ -90,10 +90,10 @@ impl Gateway for Log {
         clock: &'a dyn Clock,
     ) -> BoxFuture<'a, Result<Taken, NotTaken>> {
         async move {
-            let _question = self.ask(clock.instant());
+            let _call = self.begin_call(clock.instant());
             let taken = self.intake.append_all(batch).await;
             if taken.is_ok() {
-                self.answered(clock.instant());
+                self.mark_answered(clock.instant());
             }
             taken
         }

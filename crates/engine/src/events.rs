@@ -41,7 +41,7 @@ impl Events {
 
     /// Creates a Kubernetes Event of the type `Warning` for an Ingestor. Returns false if the API server didn't
     /// accept it.
-    pub(super) async fn tell(
+    pub(super) async fn warn(
         &self,
         about: &Ingestor,
         reason: &str,

@@ -21,7 +21,7 @@ use coordination::names::REACHABLE;
 
 /// How often a Kubernetes Event about a status that can't be written is repeated: API servers keep Events for an
 /// hour.
-const TELL_EVERY: Duration = Duration::from_mins(50);
+const REPEAT_EVERY: Duration = Duration::from_mins(50);
 
 /// How long to wait before a Kubernetes Event that the API server didn't accept is tried again.
 const RETRY: Duration = Duration::from_mins(1);
@@ -31,15 +31,15 @@ const NOTE: &str = "status.owner has the highest possible epoch, so this status 
 /// Reports Ingestors whose status no core can write any more, in a Kubernetes Event about once an hour. Cores
 /// number their ownerships (epochs), and such a status has a number that no core can exceed.
 #[derive(Debug, Default)]
-pub(super) struct Exhausted {
+pub(super) struct ExhaustedEpochs {
     /// Ingestors with a Kubernetes Event about their unwritable status, and until when they get no other one.
     quiet: HashMap<IngestorUid, Instant>,
 }
 
-impl Exhausted {
+impl ExhaustedEpochs {
     /// Creates a Kubernetes Event for one Ingestor whose status can't be written any more, if it had none lately.
     /// Others wait for the next call, so that they don't delay status writes.
-    pub(super) async fn look(
+    pub(super) async fn report_one(
         &mut self,
         events: &Events,
         now: Instant,
@@ -60,9 +60,9 @@ impl Exhausted {
             ingestor = %format_args!("{namespace}/{name}"),
             "its status.owner has the highest possible epoch, so its status can't be written any more: delete it and create it again"
         );
-        let told = events.tell(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
-        let told = told.await;
-        let wait = if told { TELL_EVERY } else { RETRY };
+        let is_published = events.warn(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
+        let is_published = is_published.await;
+        let wait = if is_published { REPEAT_EVERY } else { RETRY };
         self.quiet.insert(uid.clone(), now + wait);
     }
 }

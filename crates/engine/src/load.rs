@@ -34,7 +34,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         set_gauge(&shared.metrics.owned, tenures.len());
         let ended = finished_since_last(&shared, tenures.keys().copied(), &mut seen);
         if let Some(loads) = load.measure(shared.clock.instant(), &ended, &ingestors) {
-            shared.with_owned(|owned| owned.load(loads));
+            shared.with_owned(|owned| owned.queue_load_notice(loads));
         }
     }
 }

@@ -22,8 +22,8 @@ use journal::{
     port::{Intake, Queues, Standing},
 };
 
-use self::missing::Left;
-use super::{shared::Shared, unanswered::Silence};
+use self::missing::DetachedLog;
+use super::{shared::Shared, unanswered::UnansweredCalls};
 
 /// Memory for the events of one journal that are being processed, and for the Observations made of them, in KiB: 32
 /// MiB for all Ingestors together. If it is used up, further events wait in the journal. Each journal has a budget
@@ -37,7 +37,7 @@ const KEEPERS: usize = 64;
 /// Time after which a journal counts as gone for good if its gateway has left and doesn't come back. Until then the
 /// Observations of its events are kept beyond their TTL: the journal may still have an event, and its Observation
 /// would be created again.
-const AWAY: Duration = Duration::from_hours(1);
+const GONE_AFTER: Duration = Duration::from_hours(1);
 
 /// The journal of one gateway, attached to this core. This crate calls it a log.
 #[derive(Debug)]
@@ -58,9 +58,9 @@ pub(super) struct Log {
     unreachable: AtomicBool,
     /// Since when the journal can't be reached; `None`: it can be reached.
     lost: Mutex<Option<Instant>>,
-    silence: Mutex<Silence>,
+    unanswered: Mutex<UnansweredCalls>,
     reached: AtomicBool,
-    calm: AtomicBool,
+    delays_claim: AtomicBool,
 }
 
 /// An open subscription to a gateway's journal.
@@ -88,12 +88,12 @@ pub(super) struct ClaimedBucket {
 
 /// Marks a call to a journal as unanswered, as long as this value exists.
 #[derive(Debug)]
-pub(super) struct Question<'a>(&'a Log);
+pub(super) struct PendingCall<'a>(&'a Log);
 
 /// Counts an Ingestor's queue as running, as long as this value exists. A bucket is released only when none of its
 /// queues runs.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct QueuePermit {
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
 }
@@ -115,9 +115,9 @@ impl Log {
             claimed_buckets: RwLock::default(),
             unreachable: AtomicBool::new(false),
             lost: Mutex::default(),
-            silence: Mutex::default(),
+            unanswered: Mutex::default(),
             reached: AtomicBool::new(false),
-            calm: AtomicBool::new(false),
+            delays_claim: AtomicBool::new(false),
         }
     }
 
@@ -141,9 +141,9 @@ impl Log {
 
     /// Counts a call to the journal as unanswered until the returned value is dropped. Calls that wait long by
     /// design, such as for new events, aren't counted.
-    pub(super) fn ask(&self, now: Instant) -> Question<'_> {
-        self.silence.lock().asked(now);
-        Question(self)
+    pub(super) fn begin_call(&self, now: Instant) -> PendingCall<'_> {
+        self.unanswered.lock().call_began(now);
+        PendingCall(self)
     }
 
     /// Returns how long the journal has answered no call. Always zero for a journal inside this process: if its
@@ -152,12 +152,12 @@ impl Log {
         if self.queues.is_local() {
             return Duration::ZERO;
         }
-        self.silence.lock().lasts(now)
+        self.unanswered.lock().duration(now)
     }
 
     /// Records that the journal has answered a call, and so can be reached.
-    pub(super) fn answered(&self, now: Instant) {
-        self.silence.lock().answered(now);
+    pub(super) fn mark_answered(&self, now: Instant) {
+        self.unanswered.lock().answered(now);
         if self.is_unreachable() {
             self.unreachable.store(false, Ordering::Relaxed);
             *self.lost.lock() = None;
@@ -168,19 +168,20 @@ impl Log {
     }
 
     /// Records that a call could not reach the journal.
-    pub(super) fn lost(&self, now: Instant) {
+    pub(super) fn mark_unreachable(&self, now: Instant) {
         let mut lost = self.lost.lock();
         lost.get_or_insert(now);
         self.unreachable.store(true, Ordering::Relaxed);
     }
 
     /// Delays the next claim of buckets for a moment, since the journal has refused one without a reason.
-    pub(super) fn calm(&self) {
-        self.calm.store(true, Ordering::Relaxed);
+    pub(super) fn delay_next_claim(&self) {
+        self.delays_claim.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn take_calm(&self) -> bool {
-        self.calm.load(Ordering::Relaxed) && self.calm.swap(false, Ordering::Relaxed)
+    pub(super) fn take_claim_delay(&self) -> bool {
+        self.delays_claim.load(Ordering::Relaxed)
+            && self.delays_claim.swap(false, Ordering::Relaxed)
     }
 
     /// Returns this core's claim to process a bucket's events from the journal; `None`: it has none.
@@ -199,7 +200,7 @@ impl Log {
     /// Stops processing any events from this journal, since this core's connection to it has ended.
     pub(super) fn clear(&self) {
         let mut claimed_buckets = self.claimed_buckets.write();
-        // Stints hold a reference to the log, which would else keep itself alive.
+        // Claimed buckets hold a reference to the log, which would else keep itself alive.
         for (_, claimed) in claimed_buckets.drain() {
             claimed.stop.cancel();
         }
@@ -238,24 +239,24 @@ impl ClaimedBucket {
     }
 }
 
-impl Drop for Question<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        self.0.silence.lock().over();
+        self.0.unanswered.lock().call_ended();
     }
 }
 
-impl Turn {
+impl QueuePermit {
     /// Counts a task that is to process an Ingestor's events from one journal. Returns `None` if it must not start,
     /// since this core is giving up the Ingestor's bucket or has lost it.
     pub(super) fn begin(shared: &Arc<Shared>, claimed: Arc<ClaimedBucket>) -> Option<Self> {
         // The queue is counted before the bucket is checked. So the task that drains the bucket sees this
         // queue, or this queue sees that the bucket drains.
         claimed.queues.fetch_add(1, Ordering::SeqCst);
-        let turn = Self {
+        let permit = Self {
             shared: Arc::clone(shared),
             claimed,
         };
-        turn.claimed.is_open().then_some(turn)
+        permit.claimed.is_open().then_some(permit)
     }
 
     pub(super) const fn claimed(&self) -> &Arc<ClaimedBucket> {
@@ -263,11 +264,11 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for QueuePermit {
     fn drop(&mut self) {
         let last = self.claimed.queues.fetch_sub(1, Ordering::SeqCst) == 1;
         if last && self.claimed.draining.is_cancelled() {
-            self.shared.queues_ended(&self.claimed);
+            self.shared.on_queues_ended(&self.claimed);
         }
     }
 }
@@ -278,7 +279,7 @@ pub(super) struct Logs {
     by_id: RwLock<BTreeMap<LogId, Arc<Log>>>,
     began: Instant,
     /// Journals that this core doesn't use any more, since their gateways have left. They may come back.
-    left: Mutex<BTreeMap<LogId, Left>>,
+    left: Mutex<BTreeMap<LogId, DetachedLog>>,
 }
 
 impl Logs {
@@ -291,15 +292,19 @@ impl Logs {
     }
 
     /// Returns the journals of all gateways. `None`: one of `needed`, the journals that matter to the caller, is
-    /// missing and may come back, as when its gateway restarts. After [`AWAY`] it counts as gone for good, counted
+    /// missing and may come back, as when its gateway restarts. After [`GONE_AFTER`] it counts as gone for good, counted
     /// from when its gateway disappeared, or from this core's start if it was missing by then.
-    pub(super) fn unless_away(&self, needed: &[LogId], now: Instant) -> Option<Vec<Arc<Log>>> {
+    pub(super) fn all_unless_missing(
+        &self,
+        needed: &[LogId],
+        now: Instant,
+    ) -> Option<Vec<Arc<Log>>> {
         // The locks are taken in the same order as in `take`.
         let by_id = self.by_id.read();
         let left = self.left.lock();
         let is_away = |log: &LogId| {
             let left = left.get(log).map_or(self.began, |left| left.at);
-            !by_id.contains_key(log) && now.saturating_duration_since(left) < AWAY
+            !by_id.contains_key(log) && now.saturating_duration_since(left) < GONE_AFTER
         };
         let none = !needed.iter().any(is_away);
         none.then(|| by_id.values().cloned().collect())
@@ -325,8 +330,8 @@ impl Logs {
         let mut by_id = self.by_id.write();
         let taken = by_id.remove(&log)?;
         let mut left = self.left.lock();
-        left.retain(|_, left| now.saturating_duration_since(left.at) < AWAY);
-        left.insert(log, Left::of(&taken, now));
+        left.retain(|_, left| now.saturating_duration_since(left.at) < GONE_AFTER);
+        left.insert(log, DetachedLog::from_log(&taken, now));
         Some(taken)
     }
 }
@@ -340,10 +345,13 @@ mod tests {
     fn a_log_that_is_not_attached_may_come_back_for_an_hour() {
         let began = ManualClock::at(Millis(0)).instant();
         let logs = Logs::new(began);
-        let all = |now| logs.unless_away(&[LogId(7)], now).is_some();
+        let all = |now| logs.all_unless_missing(&[LogId(7)], now).is_some();
         assert!(!all(began));
-        assert!(!all(began + AWAY - Duration::from_secs(1)));
-        assert!(all(began + AWAY));
-        assert!(logs.unless_away(&[], began).is_some(), "another is away");
+        assert!(!all(began + GONE_AFTER - Duration::from_secs(1)));
+        assert!(all(began + GONE_AFTER));
+        assert!(
+            logs.all_unless_missing(&[], began).is_some(),
+            "another is away"
+        );
     }
 }

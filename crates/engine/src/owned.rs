@@ -11,25 +11,25 @@
 //! A bucket is claimed in each log separately. A log that refuses a claim, or a commit, ends the
 //! bucket's work in that log only, until the bucket is owned anew under a higher epoch.
 //!
-//! What is to be done is returned as [`Act`]s, in order. What is to be reported waits in an outbox,
+//! Steps to take are returned as [`Action`]s, in order. Notices wait in an outbox,
 //! from which a `Released` is withdrawn if the bucket is owned again or dropped before it was sent.
 
 mod work;
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    serial::{Duration, Instant},
     sync::Arc,
-    time::{Duration, Instant},
 };
 
 use base::{Bucket, Epoch, Holder, LogId};
 use journal::{Claim, Fenced};
 
-use self::work::{Claimed, Releasing, Work, Works};
+use self::work::{BucketState, Buckets, ClaimState, Releasing};
 
 /// How long the release of a bucket waits for a journal that can't be reached. Events whose outcomes aren't stored
 /// there by then stay in the journal for the bucket's next owner.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Report of the code that processes events to the `coordination` crate, which decides who owns which bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub enum Notice {
 
 /// Next step for the events of one bucket in one journal, after the bucket's ownership has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Act {
+pub(super) enum Action {
     /// Begin to process the events of the bucket's Ingestors, since the journal has agreed to that.
     Begin(LogId, Bucket),
     /// Fetch nothing new for the bucket's Ingestors, and finish what is in flight.
@@ -69,7 +69,7 @@ pub(super) enum Act {
 #[derive(Debug, Default)]
 pub(super) struct Owned {
     holder: Option<Holder>,
-    work: Works,
+    work: Buckets,
     /// Journals with an open subscription, each with that subscription's number.
     open: BTreeMap<LogId, u64>,
     opened: u64,
@@ -83,18 +83,18 @@ pub(super) struct Owned {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tenure {
     pub(super) epoch: Epoch,
-    time: u64,
+    serial: u64,
 }
 
 /// Steps of this core after a journal refused to give it a bucket's events, or to store their outcomes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ClaimRejection {
-    pub(super) acts: Vec<Act>,
+    pub(super) actions: Vec<Action>,
     /// Whether the journal has accepted another core as a newer owner of the bucket.
-    pub(super) above: bool,
+    pub(super) is_superseded: bool,
     /// Whether the journal refuses to give this core the bucket's events, although it knows no newer owner than
     /// this core. The core asks again after a while.
-    pub(super) strange: bool,
+    pub(super) is_unexplained: bool,
 }
 
 impl Owned {
@@ -105,43 +105,44 @@ impl Owned {
 
     /// Sets the name under which this core owns buckets; `None`: it may own none. In both cases, the core loses the
     /// buckets and connections to journals that it had.
-    pub(super) fn became(&mut self, holder: Option<Holder>) -> Vec<Act> {
+    pub(super) fn set_holder(&mut self, holder: Option<Holder>) -> Vec<Action> {
         self.holder = holder;
         self.outbox.clear();
         let work = std::mem::take(&mut *self.work);
         self.open.clear();
         work.into_iter()
-            .flat_map(|(bucket, work)| work.stops(bucket))
+            .flat_map(|(bucket, work)| work.stop_actions(bucket))
             .collect()
     }
 
     /// Begins to process the events of a bucket. If this core does that already, only the epoch (fencing token)
     /// rises. Nothing happens while the core has no name as an owner (`holder`), since it may own no buckets then.
-    pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Act> {
+    pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
             return Vec::new();
         }
-        let mut acts = Vec::new();
+        let mut actions = Vec::new();
         if let Some(work) = self.work.get_mut(&bucket) {
             if work.releasing.is_none() {
-                work.rise(epoch);
-                return acts;
+                work.raise_epoch(epoch);
+                return actions;
             }
             // The bucket is claimed anew, so that the log names its Ingestors anew: queues that
             // have ended begin again.
-            acts = self.drop_bucket(bucket);
+            actions = self.drop_bucket(bucket);
         }
-        self.take_back(bucket);
+        self.withdraw_released(bucket);
         self.begun += 1;
-        self.work.insert(bucket, Work::new(epoch, self.begun));
-        acts
+        self.work
+            .insert(bucket, BucketState::new(epoch, self.begun));
+        actions
     }
 
     /// Begins to release a bucket. A bucket without work is reported as released at once. If its release is under
     /// way already, this call changes nothing, and there is only one report.
-    pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Act> {
+    pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Action> {
         let Some(work) = self.work.get_mut(&bucket) else {
-            self.take_back(bucket);
+            self.withdraw_released(bucket);
             self.outbox.push_back(Notice::Released { bucket, epoch });
             return Vec::new();
         };
@@ -150,57 +151,60 @@ impl Owned {
         }
         work.releasing = Some(Releasing { epoch, since: now });
         let worked_on = work.claims.iter().filter(|(_, it)| it.is_worked_on());
-        let mut acts: Vec<Act> = worked_on.map(|(log, _)| Act::Drain(*log, bucket)).collect();
-        acts.extend(self.finish(bucket));
-        acts
+        let mut actions: Vec<Action> = worked_on
+            .map(|(log, _)| Action::Drain(*log, bucket))
+            .collect();
+        actions.extend(self.finish_release_if_idle(bucket));
+        actions
     }
 
     /// Abandons a bucket without waiting for writes under way.
-    pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Act> {
-        self.take_back(bucket);
+    pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
+        self.withdraw_released(bucket);
         let work = self.work.remove(&bucket);
-        work.map(|work| work.stops(bucket).collect())
+        work.map(|work| work.stop_actions(bucket).collect())
             .unwrap_or_default()
     }
 
     /// Withdraws the report that this bucket is released, if it wasn't sent yet.
-    fn take_back(&mut self, of: Bucket) {
-        self.outbox
-            .retain(|notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == of));
+    fn withdraw_released(&mut self, withdrawn: Bucket) {
+        self.outbox.retain(
+            |notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == withdrawn),
+        );
     }
 
     // === logs ===
 
     /// Records that a subscription to a journal is open, and returns its number.
-    pub(super) fn opened(&mut self, log: LogId) -> u64 {
+    pub(super) fn open_session(&mut self, log: LogId) -> u64 {
         self.opened += 1;
-        self.open.insert(log, self.opened);
+        self.open.insert(log, self.open_session);
         self.opened
     }
 
     /// Records that a subscription to a journal is over. Does nothing if the journal has a newer one.
-    pub(super) fn closed(&mut self, log: LogId, session: u64) -> Vec<Act> {
+    pub(super) fn close_session(&mut self, log: LogId, session: u64) -> Vec<Action> {
         if self.open.get(&log) != Some(&session) {
             return Vec::new();
         }
         self.open.remove(&log);
-        let mut acts = Vec::new();
+        let mut actions = Vec::new();
         let buckets: Vec<Bucket> = self.work.keys().copied().collect();
         for bucket in buckets {
             let Some(work) = self.work.get_mut(&bucket) else {
                 continue;
             };
             if work.claims.remove(&log).is_some() {
-                acts.push(Act::Stop(log, bucket));
-                acts.extend(self.finish(bucket));
+                actions.push(Action::Stop(log, bucket));
+                actions.extend(self.finish_release_if_idle(bucket));
             }
         }
-        acts
+        actions
     }
 
     /// Returns the buckets whose events this core must still ask the journal for. The caller asks for all of them
-    /// in one call, and passes the answer to [`Owned::answered`] before it calls this again.
-    pub(super) fn claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
+    /// in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
+    pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
         if self.open.get(&log) != Some(&session) {
             return Vec::new();
         }
@@ -210,10 +214,12 @@ impl Owned {
             let epoch = work.epoch;
             let before = match work.claims.get(&log) {
                 None => None,
-                Some(Claimed::At(at)) if *at < epoch => Some(*at),
-                Some(Claimed::At(_) | Claimed::Asked { .. } | Claimed::Refused) => continue,
+                Some(ClaimState::At(at)) if *at < epoch => Some(*at),
+                Some(ClaimState::At(_) | ClaimState::Asked { .. } | ClaimState::Refused) => {
+                    continue;
+                }
             };
-            work.claims.insert(log, Claimed::Asked { epoch, before });
+            work.claims.insert(log, ClaimState::Asked { epoch, before });
             claims.push(Claim {
                 bucket: *bucket,
                 epoch: Some(epoch),
@@ -224,13 +230,13 @@ impl Owned {
 
     /// Processes a journal's answer after this core has asked for the events of buckets (`claims`). `refused` has
     /// the buckets that it didn't get. `None`: the call failed, but the journal may have carried it out.
-    pub(super) fn answered(
+    pub(super) fn on_claims_answered(
         &mut self,
         log: LogId,
         session: u64,
         claims: &[Claim],
         refused: Option<&[Fenced]>,
-    ) -> Vec<Act> {
+    ) -> Vec<Action> {
         if self.open.get(&log) != Some(&session) {
             return Vec::new();
         }
@@ -239,25 +245,25 @@ impl Owned {
             .iter()
             .map(|fenced| (fenced.bucket, fenced))
             .collect();
-        let mut acts = Vec::new();
+        let mut actions = Vec::new();
         for claim in claims {
             let bucket = claim.bucket;
             let Some(fenced) = refusals.get(&bucket) else {
-                acts.extend(self.settled(log, claim, refused.is_some()));
-                acts.extend(self.finish(bucket));
+                actions.extend(self.on_claim_not_refused(log, claim, refused.is_some()));
+                actions.extend(self.finish_release_if_idle(bucket));
                 continue;
             };
-            if let Some(before) = self.is_asked(log, claim)
+            if let Some(before) = self.pending_claim(log, claim)
                 && let Some(work) = self.work.get_mut(&bucket)
             {
                 match before {
-                    Some(before) => drop(work.claims.insert(log, Claimed::At(before))),
+                    Some(before) => drop(work.claims.insert(log, ClaimState::At(before))),
                     None => drop(work.claims.remove(&log)),
                 }
-                acts.extend(self.refused(log, fenced).acts);
+                actions.extend(self.on_fenced(log, fenced).actions);
             }
         }
-        acts
+        actions
     }
 
     /// Returns `None` if this core doesn't await the journal's answer to `claim`. Otherwise returns the epoch
@@ -266,74 +272,81 @@ impl Owned {
         clippy::option_option,
         reason = "not asked; asked for the first time; to rise"
     )]
-    fn is_asked(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
+    fn pending_claim(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
         match self.work.get(&claim.bucket)?.claims.get(&log)? {
-            Claimed::Asked { epoch, before } if Some(*epoch) == claim.epoch => Some(*before),
-            Claimed::Asked { .. } | Claimed::At(_) | Claimed::Refused => None,
+            ClaimState::Asked { epoch, before } if Some(*epoch) == claim.epoch => Some(*before),
+            ClaimState::Asked { .. } | ClaimState::At(_) | ClaimState::Refused => None,
         }
     }
 
-    fn settled(&mut self, log: LogId, claim: &Claim, done: bool) -> Option<Act> {
+    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, done: bool) -> Option<Action> {
         let bucket = claim.bucket;
-        let Some(before) = self.is_asked(log, claim) else {
+        let Some(before) = self.pending_claim(log, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
-            return Some(Act::Stop(log, bucket));
+            return Some(Action::Stop(log, bucket));
         };
         let work = self.work.get_mut(&bucket)?;
         let at = if done { claim.epoch } else { before };
         let wanted = work.releasing.is_none() || before.is_some();
         let Some(at) = at.filter(|_| wanted) else {
             work.claims.remove(&log);
-            return Some(Act::Stop(log, bucket));
+            return Some(Action::Stop(log, bucket));
         };
-        work.claims.insert(log, Claimed::At(at));
-        before.is_none().then_some(Act::Begin(log, bucket))
+        work.claims.insert(log, ClaimState::At(at));
+        before.is_none().then_some(Action::Begin(log, bucket))
     }
 
     /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that the journal has accepted
     /// for the bucket.
-    pub(super) fn refused(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
+    pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
-        let above = self.stored(bucket, fenced.epoch, &fenced.holder);
+        let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
         let Some(work) = self.work.get_mut(&bucket) else {
             return ClaimRejection::default();
         };
         let at = work.claims.get(&log).copied();
-        let worked_on = at.is_some_and(Claimed::is_worked_on);
+        let worked_on = at.is_some_and(ClaimState::is_worked_on);
         let next = match at {
-            _ if above && work.releasing.is_none() => Some(Claimed::Refused),
+            _ if is_superseded && work.releasing.is_none() => Some(ClaimState::Refused),
             // The refusal is older than the first claim of the bucket, which is still under way and
             // is waited for. A claim that raises the epoch is not: the work under the epoch before
             // is stopped below, and that release reaches the log after the claim and undoes it, so
             // the claim is made again.
-            Some(Claimed::Asked { before: None, .. }) if work.releasing.is_none() => at,
+            Some(ClaimState::Asked { before: None, .. }) if work.releasing.is_none() => at,
             // The log doesn't serve the bucket, whatever the reason; it is claimed again.
-            Some(Claimed::At(_) | Claimed::Refused | Claimed::Asked { .. }) | None => None,
+            Some(ClaimState::At(_) | ClaimState::Refused | ClaimState::Asked { .. }) | None => None,
         };
         match next {
             Some(next) => drop(work.claims.insert(log, next)),
             None => drop(work.claims.remove(&log)),
         }
-        let mut acts = Vec::new();
+        let mut actions = Vec::new();
         if worked_on {
-            acts.push(Act::Stop(log, bucket));
+            actions.push(Action::Stop(log, bucket));
         }
-        acts.extend(self.finish(bucket));
+        actions.extend(self.finish_release_if_idle(bucket));
         ClaimRejection {
-            acts,
-            above,
-            strange: !above && next.is_none() && matches!(at, Some(Claimed::At(_))),
+            actions,
+            is_superseded,
+            is_unexplained: !is_superseded
+                && next.is_none()
+                && matches!(at, Some(ClaimState::At(_))),
         }
     }
 
     /// Compares this core with the owner of a bucket that a journal or a status names. Returns whether that owner
     /// is newer than this core. If so, it is reported to the `coordination` crate, but only once.
-    pub(super) fn stored(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        if !self.is_above(bucket, epoch, holder) {
+    pub(super) fn note_stored_owner(
+        &mut self,
+        bucket: Bucket,
+        epoch: Epoch,
+        holder: &Holder,
+    ) -> bool {
+        if !self.is_superseded_by(bucket, epoch, holder) {
             return false;
         }
         if let Some(work) = self.work.get_mut(&bucket)
-            && work.is_news(epoch, holder)
+            && work.should_report_rival(epoch, holder)
         {
             let holder = holder.clone();
             self.outbox.push_back(Notice::Fenced {
@@ -347,7 +360,7 @@ impl Owned {
 
     /// Returns whether an owner of a bucket supersedes this core: with a higher epoch, or with the same one and
     /// another name.
-    fn is_above(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
+    fn is_superseded_by(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
         self.work.get(&bucket).is_some_and(|work| {
             let other = self.holder.as_ref() != Some(holder);
             epoch > work.epoch || (epoch == work.epoch && other)
@@ -357,16 +370,16 @@ impl Owned {
     // === releasing ===
 
     /// Records that this core has stopped processing the bucket's events from this journal.
-    pub(super) fn idle(&mut self, log: LogId, bucket: Bucket) -> Vec<Act> {
+    pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
         let Some(work) = self.work.get_mut(&bucket) else {
             return Vec::new();
         };
         if work.releasing.is_none() || work.claims.remove(&log).is_none() {
             return Vec::new();
         }
-        let mut acts = vec![Act::Stop(log, bucket)];
-        acts.extend(self.finish(bucket));
-        acts
+        let mut actions = vec![Action::Stop(log, bucket)];
+        actions.extend(self.finish_release_if_idle(bucket));
+        actions
     }
 
     /// Returns whether this core is releasing any bucket.
@@ -374,33 +387,33 @@ impl Owned {
         self.work.values().any(|work| work.releasing.is_some())
     }
 
-    /// Releases buckets that have waited for [`PATIENCE`] until unreachable journals store what became of events.
+    /// Releases buckets that have waited for [`RELEASE_PATIENCE`] until unreachable journals store what became of events.
     /// Returns the steps to take, and for each such journal how many buckets no longer wait for it.
-    pub(super) fn overdue(
+    pub(super) fn expire_releases(
         &mut self,
         now: Instant,
         unreachable: impl Fn(LogId) -> bool,
-    ) -> (Vec<Act>, BTreeMap<LogId, usize>) {
-        let (mut acts, mut given_up) = (Vec::new(), BTreeMap::new());
+    ) -> (Vec<Action>, BTreeMap<LogId, usize>) {
+        let (mut actions, mut given_up) = (Vec::new(), BTreeMap::new());
         let late: Vec<(LogId, Bucket)> = self
             .work
             .iter()
             .filter(|(_, work)| {
                 let since = work.releasing.map(|releasing| releasing.since);
-                since.is_some_and(|since| now.saturating_duration_since(since) >= PATIENCE)
+                since.is_some_and(|since| now.saturating_duration_since(since) >= RELEASE_PATIENCE)
             })
             .flat_map(|(bucket, work)| work.claims.keys().map(|log| (*log, *bucket)))
             .filter(|(log, _)| unreachable(*log))
             .collect();
         for (log, bucket) in late {
             *given_up.entry(log).or_default() += 1;
-            acts.extend(self.idle(log, bucket));
+            actions.extend(self.on_queues_ended(log, bucket));
         }
-        (acts, given_up)
+        (actions, given_up)
     }
 
     /// Reports that this core has released the bucket, if it processes none of the bucket's events any more.
-    fn finish(&mut self, bucket: Bucket) -> Vec<Act> {
+    fn finish_release_if_idle(&mut self, bucket: Bucket) -> Vec<Action> {
         let Some(work) = self.work.get(&bucket) else {
             return Vec::new();
         };
@@ -408,17 +421,17 @@ impl Owned {
         let Some(releasing) = work.releasing.filter(|_| !busy) else {
             return Vec::new();
         };
-        let acts = self.drop_bucket(bucket);
+        let actions = self.drop_bucket(bucket);
         let epoch = releasing.epoch;
         self.outbox.push_back(Notice::Released { bucket, epoch });
-        acts
+        actions
     }
 
     // === what is known ===
 
     /// Returns the epoch (fencing token) for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.work.get(&bucket).and_then(Work::effective)
+        self.work.get(&bucket).and_then(BucketState::write_epoch)
     }
 
     /// Returns the current period of ownership of each bucket for which writes may begin. The map is reused until a
@@ -428,14 +441,14 @@ impl Owned {
     }
 
     /// Queues a report of the owned buckets' loads. It replaces an earlier one that wasn't sent yet.
-    pub(super) fn load(&mut self, loads: Vec<(Bucket, u32)>) {
+    pub(super) fn queue_load_notice(&mut self, loads: Vec<(Bucket, u32)>) {
         self.outbox
             .retain(|notice| !matches!(notice, Notice::Load(_)));
         self.outbox.push_back(Notice::Load(loads));
     }
 
     /// Takes the next report to the `coordination` crate from the queue, such as that a bucket was released.
-    pub(super) fn notice(&mut self) -> Option<Notice> {
+    pub(super) fn pop_notice(&mut self) -> Option<Notice> {
         self.outbox.pop_front()
     }
 

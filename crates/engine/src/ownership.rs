@@ -19,21 +19,21 @@ use journal::{Claim, Fenced, SubscriptionError};
 
 use super::{
     log::{ClaimedBucket, Log, Session},
-    owned::{Act, Notice, Owned, Tenure},
+    owned::{Action, Notice, Owned, Tenure},
     shared::Shared,
 };
 
 /// If a journal has answered nothing for this long, the release of a bucket doesn't wait for it. Even a slow disk
 /// stores something in far less time. With one more second of patience, the release takes about 3 seconds, and a
 /// leader waits longer before it takes a bucket from an owner that doesn't react.
-const SILENT: Duration = Duration::from_secs(2);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 impl Shared {
     /// Changes the state of the owned buckets, and carries out the steps that `change` returns.
-    fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Act>) {
+    fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Action>) {
         self.with_owned(|owned| {
-            let acts = change(owned);
-            self.carry_out(owned, acts);
+            let actions = change(owned);
+            self.carry_out(owned, actions);
         });
     }
 
@@ -47,33 +47,34 @@ impl Shared {
         result
     }
 
-    fn carry_out(&self, owned: &mut Owned, acts: Vec<Act>) {
-        let mut acts = VecDeque::from(acts);
+    fn carry_out(&self, owned: &mut Owned, actions: Vec<Action>) {
+        let mut actions = VecDeque::from(actions);
         let mut let_go: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
-        while let Some(act) = acts.pop_front() {
-            let (Act::Begin(id, bucket) | Act::Drain(id, bucket) | Act::Stop(id, bucket)) = act;
+        while let Some(act) = actions.pop_front() {
+            let (Action::Begin(id, bucket) | Action::Drain(id, bucket) | Action::Stop(id, bucket)) =
+                act;
             let Some(log) = self.logs.get(id) else {
                 // The log is detached, and its queues have ended with it.
-                acts.extend(owned.idle(id, bucket));
+                actions.extend(owned.on_queues_ended(id, bucket));
                 continue;
             };
             match act {
-                Act::Begin(..) => {
+                Action::Begin(..) => {
                     if let Some(session) = log.session() {
                         let claimed = ClaimedBucket::new(&log, bucket, &session, &self.draining);
                         log.put(Arc::new(claimed));
                     }
                 }
-                Act::Drain(..) => {
+                Action::Drain(..) => {
                     let claimed = log.claimed(bucket);
                     if let Some(claimed) = &claimed {
                         claimed.draining.cancel();
                     }
                     if claimed.is_none_or(|claimed| claimed.is_idle()) {
-                        acts.extend(owned.idle(id, bucket));
+                        actions.extend(owned.on_queues_ended(id, bucket));
                     }
                 }
-                Act::Stop(..) => {
+                Action::Stop(..) => {
                     if let Some(claimed) = log.take(bucket) {
                         claimed.stop.cancel();
                     }
@@ -96,8 +97,8 @@ impl Shared {
 
     // === commands ===
 
-    pub(super) fn became(&self, holder: Option<Holder>) {
-        self.update_owned(|owned| owned.became(holder));
+    pub(super) fn set_holder(&self, holder: Option<Holder>) {
+        self.update_owned(|owned| owned.set_holder(holder));
         for log in self.logs.all() {
             if let Some(session) = log.session() {
                 session.over.cancel();
@@ -107,27 +108,31 @@ impl Shared {
     }
 
     pub(super) fn own(&self, buckets: &[(Bucket, Epoch)]) {
-        self.each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
+        self.update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
         self.wake_logs();
     }
 
     pub(super) fn release(&self, buckets: &[(Bucket, Epoch)]) {
         let now = self.clock.instant();
-        self.each(buckets, |owned, (bucket, epoch)| {
+        self.update_each(buckets, |owned, (bucket, epoch)| {
             owned.release(bucket, epoch, now)
         });
         self.releasing.notify_one();
     }
 
     pub(super) fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.each(buckets, Owned::drop_bucket);
+        self.update_each(buckets, Owned::drop_bucket);
     }
 
     /// Changes the state of each bucket, and then carries out the steps for all of them.
-    fn each<T: Copy>(&self, buckets: &[T], mut change: impl FnMut(&mut Owned, T) -> Vec<Act>) {
+    fn update_each<T: Copy>(
+        &self,
+        buckets: &[T],
+        mut change: impl FnMut(&mut Owned, T) -> Vec<Action>,
+    ) {
         self.update_owned(|owned| {
-            let acts = buckets.iter().flat_map(|bucket| change(owned, *bucket));
-            acts.collect()
+            let actions = buckets.iter().flat_map(|bucket| change(owned, *bucket));
+            actions.collect()
         });
     }
 
@@ -140,7 +145,7 @@ impl Shared {
 
     /// Records that this core has subscribed to a journal's events. Returns `None` if the subscription must not be
     /// used: the journal is gone, or the core has lost the name `holder`, under which it owned buckets.
-    pub(super) fn opened(
+    pub(super) fn open_session(
         &self,
         log: &Log,
         holder: &Holder,
@@ -150,7 +155,7 @@ impl Shared {
         if owned.holder() != Some(holder) || log.gone.is_cancelled() {
             return None;
         }
-        let session = open(owned.opened(log.id));
+        let session = open(owned.open_session(log.id));
         log.set_session(Some(session.clone()));
         Some(session)
     }
@@ -164,22 +169,24 @@ impl Shared {
             log.session()
         };
         if let Some(session) = session {
-            self.closed(log, &session);
+            self.close_session(log, &session);
         }
     }
 
-    pub(super) fn closed(&self, log: &Log, session: &Session) {
+    pub(super) fn close_session(&self, log: &Log, session: &Session) {
         session.over.cancel();
-        self.update_owned(|owned| owned.closed(log.id, session.number));
+        self.update_owned(|owned| owned.close_session(log.id, session.number));
         log.set_session(None);
         log.clear();
     }
 
-    pub(super) fn claims(&self, log: &Log, session: &Session) -> Vec<Claim> {
-        self.owned.lock().claims(log.id, session.number)
+    pub(super) fn take_pending_claims(&self, log: &Log, session: &Session) -> Vec<Claim> {
+        self.owned
+            .lock()
+            .take_pending_claims(log.id, session.number)
     }
 
-    pub(super) fn answered(
+    pub(super) fn on_claims_answered(
         &self,
         log: &Log,
         session: &Session,
@@ -192,43 +199,43 @@ impl Shared {
             // The log names an owner that is below this claim. It is asked again, but not at once.
             let asked = claims.iter().find(|claim| claim.bucket == fenced.bucket);
             if asked.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
-                log.calm();
+                log.delay_next_claim();
             }
         }
-        self.update_owned(|owned| owned.answered(log.id, session.number, claims, answer));
+        self.update_owned(|owned| owned.on_claims_answered(log.id, session.number, claims, answer));
     }
 
     /// Handles a journal's refusal to store results of this core, or its notice that another core owns a bucket.
-    pub(super) fn refused(&self, log: &Log, fenced: &Fenced) {
+    pub(super) fn on_fenced(&self, log: &Log, fenced: &Fenced) {
         self.metrics.fenced.inc();
-        let (above, strange) = self.with_owned(|owned| {
-            let rejection = owned.refused(log.id, fenced);
-            self.carry_out(owned, rejection.acts);
-            (rejection.above, rejection.strange)
+        let (is_superseded, is_unexplained) = self.with_owned(|owned| {
+            let rejection = owned.on_fenced(log.id, fenced);
+            self.carry_out(owned, rejection.actions);
+            (rejection.is_superseded, rejection.is_unexplained)
         });
-        if above {
+        if is_superseded {
             info!(log = %log.id, %fenced, "another core has claimed a bucket; its work stops here");
         }
-        if strange {
-            log.calm();
+        if is_unexplained {
+            log.delay_next_claim();
         }
         log.wake.notify_one();
     }
 
     /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
     /// by its epoch (fencing token). If so, that owner is reported to the `coordination` crate, but only once.
-    pub(super) fn stored(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.with_owned(|owned| owned.stored(bucket, epoch, holder))
+    pub(super) fn note_stored_owner(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
+        self.with_owned(|owned| owned.note_stored_owner(bucket, epoch, holder))
     }
 
     /// Records that this core's work on a bucket in one journal has ended, so that the bucket can be released.
-    pub(super) fn queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
+    pub(super) fn on_queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
         self.update_owned(|owned| {
             let current = claimed.log.claimed(bucket);
             let same = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
             if same && claimed.is_idle() {
-                owned.idle(log, bucket)
+                owned.on_queues_ended(log, bucket)
             } else {
                 Vec::new()
             }
@@ -237,16 +244,16 @@ impl Shared {
 
     /// Releases buckets that have waited long enough for journals that don't answer. Returns whether any bucket is
     /// still being released.
-    pub(super) fn hurry_releases(&self) -> bool {
+    pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
-        let silent = |log: &Log| log.silent_for(now) >= SILENT;
+        let silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
         let unreachable = |log| {
             let log = self.logs.get(log);
             log.is_none_or(|log| log.is_unreachable() || silent(&log))
         };
         let given_up = self.with_owned(|owned| {
-            let (acts, given_up) = owned.overdue(now, unreachable);
-            self.carry_out(owned, acts);
+            let (actions, given_up) = owned.expire_releases(now, unreachable);
+            self.carry_out(owned, actions);
             given_up
         });
         for (log, buckets) in given_up {
@@ -260,36 +267,40 @@ impl Shared {
 
     /// Handles an error of a subscription to a journal. Returns how long to wait before the next try; `None` if the
     /// journal has closed, or has refused this core as the owner of a bucket.
-    pub(super) fn trouble(&self, log: &Log, error: &SubscriptionError) -> Option<Duration> {
+    pub(super) fn on_subscription_error(
+        &self,
+        log: &Log,
+        error: &SubscriptionError,
+    ) -> Option<Duration> {
         match error {
             SubscriptionError::Disk(_) => {
                 self.metrics.commit_failures.inc();
                 Some(Duration::from_secs(1))
             }
             SubscriptionError::Unreachable(_) => {
-                log.lost(self.clock.instant());
+                log.mark_unreachable(self.clock.instant());
                 self.metrics.commit_failures.inc();
-                Some(self.soon())
+                Some(self.retry_delay())
             }
             SubscriptionError::Closing => {
-                self.log_closed(log);
+                self.on_log_closed(log);
                 None
             }
             SubscriptionError::Fenced(fenced) => {
-                self.refused(log, fenced);
+                self.on_fenced(log, fenced);
                 None
             }
         }
     }
 
     /// Returns a random wait between a half and a whole second before something is tried again.
-    pub(super) fn soon(&self) -> Duration {
+    pub(super) fn retry_delay(&self) -> Duration {
         Duration::from_secs(1).mul_f64(0.5 + self.jitter() / 2.0)
     }
 
     /// Handles the end of the connection to a journal. For a journal in this process, it means that the process
     /// ends, so this core stops. A gateway's journal is connected again, or given up if the gateway is gone.
-    pub(super) fn log_closed(&self, log: &Log) {
+    pub(super) fn on_log_closed(&self, log: &Log) {
         if log.queues.is_local() {
             self.stop.cancel();
         } else if let Some(session) = log.session() {
@@ -311,7 +322,7 @@ impl Shared {
     }
 
     /// Waits until the first list of Ingestors is complete. Returns false if this core stops before that.
-    pub(super) async fn listed(&self) -> bool {
+    pub(super) async fn wait_for_ingestors(&self) -> bool {
         let mut changes = self.ingestors.changes();
         while !self.ingestors.is_complete() {
             tokio::select! {
@@ -324,13 +335,13 @@ impl Shared {
 
     /// Returns the gateways that can't be reached although they have unfinished events, as the Ingestors' statuses
     /// say.
-    pub(super) fn missing(&self) -> Vec<Missing> {
+    pub(super) fn missing_gateways(&self) -> Vec<Missing> {
         let all = self.ingestors.all();
         missing(all.iter().filter_map(|(_, one)| one.status.as_ref()))
     }
 
     /// Counts finished events of a bucket, from which its load is measured.
-    pub(super) fn count(&self, bucket: Bucket, events: usize) {
+    pub(super) fn count_finished(&self, bucket: Bucket, events: usize) {
         if let Some(count) = self.ended.get(usize::from(bucket.0)) {
             let events = u64::try_from(events).unwrap_or(u64::MAX);
             count.fetch_add(events, Ordering::Relaxed);
@@ -340,12 +351,12 @@ impl Shared {
 
 /// Sends reports to the `coordination` crate, such as that a bucket was released. Several go in one message, but
 /// only once the channel has room: until then, a report that has become wrong can still be withdrawn.
-pub(super) async fn tell(shared: Arc<Shared>, to: mpsc::Sender<Vec<Notice>>) {
+pub(super) async fn forward_notices(shared: Arc<Shared>, to: mpsc::Sender<Vec<Notice>>) {
     while let Ok(room) = to.reserve().await {
         while !shared.owned.lock().has_notice() {
             shared.notices.notified().await;
         }
         let mut owned = shared.owned.lock();
-        room.send(std::iter::from_fn(|| owned.notice()).collect());
+        room.send(std::iter::from_fn(|| owned.pop_notice()).collect());
     }
 }

@@ -19,7 +19,7 @@ use std::{
 use base::{Letter, Millis, PayloadDigest, Position, Record, SpecDigest};
 use journal::Ended;
 
-use self::{open::Open, pass::Passed};
+use self::{open::OpenRecord, pass::Skipped};
 use crate::redelivery::Delivery;
 use decide::{
     aggregate::ItemId,
@@ -77,7 +77,7 @@ type WriteOrder = (Position, u32, Arc<str>);
 /// several if it is split. The callers limit how many events there are.
 #[derive(Debug, Default)]
 pub struct Window {
-    records: BTreeMap<Position, Open>,
+    records: BTreeMap<Position, OpenRecord>,
     lanes: HashMap<Arc<str>, Lane>,
     /// Names of the Observations that can be written now, those with the oldest events first.
     ready: BTreeSet<WriteOrder>,
@@ -85,7 +85,7 @@ pub struct Window {
     asleep: BTreeSet<(Instant, Arc<str>)>,
     /// Outcomes of finished events that the method `ended` hasn't returned yet.
     ended: Vec<Ended>,
-    passed: Passed,
+    skipped: Skipped,
     items: usize,
     bytes: usize,
     in_flight: usize,
@@ -128,19 +128,19 @@ impl Window {
         bytes: usize,
     ) {
         let position = record.id.position;
-        if self.records.contains_key(&position) || self.passed.takes(position, &verdicts) {
+        if self.records.contains_key(&position) || self.skipped.skips(position, &verdicts) {
             return;
         }
-        let mut open = Open::new(record, bytes);
+        let mut open = OpenRecord::new(record, bytes);
         let is_rewritten = names::is_rewritten(&record.event);
         for verdict in verdicts {
             match verdict {
                 Verdict::Filtered { .. } => open.items.filtered += 1,
-                Verdict::Dead(letter) => open.dead(letter),
+                Verdict::Dead(letter) => open.add_dead_letter(letter),
                 Verdict::Write(item) => {
                     open.writes += 1;
                     open.waiting += 1;
-                    self.line_up(Work {
+                    self.enqueue(Work {
                         id: ItemId {
                             record: record.id,
                             index: item.index,
@@ -159,7 +159,7 @@ impl Window {
         let over = open.waiting == 0;
         self.records.insert(position, open);
         if over {
-            self.end(position);
+            self.finish_record(position);
         }
     }
 
@@ -170,10 +170,10 @@ impl Window {
         if self.records.contains_key(&position) {
             return;
         }
-        let mut open = Open::new(record, 0);
+        let mut open = OpenRecord::new(record, 0);
         open.items.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
         self.records.insert(position, open);
-        self.end(position);
+        self.finish_record(position);
     }
 
     /// Stores the idempotency key of the event's request, until the journal has the event's outcome. Another
@@ -190,12 +190,12 @@ impl Window {
         self.records.get(&position)?.delivery.as_ref()
     }
 
-    fn line_up(&mut self, work: Work) {
+    fn enqueue(&mut self, work: Work) {
         let name: Arc<str> = Arc::from(work.item.name.as_str());
-        let place = (work.id.record.position, work.id.index);
+        let order = (work.id.record.position, work.id.index);
         let lane = self.lanes.entry(Arc::clone(&name)).or_default();
         if lane.waiting.is_empty() && lane.state == LaneState::Ready {
-            self.ready.insert((place.0, place.1, name));
+            self.ready.insert((order.0, order.1, name));
         }
         lane.waiting.push_back(work);
     }
@@ -206,18 +206,18 @@ impl Window {
         self.wake(now);
         // With everything at rank 0, the usual case, the first is the one.
         let mut best: Option<(u32, &WriteOrder)> = None;
-        for place in &self.ready {
-            let rank = rank(&place.2);
+        for order in &self.ready {
+            let rank = rank(&order.2);
             if best.is_none_or(|(least, _)| rank < least) {
-                best = Some((rank, place));
+                best = Some((rank, order));
             }
             if rank == 0 {
                 break;
             }
         }
-        let place = best?.1.clone();
-        self.ready.remove(&place);
-        let name = place.2;
+        let order = best?.1.clone();
+        self.ready.remove(&order);
+        let name = order.2;
         let lane = self.lanes.get_mut(&name)?;
         let most = if lane.singly { 1 } else { most.max(1) };
         let first = lane.waiting.front()?;
@@ -266,7 +266,7 @@ impl Window {
             if counts && matches!(end, ItemEnd::Dead(_)) {
                 behind = Some(position);
             }
-            self.item_ended(position, &name, end);
+            self.finish_item(position, &name, end);
         }
         if let Some(lane) = self.lanes.get_mut(&name) {
             for work in back.into_iter().rev() {
@@ -310,9 +310,9 @@ impl Window {
         };
         let asleep = self.asleep.iter();
         let awake: Vec<_> = asleep.filter(|(_, name)| ready(name)).cloned().collect();
-        for place in awake {
-            self.asleep.remove(&place);
-            self.set_ready(&place.1);
+        for order in awake {
+            self.asleep.remove(&order);
+            self.set_ready(&order.1);
         }
     }
 
@@ -336,15 +336,15 @@ impl Window {
         };
         match first {
             Some(id) if lane.state == LaneState::Ready => {
-                let place = (id.record.position, id.index, Arc::clone(name));
-                self.ready.insert(place);
+                let order = (id.record.position, id.index, Arc::clone(name));
+                self.ready.insert(order);
             }
             None if lane.behind.is_none() => drop(self.lanes.remove(name)),
             Some(_) | None => {}
         }
     }
 
-    fn item_ended(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
+    fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
         let Some(open) = self.records.get_mut(&position) else {
             return;
         };
@@ -355,16 +355,16 @@ impl Window {
                 open.observed = Some(Arc::clone(name));
             }
             ItemEnd::Deduplicated => open.items.deduplicated += 1,
-            ItemEnd::Dead(letter) => open.dead(letter),
+            ItemEnd::Dead(letter) => open.add_dead_letter(letter),
         }
         if open.waiting == 0 {
-            self.end(position);
+            self.finish_record(position);
         }
     }
 
-    fn end(&mut self, position: Position) {
+    fn finish_record(&mut self, position: Position) {
         if let Some(open) = self.records.get_mut(&position) {
-            self.ended.push(open.ended(position));
+            self.ended.push(open.take_outcome(position));
         }
     }
 
@@ -378,7 +378,7 @@ impl Window {
     pub fn committed(&mut self, ends: &[Ended]) {
         let mut freed = BTreeSet::new();
         for end in ends {
-            self.forget(end.position);
+            self.remove_record(end.position);
             // Only a dead-lettered record can have a lane behind it.
             if !end.letters.is_empty() {
                 freed.insert(end.position);
@@ -401,7 +401,7 @@ impl Window {
         }
     }
 
-    fn forget(&mut self, position: Position) {
+    fn remove_record(&mut self, position: Position) {
         if let Some(open) = self.records.remove(&position) {
             self.items = self.items.saturating_sub(open.writes);
             self.bytes = self.bytes.saturating_sub(open.bytes);

@@ -11,6 +11,9 @@ use std::{
 
 use base::{KeyHash, LogId, Millis, Origin, PayloadDigest, Record};
 
+#[doc(hidden)]
+pub use FinishedRequests as Twins;
+
 /// Maximum number of finished requests that are remembered, to recognise copies that other gateways have accepted.
 /// They take some 7 MiB for all Ingestors together. The oldest is forgotten first.
 const MOST: usize = 65_536;
@@ -21,11 +24,11 @@ pub struct Delivery {
     key: KeyHash,
     /// How long the gateway remembers the delivery's idempotency key. Equal keys beyond that are two events.
     window: Duration,
-    seen: Seen,
+    acceptance: Acceptance,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Seen {
+struct Acceptance {
     log: LogId,
     accepted_at: Millis,
     /// First half of the SHA-256 of the event's body.
@@ -43,7 +46,7 @@ impl Delivery {
         Some(Self {
             key: key.hash,
             window: key.window,
-            seen: Seen {
+            acceptance: Acceptance {
                 log: record.id.log,
                 accepted_at: event.accepted_at,
                 payload: payload.first_chunk().copied().unwrap_or_default(),
@@ -54,16 +57,20 @@ impl Delivery {
 
 /// The last requests whose events are finished. They show if another gateway has stored the same request.
 #[derive(Debug, Default)]
-pub struct Twins {
-    ended: HashMap<KeyHash, Seen>,
+pub struct FinishedRequests {
+    ended: HashMap<KeyHash, Acceptance>,
     /// Idempotency keys of the finished requests that are remembered, the oldest first.
     order: VecDeque<KeyHash>,
 }
 
-impl Twins {
+impl FinishedRequests {
     /// Remembers the request of a finished event, to recognise the same request in another gateway's journal.
     pub fn note(&mut self, delivery: &Delivery) {
-        if self.ended.insert(delivery.key, delivery.seen).is_some() {
+        if self
+            .ended
+            .insert(delivery.key, delivery.acceptance)
+            .is_some()
+        {
             return;
         }
         self.order.push_back(delivery.key);
@@ -78,11 +85,15 @@ impl Twins {
     /// never the same request: its gateway recognises repeated requests itself.
     #[must_use]
     pub fn has_twin_of(&self, delivery: &Delivery) -> bool {
-        let Delivery { key, window, seen } = delivery;
+        let Delivery {
+            key,
+            window,
+            acceptance,
+        } = delivery;
         self.ended.get(key).is_some_and(|twin| {
-            let apart = twin.accepted_at.0.abs_diff(seen.accepted_at.0);
-            twin.log != seen.log
-                && twin.payload == seen.payload
+            let apart = twin.accepted_at.0.abs_diff(acceptance.accepted_at.0);
+            twin.log != acceptance.log
+                && twin.payload == acceptance.payload
                 && u128::from(apart) < window.as_millis()
         })
     }
@@ -100,7 +111,7 @@ mod tests {
         Delivery {
             key: KeyHash(hash),
             window: WINDOW,
-            seen: Seen {
+            acceptance: Acceptance {
                 log: LogId(log),
                 accepted_at: Millis(accepted_at),
                 payload: [payload; 16],
@@ -110,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_twin_has_the_same_key_and_payload_in_another_log_within_the_window() {
-        let mut twins = Twins::default();
+        let mut twins = FinishedRequests::default();
         assert!(!twins.has_twin_of(&delivery(2, 1, 1, 0)));
         twins.note(&delivery(1, 1, 1, 0));
         assert!(twins.has_twin_of(&delivery(2, 1, 1, 59_999)));
@@ -132,7 +143,7 @@ mod tests {
 
     #[test]
     fn the_oldest_are_forgotten() {
-        let mut twins = Twins::default();
+        let mut twins = FinishedRequests::default();
         let most = u32::try_from(MOST).unwrap();
         for key in 0..most {
             twins.note(&delivery(1, key, 1, 0));

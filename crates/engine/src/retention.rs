@@ -85,18 +85,18 @@ fn pause(every: Duration, took: Duration) -> Duration {
 /// Decides when it is this core's turn to remove expired Observations. A core that owns a quarter of all buckets
 /// has its turn at every fourth check.
 #[derive(Debug, Default)]
-struct Turn(usize);
+struct SweepTurn(usize);
 
-impl Turn {
+impl SweepTurn {
     /// Returns whether this core removes expired Observations now. All cores together do that as often as a single
     /// one would.
-    fn comes(&mut self, owned: usize) -> bool {
+    fn is_due_now(&mut self, owned: usize) -> bool {
         self.0 += owned;
-        let comes = self.0 >= usize::from(BUCKETS);
-        if comes {
+        let is_due_now = self.0 >= usize::from(BUCKETS);
+        if is_due_now {
             self.0 -= usize::from(BUCKETS);
         }
-        comes
+        is_due_now
     }
 }
 
@@ -108,10 +108,10 @@ pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
 }
 
 async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
-    let (mut wait, mut turn) = (every, Turn::default());
+    let (mut wait, mut turn) = (every, SweepTurn::default());
     loop {
         tokio::time::sleep(wait).await;
-        if !turn.comes(sweeper.backlog.buckets()) {
+        if !turn.is_due_now(sweeper.backlog.buckets()) {
             wait = every;
             continue;
         }
@@ -120,7 +120,7 @@ async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
         let took = sweeper.clock.instant().saturating_duration_since(begun);
         wait = pause(every, took);
         match swept {
-            Ok(swept) => swept.tell(),
+            Ok(swept) => swept.log_failures(),
             Err(failure) => {
                 warn!(%failure, "the sweep of expired observations ends early; the next one begins anew");
             }
@@ -140,7 +140,7 @@ pub struct Swept {
 }
 
 impl Swept {
-    fn tell(&self) {
+    fn log_failures(&self) {
         if let Some(failure) = &self.first {
             warn!(
                 %failure, failed = self.failed, removed = self.removed,
@@ -190,7 +190,7 @@ impl Sweeper {
             let read = self.writer.observations().page(PAGE, next.as_deref());
             let page = self.writer.call(Verb::List, read).await?;
             next = page.next().map(str::to_owned);
-            let now = certain(self.clock.now(), page.date());
+            let now = earlier_clock(self.clock.now(), page.date());
             for object in page.items {
                 if !self.is_due(&object, now).await {
                     continue;
@@ -201,7 +201,9 @@ impl Sweeper {
                         swept.removed += 1;
                     }
                     Removal::Gone => {}
-                    Removal::Failed(failure) if concerns_all(&failure) => return Err(failure),
+                    Removal::Failed(failure) if affects_all_deletions(&failure) => {
+                        return Err(failure);
+                    }
                     Removal::Failed(failure) => {
                         swept.failed += 1;
                         swept.first.get_or_insert(failure);
@@ -217,7 +219,7 @@ impl Sweeper {
     async fn is_due(&self, object: &Aging, now: Millis) -> bool {
         match due(object, now) {
             Due::No => false,
-            Due::Yes => self.backlog.is_ours(&whose(object)),
+            Due::Yes => self.backlog.is_ours(&bucket_uid(object)),
             Due::Unless {
                 ingestor,
                 record,
@@ -245,7 +247,7 @@ impl Sweeper {
         };
         let permit = Arc::clone(&self.limiter).acquire().await;
         // The bucket may have got another owner while this waited.
-        if !self.backlog.is_ours(&whose(object)) {
+        if !self.backlog.is_ours(&bucket_uid(object)) {
             return Removal::Gone;
         }
         let delete = self.writer.observations().delete(namespace, name, uid);
@@ -261,7 +263,7 @@ impl Sweeper {
 
 /// Returns the earlier time of two clocks, the API server's and this process's, to compare with an Observation's
 /// TTL. One of several API servers may be ahead of the others, and an Observation must not be removed too early.
-fn certain(own: Millis, server: Option<Millis>) -> Millis {
+fn earlier_clock(own: Millis, server: Option<Millis>) -> Millis {
     // Both dates were rounded down to the second: an object may be younger by almost one.
     let server = server.map(|date| Millis(date.0.saturating_sub(1_000)));
     server.map_or(own, |server| server.min(own))
@@ -269,7 +271,7 @@ fn certain(own: Millis, server: Option<Millis>) -> Millis {
 
 /// Returns the UID of the Ingestor that made an Observation, which determines the Observation's bucket. Without the
 /// annotation that names the Ingestor, it is the Observation's own UID.
-fn whose(object: &Aging) -> IngestorUid {
+fn bucket_uid(object: &Aging) -> IngestorUid {
     let annotations = object.metadata.annotations.as_ref();
     let ingestor = annotations.and_then(|all| all.get(INGESTOR_UID));
     let uid = ingestor.or(object.metadata.uid.as_ref());
@@ -279,7 +281,7 @@ fn whose(object: &Aging) -> IngestorUid {
 /// Returns whether deleting any other Observation would fail as well: the API server doesn't accept this core's
 /// credentials, asks for fewer requests, or can't be reached. Any other failure may concern one object alone: a
 /// webhook, a policy, a namespace.
-fn concerns_all(failure: &Failure) -> bool {
+fn affects_all_deletions(failure: &Failure) -> bool {
     match &failure.cause {
         Cause::Unreachable(_) => true,
         Cause::Refused { code, .. } => matches!(code, 401 | 429),
@@ -306,18 +308,21 @@ mod tests {
     #[test]
     fn the_earlier_clock_counts() {
         let hours = |hours: i64| Millis(hours * 3_600_000);
-        let certain = |own, server| certain(own, server).0;
-        assert_eq!(certain(hours(3), None), hours(3).0);
-        assert_eq!(certain(hours(5), Some(hours(3))), hours(3).0 - 1_000);
-        assert_eq!(certain(hours(3), Some(hours(5))), hours(3).0);
+        let earlier_clock = |own, server| earlier_clock(own, server).0;
+        assert_eq!(earlier_clock(hours(3), None), hours(3).0);
+        assert_eq!(earlier_clock(hours(5), Some(hours(3))), hours(3).0 - 1_000);
+        assert_eq!(earlier_clock(hours(3), Some(hours(5))), hours(3).0);
     }
 
     #[test]
     fn replicas_that_share_the_work_sweep_in_turns() {
         let all = usize::from(BUCKETS);
         let sweeps = |owned: &[usize]| {
-            let mut turn = Turn::default();
-            owned.iter().filter(|owned| turn.comes(**owned)).count()
+            let mut turn = SweepTurn::default();
+            owned
+                .iter()
+                .filter(|owned| turn.is_due_now(**owned))
+                .count()
         };
         assert_eq!(sweeps(&[all; 12]), 12);
         assert_eq!(sweeps(&[all / 4; 12]), 3);

@@ -15,7 +15,7 @@ use super::{
     log::Logs,
     metrics::Metrics,
     owned::Owned,
-    redelivery::Twins,
+    redelivery::FinishedRequests,
     slots::Slots,
     sources::Sources,
     specs::Specs,
@@ -41,7 +41,7 @@ pub(super) struct Shared {
     /// Number of finished events, by bucket.
     pub(super) ended: Vec<AtomicU64>,
     /// Requests that were finished last, which show duplicates from other gateways.
-    pub(super) twins: Mutex<Twins>,
+    pub(super) finished_requests: Mutex<FinishedRequests>,
     pub(super) writer: Writer,
     pub(super) storage: Arc<Storage>,
     pub(super) limiter: Arc<Limiter>,
@@ -88,7 +88,7 @@ impl Shared {
             gate: watch::Sender::new(false),
             standby: Standby::default(),
             ended: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
-            twins: Mutex::default(),
+            finished_requests: Mutex::default(),
             writer,
             storage,
             limiter,
@@ -113,7 +113,7 @@ impl Shared {
     }
 
     /// Returns whether this core may begin writes to the API, claims of buckets and commits to journals.
-    pub(super) fn may_start(&self) -> bool {
+    pub(super) fn is_gate_open(&self) -> bool {
         *self.gate.borrow()
     }
 }

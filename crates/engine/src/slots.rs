@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use base::{IngestorUid, LogId};
 
-use super::log::{ClaimedBucket, Turn};
+use super::log::{ClaimedBucket, QueuePermit};
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {
@@ -32,7 +32,7 @@ struct Slot {
     notify: Arc<Notify>,
     /// Permission to go on with the Ingestor's events. Set if this core has lost the bucket and got it back while
     /// the task that processes the events is still ending.
-    next: Option<Turn>,
+    next: Option<QueuePermit>,
 }
 
 impl Slots {
@@ -51,12 +51,16 @@ impl Slots {
         true
     }
 
-    /// Registers a task to process the Ingestor's events from one journal. Returns `turn`, its permission, if the
-    /// caller must start the task. `None`: an earlier task is still ending, which then gets `turn` and goes on.
-    pub(super) fn enter(&self, uid: &IngestorUid, turn: Turn) -> Option<(Turn, Arc<Notify>)> {
+    /// Registers a task to process the Ingestor's events from one journal. Returns `permit`, its permission, if the
+    /// caller must start the task. `None`: an earlier task is still ending, which then gets `permit` and goes on.
+    pub(super) fn register(
+        &self,
+        uid: &IngestorUid,
+        permit: QueuePermit,
+    ) -> Option<(QueuePermit, Arc<Notify>)> {
         let mut running = self.running.lock();
-        if let Some(slot) = running.find(uid, turn.claimed().log.id) {
-            let before = slot.next.replace(turn);
+        if let Some(slot) = running.find(uid, permit.claimed().log.id) {
+            let before = slot.next.replace(permit);
             // Dropping a turn may end the release of a bucket, which takes other locks.
             drop(running);
             drop(before);
@@ -65,24 +69,24 @@ impl Slots {
         let notify = Arc::new(Notify::new());
         running.count += 1;
         running.by_uid.entry(uid.clone()).or_default().push(Slot {
-            log: turn.claimed().log.id,
-            claimed: Arc::clone(turn.claimed()),
+            log: permit.claimed().log.id,
+            claimed: Arc::clone(permit.claimed()),
             more: false,
             notify: Arc::clone(&notify),
             next: None,
         });
-        Some((turn, notify))
+        Some((permit, notify))
     }
 
     /// Records that the Ingestor's task begins to read the journal, where it finds all events announced so far.
-    pub(super) fn fetching(&self, uid: &IngestorUid, log: LogId) {
+    pub(super) fn mark_fetching(&self, uid: &IngestorUid, log: LogId) {
         if let Some(slot) = self.running.lock().find(uid, log) {
             slot.more = false;
         }
     }
 
     /// Returns whether the journal has announced new events since the Ingestor's task last began to read it.
-    pub(super) fn more(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn has_more(&self, uid: &IngestorUid, log: LogId) -> bool {
         self.running
             .lock()
             .find(uid, log)
@@ -91,12 +95,12 @@ impl Slots {
 
     /// Records that the task with this `notify`, which processed an Ingestor's events, has ended. Returns
     /// permission to process more of them if this core has lost the Ingestor's bucket and got it back meanwhile.
-    pub(super) fn go_on(
+    pub(super) fn finish_or_restart(
         &self,
         uid: &IngestorUid,
         log: LogId,
         notify: &Arc<Notify>,
-    ) -> Option<Turn> {
+    ) -> Option<QueuePermit> {
         let mut running = self.running.lock();
         let slot = running.find(uid, log)?;
         if !Arc::ptr_eq(&slot.notify, notify) {
@@ -113,7 +117,7 @@ impl Slots {
 
     /// Removes an Ingestor's queue that has nothing left. Returns false if new events were announced meanwhile, so
     /// that the queue has to continue.
-    pub(super) fn leave(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
         let mut running = self.running.lock();
         match running.find(uid, log) {
             Some(slot) if slot.next.is_some() => true,
@@ -136,12 +140,12 @@ impl Slots {
     }
 
     /// Returns whether events of the Ingestor are being processed, from any journal.
-    pub(super) fn runs(&self, uid: &IngestorUid) -> bool {
+    pub(super) fn is_running(&self, uid: &IngestorUid) -> bool {
         self.running.lock().by_uid.contains_key(uid)
     }
 
     /// Returns whether events of the Ingestor are being processed from another journal than `log`.
-    pub(super) fn runs_beside(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn is_running_elsewhere(&self, uid: &IngestorUid, log: LogId) -> bool {
         let running = self.running.lock();
         let mut slots = running.by_uid.get(uid).into_iter().flatten();
         slots.any(|slot| slot.log != log)

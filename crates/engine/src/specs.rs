@@ -45,11 +45,11 @@ const CAPACITY: usize = 1_500;
 
 #[derive(Debug, Default)]
 pub struct Specs {
-    kept: Mutex<Kept>,
+    cache: Mutex<Cache>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Cache {
     by_digest: HashMap<SpecDigest, (u64, Decider)>,
     uses: u64,
 }
@@ -65,36 +65,36 @@ impl Specs {
         digest: SpecDigest,
         text: impl FnOnce() -> Option<Arc<str>>,
     ) -> Result<Option<Decider>, Error> {
-        if let Some(known) = self.known(digest) {
+        if let Some(known) = self.cached(digest) {
             return Ok(Some(known));
         }
         let Some(text) = text() else {
             return Ok(None);
         };
         let decider = compile(digest, &text)?;
-        self.keep(digest, decider.clone());
+        self.insert(digest, decider.clone());
         Ok(Some(decider))
     }
 
-    fn known(&self, digest: SpecDigest) -> Option<Decider> {
-        let mut kept = self.kept.lock();
-        kept.uses += 1;
-        let uses = kept.uses;
-        let (used, decider) = kept.by_digest.get_mut(&digest)?;
+    fn cached(&self, digest: SpecDigest) -> Option<Decider> {
+        let mut cache = self.cache.lock();
+        cache.uses += 1;
+        let uses = cache.uses;
+        let (used, decider) = cache.by_digest.get_mut(&digest)?;
         *used = uses;
         Some(decider.clone())
     }
 
-    fn keep(&self, digest: SpecDigest, decider: Decider) {
-        let mut kept = self.kept.lock();
-        if kept.by_digest.len() >= CAPACITY {
-            let oldest = kept.by_digest.iter().min_by_key(|(_, (used, _))| *used);
+    fn insert(&self, digest: SpecDigest, decider: Decider) {
+        let mut cache = self.cache.lock();
+        if cache.by_digest.len() >= CAPACITY {
+            let oldest = cache.by_digest.iter().min_by_key(|(_, (used, _))| *used);
             if let Some(oldest) = oldest.map(|(digest, _)| *digest) {
-                kept.by_digest.remove(&oldest);
+                cache.by_digest.remove(&oldest);
             }
         }
-        let uses = kept.uses;
-        kept.by_digest.insert(digest, (uses, decider));
+        let uses = cache.uses;
+        cache.by_digest.insert(digest, (uses, decider));
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
             let first = SpecDigest::of(&self::text(0));
             assert!(specs.get(first, || None).unwrap().is_some(), "in use");
         }
-        assert_eq!(specs.kept.lock().by_digest.len(), CAPACITY);
+        assert_eq!(specs.cache.lock().by_digest.len(), CAPACITY);
     }
 
     #[test]

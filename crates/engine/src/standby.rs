@@ -20,11 +20,11 @@ use super::shared::Shared;
 
 /// Maximum number of decision specs (rules for what events become) that are compiled ahead for buckets that this
 /// core may take over. It is half of the cache, so that those in use stay in it.
-const MOST: usize = 750;
+const MOST_PRECOMPILED: usize = 750;
 
 /// How often to compile changed CEL expressions of Ingestors whose buckets this core doesn't own, but would take
 /// over next. If these are other buckets than before, it compiles at once, since it may soon own one of them.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_secs(5);
 
 /// Buckets (shards) that this core would take over next, and for which its caches are kept warm.
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         tokio::select! {
             () = shared.standby.changed.notified() => {}
             Ok(()) = changes.changed(), if due.is_none() => {
-                due = Some(shared.clock.instant() + LOOK_EVERY);
+                due = Some(shared.clock.instant() + CHECK_EVERY);
                 continue;
             }
             () = sleep_until(&*shared.clock, due) => {
@@ -68,20 +68,20 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
                     Since::All => warmed.clear(),
                     Since::These(mut changed) => {
                         changed.retain(|uid| warmed.contains(&Bucket::of(uid)));
-                        warm(&shared, changed).await;
+                        precompile(&shared, changed).await;
                     }
                 }
             }
         }
         let buckets = shared.standby.buckets();
-        warm(&shared, shared.ingestors.of_buckets(&(&buckets - &warmed))).await;
+        precompile(&shared, shared.ingestors.of_buckets(&(&buckets - &warmed))).await;
         warmed = buckets;
     }
 }
 
-async fn warm(shared: &Shared, ingestors: Vec<IngestorUid>) {
+async fn precompile(shared: &Shared, ingestors: Vec<IngestorUid>) {
     let found = ingestors.iter().filter_map(|uid| shared.ingestors.get(uid));
-    for ingestor in found.take(MOST) {
+    for ingestor in found.take(MOST_PRECOMPILED) {
         if let Some(text) = spec_text(shared, &ingestor) {
             // A spec that doesn't compile is reported when an event needs it.
             drop(

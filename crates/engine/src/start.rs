@@ -32,8 +32,8 @@ use ops::{
 };
 
 use super::{
-    closed_endpoints::Closed, context, follow, load, log::Log, ownership, report, shared::Shared,
-    standby, storage, watch,
+    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, ownership, report,
+    shared::Shared, standby, storage, watch,
 };
 
 /// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors
@@ -128,12 +128,12 @@ impl Engine {
     ) -> Result<Handle, Error> {
         let stop = tasks.token().child_token();
         let shared = Arc::new(Shared::new(&options, &ports, registry, stop)?);
-        registry.register(Box::new(Closed::new(&shared)?))?;
+        registry.register(Box::new(ClosedEndpoints::new(&shared)?))?;
         let pod_uid = options.pod_uid.clone();
         let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
         let (to, notices) = mpsc::channel(NOTICES);
         spawn(options, context, &shared, readiness, tasks);
-        let sending = ownership::tell(Arc::clone(&shared), to);
+        let sending = ownership::forward_notices(Arc::clone(&shared), to);
         spawn_until_stopped("engine: notices", sending, &shared, tasks);
         Ok(Handle {
             shared,
@@ -168,7 +168,7 @@ fn spawn(
     spawn_until_stopped("engine: ingestors", watching, shared, tasks);
     let watching = watch::namespaces(Arc::clone(shared), context.client.clone());
     spawn_until_stopped("engine: namespaces", watching, shared, tasks);
-    tasks.spawn("engine: events", serve(Arc::clone(shared), events));
+    tasks.spawn("engine: events", hold_readiness(Arc::clone(shared), events));
     let load = load::run(Arc::clone(shared));
     spawn_until_stopped("engine: load", load, shared, tasks);
     let storage = storage::run(Arc::clone(shared));
@@ -196,9 +196,9 @@ fn spawn(
 
 /// Fulfils the process's readiness condition `events` when events can be processed, and withdraws it when the
 /// engine drains or stops.
-async fn serve(shared: Arc<Shared>, gate: Gate) {
+async fn hold_readiness(shared: Arc<Shared>, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
-    if !shared.listed().await {
+    if !shared.wait_for_ingestors().await {
         return;
     }
     gate.open();
@@ -229,7 +229,7 @@ const HURRY_EVERY: Duration = Duration::from_millis(100);
 async fn expedite_releases(shared: Arc<Shared>) -> ! {
     loop {
         shared.releasing.notified().await;
-        while shared.hurry_releases() {
+        while shared.expire_releases() {
             tokio::time::sleep(HURRY_EVERY).await;
         }
     }
@@ -239,7 +239,7 @@ impl Handle {
     /// Sets the name under which this core owns buckets. All its buckets are dropped at once, and it subscribes to
     /// the journals under the new name. `None`: it subscribes to no journal and owns nothing.
     pub fn became(&self, holder: Option<Holder>) {
-        self.shared.became(holder);
+        self.shared.set_holder(holder);
     }
 
     /// Begins to use the journal of a gateway, and claims all owned buckets in it. It replaces a journal with the
@@ -321,7 +321,7 @@ impl Handle {
 
     /// Waits until the first list of Ingestors is complete, or the engine has stopped.
     pub async fn listed(&self) {
-        self.shared.listed().await;
+        self.shared.wait_for_ingestors().await;
     }
 
     /// Returns how many events wait in the owned buckets of all journals, as the journals have last reported. Those
@@ -346,7 +346,7 @@ impl Handle {
     /// say.
     #[must_use]
     pub fn missing(&self) -> Vec<Missing> {
-        self.shared.missing()
+        self.shared.missing_gateways()
     }
 
     /// Returns the state of all Ingestors that read Kubernetes objects or logs, according to their statuses.
@@ -367,7 +367,7 @@ impl Handle {
         }));
         let answers = asked.await.into_iter().flatten();
         let mut epochs: Vec<Epoch> = answers.flatten().collect();
-        if self.shared.listed().await {
+        if self.shared.wait_for_ingestors().await {
             let all = self.shared.ingestors.all();
             let owners = all
                 .iter()

@@ -10,9 +10,9 @@ use std::time::Duration;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 
 pub(super) use self::{
-    refused::news,
-    silence::{silence_lasts, silence_news},
-    source::fades,
+    refused::new_refusals_note,
+    silence::{silence_notification, silence_recheck_after},
+    source::gap_shown_for,
 };
 use api::{
     Ingestor, IngestorStatus,
@@ -86,32 +86,32 @@ pub enum StatusChange {
 
 /// Returns the status that the Ingestor should have.
 #[must_use]
-pub fn project(known: &StatusInputs<'_>) -> IngestorStatus {
-    let ingestor = known.ingestor;
+pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
+    let ingestor = inputs.ingestor;
     let before = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
     // As with the backlog: what the status says stays as long as nobody knows better.
-    let told = before.filter(|_| !known.whole);
-    let waiting = told.map_or(known.waiting, |status| status.waiting.as_slice());
-    let heard = known.facts.map(|facts| facts.refused_requests.as_slice());
+    let stored = before.filter(|_| !inputs.whole);
+    let waiting = stored.map_or(inputs.waiting, |status| status.waiting.as_slice());
+    let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
     let refused_before = before.map(|status| status.refused_requests.as_slice());
-    let last_event_time = last_event(&known.tally, before);
-    let degraded = missing(waiting).unwrap_or_else(|| degraded(known));
-    let silent = silence::silent(known, last_event_time.as_deref());
+    let last_event_time = last_event(&inputs.tally, before);
+    let degraded = missing_gateways(waiting).unwrap_or_else(|| degraded(inputs));
+    let silent = silence::silent(inputs, last_event_time.as_deref());
     let states = [
-        (ConditionType::Accepted, Some(accepted(known))),
-        (ConditionType::Ready, Some(ready(known))),
+        (ConditionType::Accepted, Some(accepted(inputs))),
+        (ConditionType::Ready, Some(ready(inputs))),
         (ConditionType::Degraded, Some(degraded)),
-        (ConditionType::Unauthenticated, unauthenticated(known)),
-        (ConditionType::Protected, protected(known)),
+        (ConditionType::Unauthenticated, unauthenticated(inputs)),
+        (ConditionType::Protected, protected(inputs)),
         (ConditionType::Silent, silent),
     ];
     let old = before.map_or(&[][..], |status| status.conditions.as_slice());
     let mut conditions: Vec<Condition> = states
         .into_iter()
-        .filter_map(|(kind, state)| Some(state?.to_condition(kind, old, generation, known.now)))
+        .filter_map(|(kind, state)| Some(state?.to_condition(kind, old, generation, inputs.now)))
         .collect();
-    if let Some(before) = source::unheard(known) {
+    if let Some(before) = source::ready_of_former_owner(inputs) {
         let ready = conditions
             .iter_mut()
             .filter(|one| one.type_ == before.type_);
@@ -123,18 +123,18 @@ pub fn project(known: &StatusInputs<'_>) -> IngestorStatus {
     conditions.extend(others.cloned());
     IngestorStatus {
         observed_generation: generation,
-        endpoint: known.facts.and_then(|facts| facts.endpoint.clone()),
+        endpoint: inputs.facts.and_then(|facts| facts.endpoint.clone()),
         owner: before.and_then(|status| status.owner.clone()),
-        counters: Some(counters(&known.tally, before)),
-        backlog: Some(backlog(known, before)),
+        counters: Some(counters(&inputs.tally, before)),
+        backlog: Some(backlog(inputs, before)),
         waiting: waiting.to_vec(),
         last_event_time,
-        source: source::followed(known),
-        refused_requests: refused::refused(
-            heard.unwrap_or_default(),
+        source: source::followed(inputs),
+        refused_requests: refused::merge_refusals(
+            reported.unwrap_or_default(),
             refused_before.unwrap_or_default(),
-            known.whole,
-            known.now,
+            inputs.whole,
+            inputs.now,
         ),
         conditions,
     }
@@ -164,18 +164,18 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     }
 }
 
-fn accepted(known: &StatusInputs<'_>) -> ConditionState {
-    if known.ingestor.spec.source.inside().is_some() {
-        return source::accepted(known);
+fn accepted(inputs: &StatusInputs<'_>) -> ConditionState {
+    if inputs.ingestor.spec.source.inside().is_some() {
+        return source::accepted(inputs);
     }
-    if let Some(owner) = known.conflict {
+    if let Some(owner) = inputs.conflict {
         let message = format!(
             "the older Ingestor {} has the same path: choose another spec.source.webhook.path",
             owner.name
         );
         return condition_false(Reason::PathConflict, message);
     }
-    let Some(facts) = known.facts else {
+    let Some(facts) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
     if let Some(refused) = &facts.refused {
@@ -191,11 +191,11 @@ fn accepted(known: &StatusInputs<'_>) -> ConditionState {
     }
     // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's
     // absence.
-    if !known.ingestor.spec.enabled && facts.generation.is_none() {
+    if !inputs.ingestor.spec.enabled && facts.generation.is_none() {
         let message = "the spec is valid; spec.enabled is false";
         return condition_true(Reason::AsExpected, message);
     }
-    if facts.generation != known.ingestor.metadata.generation {
+    if facts.generation != inputs.ingestor.metadata.generation {
         let message = "no gateway has loaded this generation yet";
         return condition_unknown(Reason::Pending, message);
     }
@@ -209,25 +209,25 @@ const fn reason(refused: &Refusal) -> Reason {
     }
 }
 
-fn ready(known: &StatusInputs<'_>) -> ConditionState {
-    if !known.ingestor.spec.enabled {
+fn ready(inputs: &StatusInputs<'_>) -> ConditionState {
+    if !inputs.ingestor.spec.enabled {
         return condition_false(Reason::Disabled, "spec.enabled is false");
     }
-    if let Some(inside) = known.ingestor.spec.source.inside() {
-        return source::ready(known, inside);
+    if let Some(inside) = inputs.ingestor.spec.source.inside() {
+        return source::ready(inputs, inside);
     }
-    if known.conflict.is_some() {
+    if inputs.conflict.is_some() {
         return condition_false(Reason::PathConflict, "the path belongs to another Ingestor");
     }
-    if known.unserved {
+    if inputs.unserved {
         let message = "no gateway is available, so senders get no answer: check the gateways' Pods";
         return condition_false(Reason::GatewayUnavailable, message);
     }
-    let Some(facts) = known.facts else {
+    let Some(facts) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
     if facts.serving {
-        return condition_true(Reason::AsExpected, serves(facts));
+        return condition_true(Reason::AsExpected, serving_message(facts));
     }
     let reason = match &facts.secret {
         SecretState::Missing { .. } => Reason::SecretMissing,
@@ -246,7 +246,7 @@ fn ready(known: &StatusInputs<'_>) -> ConditionState {
 
 /// Returns the condition's message for an endpoint that accepts requests. It names the entries of `auth` that don't
 /// work, and tells the user who rotates a Secret that some of its values can't be used.
-fn serves(facts: &Facts) -> String {
+fn serving_message(facts: &Facts) -> String {
     let absent = (facts.secret != SecretState::Usable)
         .then(|| format!("an entry of `auth` accepts nobody: {}", facts.secret));
     let unused = facts.unused.iter().map(|Unused { secret, values }| {
@@ -264,8 +264,8 @@ fn serves(facts: &Facts) -> String {
 
 /// Returns the condition that names missing gateways with unfinished events. It comes first, since nothing else
 /// that may be wrong is as urgent.
-fn missing(waiting: &[Waiting]) -> Option<ConditionState> {
-    let told = waiting.iter().filter_map(|one| {
+fn missing_gateways(waiting: &[Waiting]) -> Option<ConditionState> {
+    let messages = waiting.iter().filter_map(|one| {
         let since = one.missing_since.as_ref()?;
         let Waiting {
             gateway, events, ..
@@ -274,65 +274,66 @@ fn missing(waiting: &[Waiting]) -> Option<ConditionState> {
             "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
         ))
     });
-    let mut told: Vec<_> = told.collect();
-    if told.is_empty() {
+    let mut messages: Vec<_> = messages.collect();
+    if messages.is_empty() {
         return None;
     }
-    told.push(
+    messages.push(
         "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`"
             .to_owned(),
     );
-    let message = told.join("; ");
+    let message = messages.join("; ");
     Some(condition_true(Reason::GatewayMissing, message))
 }
 
-fn degraded(known: &StatusInputs<'_>) -> ConditionState {
-    let recent = |told: Option<&(Millis, String)>| {
-        told.filter(|(at, _)| known.now.0.saturating_sub(at.0) < RECENT)
+fn degraded(inputs: &StatusInputs<'_>) -> ConditionState {
+    let recent = |failure: Option<&(Millis, String)>| {
+        failure
+            .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT)
             .map(|(_, message)| message.clone())
     };
-    if let Some(held) = known.held {
+    if let Some(held) = inputs.held {
         return condition_true(Reason::WritesHeld, held);
     }
-    if known.facts.is_some_and(|facts| facts.share_full) {
+    if inputs.facts.is_some_and(|facts| facts.share_full) {
         let message = "the backlog has used up its share of the journal; senders get 429";
         return condition_true(Reason::BacklogFull, message);
     }
-    if known.ingestor.spec.output.observation.max_per_minute == Some(0) {
+    if inputs.ingestor.spec.output.observation.max_per_minute == Some(0) {
         return condition_true(
             Reason::Paused,
             "maxPerMinute is 0; events wait in the journal",
         );
     }
-    if let Some(degraded) = source::degraded(known) {
+    if let Some(degraded) = source::degraded(inputs) {
         return degraded;
     }
-    if let Some(letter) = recent(known.letter) {
+    if let Some(letter) = recent(inputs.letter) {
         return condition_true(Reason::DeadLetters, letter);
     }
-    if let Some(error) = recent(known.expression) {
+    if let Some(error) = recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);
     }
     let message = "events are processed";
     condition_false(Reason::AsExpected, message)
 }
 
-fn unauthenticated(known: &StatusInputs<'_>) -> Option<ConditionState> {
-    if paths::accepts_unsigned(known.ingestor) {
+fn unauthenticated(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    if paths::accepts_unsigned(inputs.ingestor) {
         let message = "auth has an entry `none`: anybody can send events";
         return Some(condition_true(Reason::AuthNone, message));
     }
-    let issuer = paths::accepts_strangers_of(known.ingestor)?;
+    let issuer = paths::accepts_strangers_of(inputs.ingestor)?;
     let message = format!(
         "anybody can get a token of {issuer} for this audience: demand claims that only your sender has"
     );
     Some(condition_true(Reason::AnyonesToken, message))
 }
 
-fn protected(known: &StatusInputs<'_>) -> Option<ConditionState> {
-    let placement = known.ingestor.spec.placement.as_ref();
+fn protected(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let placement = inputs.ingestor.spec.placement.as_ref();
     placement.filter(|placement| placement.copies > 1)?;
-    Some(if known.facts.is_some_and(|facts| facts.single) {
+    Some(if inputs.facts.is_some_and(|facts| facts.single) {
         let message = "only one region accepts events: new events are lost if its disks are lost";
         condition_false(Reason::SingleCopy, message)
     } else {
@@ -359,35 +360,38 @@ fn condition_unknown(reason: Reason, message: &str) -> ConditionState {
 /// status, the latter stay, since the core can't count events in a journal that it never reached or that is gone
 /// for good. A journal that can't be reached now counts as it was last seen.
 fn counters(tally: &Tally, before: Option<&IngestorStatus>) -> Counters {
-    let told = before.and_then(|status| status.counters.as_ref());
-    let of = |count: u64, told: Option<i64>| whole(count).max(told.unwrap_or(0));
+    let stored = before.and_then(|status| status.counters.as_ref());
+    let at_least = |count: u64, stored: Option<i64>| saturating_i64(count).max(stored.unwrap_or(0));
     let accepted = tally.requests.saturating_add(tally.replays);
     Counters {
-        accepted: of(accepted, told.map(|told| told.accepted)),
-        observed: of(tally.observed, told.map(|told| told.observed)),
-        filtered: of(tally.filtered, told.map(|told| told.filtered)),
-        deduplicated: of(tally.deduplicated, told.map(|told| told.deduplicated)),
-        dead_lettered: of(tally.dead_lettered, told.map(|told| told.dead_lettered)),
-        damaged: of(tally.damaged, told.map(|told| told.damaged)),
+        accepted: at_least(accepted, stored.map(|stored| stored.accepted)),
+        observed: at_least(tally.observed, stored.map(|stored| stored.observed)),
+        filtered: at_least(tally.filtered, stored.map(|stored| stored.filtered)),
+        deduplicated: at_least(tally.deduplicated, stored.map(|stored| stored.deduplicated)),
+        dead_lettered: at_least(
+            tally.dead_lettered,
+            stored.map(|stored| stored.dead_lettered),
+        ),
+        damaged: at_least(tally.damaged, stored.map(|stored| stored.damaged)),
     }
 }
 
 /// Returns the number of the Ingestor's unfinished events in all journals. As long as one journal was never
 /// reached, the status keeps its value.
-fn backlog(known: &StatusInputs<'_>, before: Option<&IngestorStatus>) -> i64 {
-    let told = before.and_then(|status| status.backlog);
-    let told = told.filter(|_| !known.whole);
-    told.unwrap_or_else(|| whole(known.tally.backlog))
+fn backlog(inputs: &StatusInputs<'_>, before: Option<&IngestorStatus>) -> i64 {
+    let stored = before.and_then(|status| status.backlog);
+    let stored = stored.filter(|_| !inputs.whole);
+    stored.unwrap_or_else(|| saturating_i64(inputs.tally.backlog))
 }
 
 fn last_event(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {
-    let told = before.and_then(|status| status.last_event_time.as_deref());
-    let told: Option<Timestamp> = told.and_then(|told| told.parse().ok());
+    let stored = before.and_then(|status| status.last_event_time.as_deref());
+    let stored: Option<Timestamp> = stored.and_then(|stored| stored.parse().ok());
     let at = tally.last_accepted_at.map(time);
-    at.max(told).map(|at| at.to_string())
+    at.max(stored).map(|at| at.to_string())
 }
 
-fn whole(count: u64) -> i64 {
+fn saturating_i64(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 

@@ -34,8 +34,8 @@ impl Storage {
         }
     }
 
-    pub(super) fn created(&self, namespace: &str) {
-        self.limit.lock().created(namespace);
+    pub(super) fn record_created(&self, namespace: &str) {
+        self.limit.lock().record_created(namespace);
     }
 
     pub(super) fn observations(&self) -> StoredObservations {
@@ -47,7 +47,7 @@ impl Storage {
     }
 
     /// Returns why the events of a namespace wait, if its Observations take too much room.
-    pub(super) fn trouble(&self, namespace: &str) -> Option<Trouble> {
+    pub(super) fn hold_for(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {
             self.wanted.notify_one();
@@ -69,7 +69,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
     let mut is_counted = true;
     loop {
-        let due = storage.limit.lock().due(shared.clock.instant());
+        let due = storage.limit.lock().due_for_count(shared.clock.instant());
         for namespace in due {
             let counting = shared.writer.observations().count(namespace.as_deref());
             match shared.writer.call(Verb::List, counting).await {
@@ -77,7 +77,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
                     is_counted = true;
                     let now = shared.clock.instant();
                     let mut limit = storage.limit.lock();
-                    limit.counted(now, namespace.as_deref(), stored);
+                    limit.record_count(now, namespace.as_deref(), stored);
                 }
                 // It is tried again each second, and logged once.
                 Err(failure) if is_counted => {

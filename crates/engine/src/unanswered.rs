@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 
 /// Measures how long a journal has left all calls unanswered.
 #[derive(Debug, Default)]
-pub(super) struct Silence {
+pub(super) struct UnansweredCalls {
     waiting: usize,
     /// Since when the journal has owed an answer: since its last one, or since this core called it while no other
     /// call waited, whichever is later. Without a waiting call, it has no meaning.
     since: Option<Instant>,
 }
 
-impl Silence {
-    /// Records the beginning of a call to the journal. [`Silence::over`] must follow once, even without an answer.
-    pub(super) fn asked(&mut self, now: Instant) {
+impl UnansweredCalls {
+    /// Records the beginning of a call to the journal. [`UnansweredCalls::call_ended`] must follow once, even without an answer.
+    pub(super) fn call_began(&mut self, now: Instant) {
         if self.waiting == 0 {
             self.since = Some(now);
         }
@@ -24,7 +24,7 @@ impl Silence {
     }
 
     /// Records that a call to the journal was answered or given up.
-    pub(super) const fn over(&mut self) {
+    pub(super) const fn call_ended(&mut self) {
         self.waiting = self.waiting.saturating_sub(1);
     }
 
@@ -35,7 +35,7 @@ impl Silence {
     }
 
     /// Returns how long the journal has answered no call; zero if no call waits.
-    pub(super) fn lasts(&self, now: Instant) -> Duration {
+    pub(super) fn duration(&self, now: Instant) -> Duration {
         let since = self.since.filter(|_| self.waiting > 0);
         since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
@@ -52,17 +52,21 @@ mod tests {
         let start = base::testing::clock::ManualClock::at(base::Millis(0));
         let start = base::time::Clock::instant(&start);
         let at = |seconds| start + SECOND * seconds;
-        let mut silence = Silence::default();
-        assert_eq!(silence.lasts(at(9)), Duration::ZERO, "nothing was asked");
-        silence.asked(at(10));
-        silence.asked(at(12));
-        assert_eq!(silence.lasts(at(13)), SECOND * 3);
-        silence.answered(at(13));
-        silence.over();
-        assert_eq!(silence.lasts(at(14)), SECOND, "one waits still");
-        silence.over();
-        assert_eq!(silence.lasts(at(99)), Duration::ZERO, "given up");
-        silence.asked(at(100));
-        assert_eq!(silence.lasts(at(101)), SECOND, "it begins anew");
+        let mut unanswered = UnansweredCalls::default();
+        assert_eq!(
+            unanswered.duration(at(9)),
+            Duration::ZERO,
+            "nothing was asked"
+        );
+        unanswered.call_began(at(10));
+        unanswered.call_began(at(12));
+        assert_eq!(unanswered.duration(at(13)), SECOND * 3);
+        unanswered.answered(at(13));
+        unanswered.call_ended();
+        assert_eq!(unanswered.duration(at(14)), SECOND, "one waits still");
+        unanswered.call_ended();
+        assert_eq!(unanswered.duration(at(99)), Duration::ZERO, "given up");
+        unanswered.call_began(at(100));
+        assert_eq!(unanswered.duration(at(101)), SECOND, "it begins anew");
     }
 }

@@ -59,11 +59,17 @@ pub fn verdict(failure: &Failure) -> Verdict {
             resource,
             message,
             retry_after: _,
-        } => refused(failure.verb, *code, reason, resource, message),
+        } => verdict_for_status(failure.verb, *code, reason, resource, message),
     }
 }
 
-fn refused(verb: Verb, code: u16, reason: &str, resource: &str, message: &str) -> Verdict {
+fn verdict_for_status(
+    verb: Verb,
+    code: u16,
+    reason: &str,
+    resource: &str,
+    message: &str,
+) -> Verdict {
     match (code, reason) {
         (409, "AlreadyExists") => Verdict::Look,
         (409, _) if verb == Verb::Update => Verdict::ReadAgain,

@@ -38,7 +38,7 @@ pub(super) async fn ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
             Ok(event) => {
                 let first = !shared.ingestors.is_complete();
                 for uid in shared.ingestors.apply(event) {
-                    gone(&shared, &uid);
+                    forget_ingestor(&shared, &uid);
                 }
                 if first && shared.ingestors.is_complete() {
                     gate.open();
@@ -84,9 +84,9 @@ pub(super) async fn namespaces(shared: Arc<Shared>, client: Client) {
 /// Removes what this core remembers of a deleted Ingestor. If its last events are still being processed, that
 /// happens after them. The gateway removes the Ingestor from its journal, but stored events keep the settings under
 /// which they were accepted.
-fn gone(shared: &Shared, uid: &IngestorUid) {
+fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
-    if !shared.slots.runs(uid) {
+    if !shared.slots.is_running(uid) {
         shared.accounts.close(uid);
     }
 }

@@ -32,7 +32,7 @@ use super::{
     writer::Written,
 };
 use pacing::{
-    account::{Account, Told},
+    account::{Account, RecentFailure},
     limiter::Permit,
 };
 
@@ -92,11 +92,11 @@ struct Queue {
     front: Option<Millis>,
     room: Option<OwnedSemaphorePermit>,
     /// Permission to keep a few events in memory while writes fail, without counting them towards the memory's
-    /// limit, so that other Ingestors can use the room: see [`Queue::gives_room_back`].
-    keeps: Option<OwnedSemaphorePermit>,
+    /// limit, so that other Ingestors can use the room: see [`Queue::try_release_memory`].
+    keeper_permit: Option<OwnedSemaphorePermit>,
     fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
-    asking: Option<BoxFuture<'static, Permit>>,
+    acquiring: Option<BoxFuture<'static, Permit>>,
     permit: Option<Permit>,
     ends: Vec<Ended>,
     committing: Option<Committing>,
@@ -112,25 +112,25 @@ struct Queue {
         reason = "not parked; parked for good; parked until a time"
     )]
     parked: Option<Option<Instant>>,
-    course: Course,
+    phase: Phase,
 }
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        self.tell_front(None);
+        self.publish_oldest_event(None);
         self.account.lock().crowded.remove(&self.claimed.log.id);
     }
 }
 
 /// Which work the task that processes an Ingestor's events may begin: it may have to end soon.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Course {
+enum Phase {
     /// The task reads events from the journal and writes Observations.
-    Works,
+    Running,
     /// This core gives up the bucket: the task reads no more events, and begins no writes after this time.
-    Flushes(Instant),
+    Flushing(Instant),
     /// The bucket is being released: no more writes begin, but the outcomes of finished events are still stored.
-    Closes,
+    Closing,
 }
 
 enum Event {
@@ -154,13 +154,13 @@ impl Queue {
         more: Arc<Notify>,
     ) -> Self {
         Self {
-            account: shared.accounts.of(&uid),
+            account: shared.accounts.get_or_create(&uid),
             changes: shared.ingestors.changes(),
             gate: shared.gate.subscribe(),
-            course: if claimed.draining.is_cancelled() {
-                Course::Closes
+            phase: if claimed.draining.is_cancelled() {
+                Phase::Closing
             } else {
-                Course::Works
+                Phase::Running
             },
             shared,
             claimed,
@@ -173,10 +173,10 @@ impl Queue {
             freed: 0,
             front: None,
             room: None,
-            keeps: None,
+            keeper_permit: None,
             fetching: None,
             writing: FuturesUnordered::new(),
-            asking: None,
+            acquiring: None,
             permit: None,
             ends: Vec::new(),
             committing: None,
@@ -188,7 +188,7 @@ impl Queue {
 
     /// Processes the Ingestor's events until there are none left, or this core loses the bucket.
     async fn run(mut self) {
-        self.follow_spec().await;
+        self.apply_rate_limit().await;
         loop {
             let now = self.shared.clock.instant();
             self.not_before = self.not_before.filter(|at| *at > now);
@@ -198,22 +198,22 @@ impl Queue {
             self.start_writes(now);
             self.start_fetch(now);
             self.start_commit(now);
-            if self.is_over() {
+            if self.may_end() {
                 return;
             }
             self.park_if_idle(now);
-            self.tell_front(self.window.front());
+            self.publish_oldest_event(self.window.front());
             match self.next().await {
-                Event::Fetched(outcome) => self.fetched(outcome),
-                Event::Wrote(batch, written) => self.wrote(batch, written),
-                Event::Committed(ends, outcome) => self.committed(ends, outcome),
+                Event::Fetched(outcome) => self.on_fetched(outcome),
+                Event::Wrote(batch, written) => self.on_written(batch, written),
+                Event::Committed(ends, outcome) => self.on_committed(ends, outcome),
                 Event::Granted(permit) => self.permit = Some(permit),
-                Event::More => self.more_came(),
-                Event::Changed => self.follow_spec().await,
+                Event::More => self.on_more_events(),
+                Event::Changed => self.apply_rate_limit().await,
                 Event::Gate => {}
                 Event::Time => self.parked = None,
                 Event::Draining => {
-                    self.course = Course::Flushes(self.shared.clock.instant() + FLUSH);
+                    self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH);
                     // What the fetch would bring is the next owner's, and it may wait for room for
                     // long.
                     self.fetching = None;
@@ -233,18 +233,18 @@ impl Queue {
             Some((batch, written)) = self.writing.next() => Event::Wrote(batch, written),
             (ends, outcome) = optional(&mut self.committing) => Event::Committed(ends, outcome),
             outcome = optional(&mut self.fetching) => Event::Fetched(outcome),
-            permit = optional(&mut self.asking) => Event::Granted(permit),
+            permit = optional(&mut self.acquiring) => Event::Granted(permit),
             () = self.more.notified() => Event::More,
             Ok(()) = self.changes.changed() => Event::Changed,
             Ok(()) = self.gate.changed() => Event::Gate,
-            () = claimed.draining.cancelled(), if !self.drains() => Event::Draining,
+            () = claimed.draining.cancelled(), if !self.is_draining() => Event::Draining,
             () = sleep_until(&*shared.clock, wake) => Event::Time,
         }
     }
 
     /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
     /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
-    async fn follow_spec(&mut self) {
+    async fn apply_rate_limit(&mut self) {
         let known = self.shared.ingestors.get(&self.uid);
         let per_minute = if let Some(ingestor) = known {
             ingestor.spec.output.observation.max_per_minute
@@ -253,7 +253,7 @@ impl Queue {
                 biased;
                 () = self.claimed.stop.cancelled() => return,
                 () = self.claimed.draining.cancelled() => return,
-                per_minute = unknown(&self.shared, &self.claimed, &self.uid) => per_minute,
+                per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
             }
         };
         let mut ledger = self.account.lock();
@@ -263,7 +263,7 @@ impl Queue {
     }
 
     /// Reports when the oldest of the Ingestor's events in this task's memory was accepted, for the metrics.
-    fn tell_front(&mut self, front: Option<Millis>) {
+    fn publish_oldest_event(&mut self, front: Option<Millis>) {
         if std::mem::replace(&mut self.front, front) == front {
             return;
         }
@@ -277,11 +277,11 @@ impl Queue {
     // === fetching ===
 
     fn start_fetch(&mut self, now: Instant) {
-        self.tell_crowded();
+        self.publish_crowded();
         let blocked = self.exhausted
             || self.fetching.is_some()
             || self.parked.is_some()
-            || self.drains()
+            || self.is_draining()
             || self.window.passed_over() >= MOST_PASSED
             || self.not_before.is_some_and(|at| at > now);
         if blocked {
@@ -308,21 +308,21 @@ impl Queue {
         let room = if self.window.is_empty() {
             None
         } else {
-            let room = fetch::room(&self.claimed, limit);
+            let room = fetch::try_reserve_memory(&self.claimed, limit);
             // A queue that holds room doesn't wait for more: a log's many queues would all wait for
             // each other.
-            if room.is_none() && !self.gives_room_back(now) {
+            if room.is_none() && !self.try_release_memory(now) {
                 return;
             }
             room
         };
         let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
-        let what = (self.cursor, limit);
-        self.fetching = Some(fetch::fetch(shared, claimed, self.uid.clone(), what, room).boxed());
+        let range = (self.cursor, limit);
+        self.fetching = Some(fetch::fetch(shared, claimed, self.uid.clone(), range, room).boxed());
     }
 
     /// Reports for the Ingestor's status whether failed writes of some Observations keep all others waiting.
-    fn tell_crowded(&mut self) {
+    fn publish_crowded(&mut self) {
         let crowded = self.window.passed_over() >= MOST_PASSED;
         if self.crowded != crowded && self.parked.is_none() {
             self.crowded = crowded;
@@ -355,18 +355,18 @@ impl Queue {
         let held = self.window.held(is_held);
         drop(ledger);
         if passed {
-            self.trim_room();
+            self.release_spare_memory();
         }
         fits(&self.window, held)
     }
 
-    fn fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
+    fn on_fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
         let fetched = match outcome {
             Ok(fetched) => fetched,
-            Err(error) => return self.subscription_failed(&error),
+            Err(error) => return self.on_subscription_error(&error),
         };
-        self.claimed.log.answered(self.shared.clock.instant());
-        let more = self.shared.slots.more(&self.uid, self.claimed.log.id);
+        self.claimed.log.mark_answered(self.shared.clock.instant());
+        let more = self.shared.slots.has_more(&self.uid, self.claimed.log.id);
         self.exhausted = fetched.exhausted && !more;
         if let Some(room) = fetched.room {
             match &mut self.room {
@@ -376,42 +376,42 @@ impl Queue {
         }
         for decided in fetched.decided {
             self.cursor = Some(decided.record.id.position);
-            self.tell_errors(decided.record.event.spec, &decided.decision);
+            self.record_expression_errors(decided.record.event.spec, &decided.decision);
             self.admit(decided);
         }
         self.wake_gathered();
         if let Some(trouble) = fetched.trouble {
-            self.held("", &trouble);
+            self.hold_writes("", &trouble);
             self.not_before = self
                 .account
                 .lock()
                 .holds
                 .wait(self.shared.clock.instant(), "");
         }
-        self.trim_room();
+        self.release_spare_memory();
     }
 
-    fn tell_errors(&self, spec: SpecDigest, decision: &decide::pipeline::Decision) {
+    fn record_expression_errors(&self, spec: SpecDigest, decision: &decide::pipeline::Decision) {
         let Some(error) = decision.errors.first() else {
             return;
         };
         let count = u64::try_from(decision.errors.len()).unwrap_or(u64::MAX);
         self.shared.metrics.expression_errors.inc_by(count);
         let message = format!("{}: {}", error.field, error.message);
-        self.account.lock().expression = Some(Told {
-            what: (self.shared.clock.now(), message),
+        self.account.lock().expression = Some(RecentFailure {
+            at_and_why: (self.shared.clock.now(), message),
             spec: Some(spec),
         });
     }
 
-    fn subscription_failed(&mut self, error: &SubscriptionError) {
-        if let Some(wait) = self.shared.trouble(&self.claimed.log, error) {
+    fn on_subscription_error(&mut self, error: &SubscriptionError) {
+        if let Some(wait) = self.shared.on_subscription_error(&self.claimed.log, error) {
             self.not_before = Some(self.shared.clock.instant() + wait);
         }
     }
 
     /// Gives the part of the memory budget back that the Ingestor's queue doesn't need.
-    fn trim_room(&mut self) {
+    fn release_spare_memory(&mut self) {
         let need = self.window.bytes().div_ceil(1_024);
         if let Some(room) = &mut self.room {
             let spare = room.num_permits().saturating_sub(need);
@@ -422,41 +422,41 @@ impl Queue {
             .as_ref()
             .map_or(0, OwnedSemaphorePermit::num_permits);
         if room >= need {
-            self.keeps = None;
+            self.keeper_permit = None;
         }
     }
 
     // === committing ===
 
     fn start_commit(&mut self, now: Instant) {
-        self.take_ends();
-        let wait = self.not_before.is_some_and(|at| at > now) || !self.shared.may_start();
+        self.collect_outcomes();
+        let wait = self.not_before.is_some_and(|at| at > now) || !self.shared.is_gate_open();
         if self.committing.is_some() || self.ends.is_empty() || wait {
             return;
         }
         let (claimed, uid) = (Arc::clone(&self.claimed), self.uid.clone());
         let ends = std::mem::take(&mut self.ends);
         let commit = async move {
-            let asked = claimed.log.ask(now);
+            let call = claimed.log.begin_call(now);
             let outcome = claimed.subscription.commit(&uid, ends.clone()).await;
-            drop(asked);
+            drop(call);
             (ends, outcome)
         };
         self.committing = Some(commit.boxed());
     }
 
-    fn committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
+    fn on_committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
         if let Err(error) = outcome {
             self.ends.splice(0..0, ends);
-            return self.subscription_failed(&error);
+            return self.on_subscription_error(&error);
         }
-        self.claimed.log.answered(self.shared.clock.instant());
-        self.shared.count(self.claimed.bucket, ends.len());
+        self.claimed.log.mark_answered(self.shared.clock.instant());
+        self.shared.count_finished(self.claimed.bucket, ends.len());
         let mut letters = ends.iter().filter(|end| !end.letters.is_empty());
         let letter = letters.next_back();
         let spec = letter.and_then(|end| self.window.spec(end.position));
         self.window.committed(&ends);
-        self.trim_room();
+        self.release_spare_memory();
         if is_full(&self.window) {
             self.wake_gathered();
         }
@@ -464,8 +464,8 @@ impl Queue {
             self.shared.metrics.ended(end.items);
             if let Some(letter) = end.letters.last() {
                 let message = format!("{}: {}", letter.reason, letter.message);
-                self.account.lock().letter = Some(Told {
-                    what: (self.shared.clock.now(), message),
+                self.account.lock().letter = Some(RecentFailure {
+                    at_and_why: (self.shared.clock.now(), message),
                     spec,
                 });
             }
@@ -482,10 +482,14 @@ fn is_full(window: &Window) -> bool {
 }
 
 /// Asks the API server for the `maxPerMinute` of an Ingestor that this core's watch hasn't reported yet.
-async fn unknown(shared: &Shared, claimed: &ClaimedBucket, uid: &IngestorUid) -> Option<u32> {
-    let asked = claimed.log.ask(shared.clock.instant());
+async fn fetch_rate_limit(
+    shared: &Shared,
+    claimed: &ClaimedBucket,
+    uid: &IngestorUid,
+) -> Option<u32> {
+    let call = claimed.log.begin_call(shared.clock.instant());
     let text = claimed.log.standing.spec_in_force(uid).await;
-    drop(asked);
+    drop(call);
     let text = text?;
     let digest = text.digest;
     let decider = shared.specs.get(digest, || Some(text.text)).ok()??;

@@ -36,7 +36,7 @@ pub struct Writer {
     clock: Arc<dyn Clock>,
     storage: Arc<Storage>,
     /// Whether the result of each call may change how many writes this core makes at once.
-    teaches: bool,
+    adapts_limiter: bool,
 }
 
 /// Result of writing an Observation for a batch of events.
@@ -95,7 +95,7 @@ impl Writer {
             metrics,
             clock,
             storage,
-            teaches: true,
+            adapts_limiter: true,
         }
     }
 
@@ -104,7 +104,7 @@ impl Writer {
     #[must_use]
     pub(super) fn probing(&self) -> Self {
         Self {
-            teaches: false,
+            adapts_limiter: false,
             ..self.clone()
         }
     }
@@ -119,30 +119,33 @@ impl Writer {
         let items = batch.items.iter();
         let traceparents = items.map(|work| work.item.annotations.get(TRACEPARENT));
         let span = context::write_span(&batch.name, traceparents.map(|text| Some(text?.as_str())));
-        let written = self.bring_in(batch).instrument(span.clone()).await;
+        let written = self
+            .write_with_retries(batch)
+            .instrument(span.clone())
+            .await;
         if let Some(trouble) = &written.trouble {
             context::failed(&span, trouble.reason.as_str(), &trouble.message);
         }
         written
     }
 
-    async fn bring_in(&self, batch: &Batch) -> Written {
+    async fn write_with_retries(&self, batch: &Batch) -> Written {
         let Some((first, rest)) = batch.items.split_first() else {
             return Written::default();
         };
         let mut last = None;
         for _ in 0..MOST_ROUNDS {
             let attempt = match first.item.dedup {
-                DedupKind::Fingerprint { .. } if batch.items.iter().any(tells_end) => {
+                DedupKind::Fingerprint { .. } if batch.items.iter().any(is_transition_event) => {
                     if !rest.is_empty() {
                         return Written::one_by_one();
                     }
-                    self.make_transition(first).await.map(|end| vec![end])
+                    self.write_transition(first).await.map(|end| vec![end])
                 }
                 DedupKind::Event | DedupKind::Fingerprint { .. } => {
-                    self.make_each(first, rest).await
+                    self.create_with_unique_ids(first, rest).await
                 }
-                DedupKind::Aggregate { .. } => self.count(batch, first, rest).await,
+                DedupKind::Aggregate { .. } => self.aggregate(batch, first, rest).await,
             };
             let failure = match attempt {
                 Ok(ends) => return Written::all(ends),
@@ -150,10 +153,10 @@ impl Writer {
             };
             match verdict(&failure) {
                 Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => last = Some(failure),
-                Verdict::AskPlain if counts(first) && !rest.is_empty() => {
+                Verdict::AskPlain if is_aggregate(first) && !rest.is_empty() => {
                     return Written::one_by_one();
                 }
-                Verdict::AskPlain => return self.refused(first, &failure).await,
+                Verdict::AskPlain => return self.diagnose_refusal(first, &failure).await,
                 Verdict::Dead(reason) => return Written::dead(&batch.items, reason, &failure),
                 Verdict::HoldName(reason) => return Written::held(reason, Scope::Name, &failure),
                 Verdict::HoldIngestor(reason) => {
@@ -166,15 +169,19 @@ impl Writer {
         })
     }
 
-    /// Writes events with [`Self::make_unique`], which creates the first one's Observation and drops the others as
+    /// Writes events with [`Self::create_or_deduplicate`], which creates the first one's Observation and drops the others as
     /// duplicates. An event whose id belongs to an earlier one with another body gets a new id: two webhooks of a
     /// provider may send the same id. If one gateway gets both, it has already changed the second id.
-    async fn make_each(&self, first: &Work, rest: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
-        let mut ends = self.make_unique(first, rest).await?;
+    async fn create_with_unique_ids(
+        &self,
+        first: &Work,
+        rest: &[Work],
+    ) -> Result<Vec<ItemEnd>, Failure> {
+        let mut ends = self.create_or_deduplicate(first, rest).await?;
         for (work, end) in std::iter::once(first).chain(rest).zip(&mut ends) {
             let is_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
-            if let Some(other) = is_reused.then(|| object::apart(work)).flatten() {
-                let made = self.make_unique(&other, &[]).await?;
+            if let Some(other) = is_reused.then(|| object::with_own_id(work)).flatten() {
+                let made = self.create_or_deduplicate(&other, &[]).await?;
                 *end = made.into_iter().next().unwrap_or(ItemEnd::Deduplicated);
             }
         }
@@ -183,14 +190,18 @@ impl Writer {
 
     /// Writes items (parts of events) with the deduplication strategy `event` or `fingerprint`: the first one
     /// creates the Observation, and the others are duplicates of it.
-    async fn make_unique(&self, first: &Work, rest: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
+    async fn create_or_deduplicate(
+        &self,
+        first: &Work,
+        rest: &[Work],
+    ) -> Result<Vec<ItemEnd>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         match self.create(first, first.item.spec.clone()).await {
-            Ok(stored) => Ok(met_all(first, rest, &stored.metadata.annotations)),
+            Ok(stored) => Ok(outcomes_against(first, rest, &stored.metadata.annotations)),
             Err(failure) if verdict(&failure) == Verdict::Look => {
                 let read = self.observations.look(namespace, name);
                 let stored = self.call(Verb::Get, read).await?;
-                Ok(met_all(first, rest, &stored.metadata.annotations))
+                Ok(outcomes_against(first, rest, &stored.metadata.annotations))
             }
             Err(failure) => Err(failure),
         }
@@ -201,16 +212,16 @@ impl Writer {
         let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
         let created = self
             .observations
-            .create(namespace, name, object::of(work, spec));
+            .create(namespace, name, object::to_create(work, spec));
         let stored = self.call(Verb::Create, created).await?;
-        self.storage.created(namespace);
-        self.visible(work);
+        self.storage.record_created(namespace);
+        self.record_latency(work);
         Ok(stored)
     }
 
     /// Writes events with the deduplication strategy `aggregate`: creates the Observation that counts them, or adds
     /// to an existing one those events that it doesn't count yet.
-    async fn count(
+    async fn aggregate(
         &self,
         batch: &Batch,
         first: &Work,
@@ -219,24 +230,28 @@ impl Writer {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
         match self.call(Verb::Get, read).await {
-            Ok(object) => self.add(batch, object).await,
+            Ok(object) => self.add_to_aggregate(batch, object).await,
             Err(failure) if verdict(&failure) == Verdict::BeginAnew => {
                 let more = rest.iter().map(|work| (work.id, &work.item.spec));
                 let spec = aggregate::add(first.item.spec.clone(), more);
                 let stored = self.create(first, spec).await?;
-                Ok(met_all(first, rest, &stored.metadata.annotations))
+                Ok(outcomes_against(first, rest, &stored.metadata.annotations))
             }
             Err(failure) => Err(failure),
         }
     }
 
-    async fn add(&self, batch: &Batch, object: Observation) -> Result<Vec<ItemEnd>, Failure> {
+    async fn add_to_aggregate(
+        &self,
+        batch: &Batch,
+        object: Observation,
+    ) -> Result<Vec<ItemEnd>, Failure> {
         let none = BTreeMap::new();
         let annotations = object.metadata.annotations.as_ref().unwrap_or(&none);
         let ends = batch
             .items
             .iter()
-            .map(|work| met(work, annotations))
+            .map(|work| outcome_against(work, annotations))
             .collect();
         let open: Vec<&Work> = batch
             .items
@@ -251,32 +266,32 @@ impl Writer {
         let updated = self.observations.update(namespace, name, body);
         self.call(Verb::Update, updated).await?;
         for work in open {
-            self.visible(work);
+            self.record_latency(work);
         }
         Ok(ends)
     }
 
     /// Handles the API server's refusal of the Observation of `work`. A dry run with a plain Observation in its
     /// place shows whether the refusal is about this one or about all.
-    async fn refused(&self, work: &Work, failure: &Failure) -> Written {
-        let (name, body) = object::plain(work);
+    async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
+        let (name, body) = object::plain_probe(work);
         let tried = self.observations.dry_run(&work.home.namespace, &name, body);
         let tried = self.call(Verb::DryRun, tried).await;
-        let told = tried.as_ref().err().unwrap_or(failure);
+        let cause = tried.as_ref().err().unwrap_or(failure);
         match after_plain(tried.as_ref().copied()) {
             Verdict::Dead(DeadReason::Refused) => {
                 Written::dead(std::slice::from_ref(work), DeadReason::Refused, failure)
             }
-            Verdict::Dead(reason) => Written::dead(std::slice::from_ref(work), reason, told),
-            Verdict::HoldName(reason) => Written::held(reason, Scope::Name, told),
-            Verdict::HoldIngestor(reason) => Written::held(reason, Scope::Ingestor, told),
+            Verdict::Dead(reason) => Written::dead(std::slice::from_ref(work), reason, cause),
+            Verdict::HoldName(reason) => Written::held(reason, Scope::Name, cause),
+            Verdict::HoldIngestor(reason) => Written::held(reason, Scope::Ingestor, cause),
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
-                Written::held(HoldReason::Policy, Scope::Ingestor, told)
+                Written::held(HoldReason::Policy, Scope::Ingestor, cause)
             }
         }
     }
 
-    fn visible(&self, work: &Work) {
+    fn record_latency(&self, work: &Work) {
         let after = self.clock.now().since(work.accepted_at);
         self.metrics.visible(after);
     }
@@ -292,7 +307,7 @@ impl Writer {
         let now = self.clock.instant();
         self.metrics.called(verb, &outcome);
         let took = now.saturating_duration_since(start);
-        if let Some(signal) = signal(verb, &outcome, took).filter(|_| self.teaches) {
+        if let Some(signal) = load_signal(verb, &outcome, took).filter(|_| self.adapts_limiter) {
             self.limiter.learn(signal);
         }
         if let Err(failure) = &outcome
@@ -309,7 +324,7 @@ impl Writer {
 /// Returns what the result of a call says about the API server's load; `None`: nothing. Only calls that write
 /// events as Observations count, since lists take long on an idle server, too. A plain 500 says nothing either: a
 /// webhook may have failed for one object.
-fn signal<T>(verb: Verb, outcome: &Result<T, Failure>, after: Duration) -> Option<Signal> {
+fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, after: Duration) -> Option<Signal> {
     match verb {
         Verb::Create | Verb::Update | Verb::Get => {}
         Verb::DryRun | Verb::List | Verb::Patch | Verb::Delete => return None,
@@ -329,28 +344,35 @@ fn signal<T>(verb: Verb, outcome: &Result<T, Failure>, after: Duration) -> Optio
 }
 
 /// Returns whether an event says that something has begun or ended.
-fn tells_end(work: &Work) -> bool {
+fn is_transition_event(work: &Work) -> bool {
     work.item.spec.ended.is_some()
 }
 
-fn counts(work: &Work) -> bool {
+fn is_aggregate(work: &Work) -> bool {
     matches!(work.item.dedup, DedupKind::Aggregate { .. })
 }
 
-fn met_all(first: &Work, rest: &[Work], annotations: &BTreeMap<String, String>) -> Vec<ItemEnd> {
+fn outcomes_against(
+    first: &Work,
+    rest: &[Work],
+    annotations: &BTreeMap<String, String>,
+) -> Vec<ItemEnd> {
     let items = std::iter::once(first).chain(rest);
-    items.map(|work| met(work, annotations)).collect()
+    items
+        .map(|work| outcome_against(work, annotations))
+        .collect()
 }
 
 /// Returns an event's result if its Observation exists already. The annotations there say which event created it.
 /// Another payload means another event with the same id, unless the provider changes the payload of a repeated one.
-fn met(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
+fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
     let annotation = |name: &str| annotations.get(name).map(String::as_str);
     if annotation(RECORD) == Some(work.id.to_string().as_str()) {
         return ItemEnd::Observed;
     }
     let payload = format!("{:?}", work.payload);
-    if counts(work) && annotation(RECORD).is_some_and(|made_by| aggregate::behind(work.id, made_by))
+    if is_aggregate(work)
+        && annotation(RECORD).is_some_and(|made_by| aggregate::behind(work.id, made_by))
     {
         let message = "it was refused before another item of its record made the observation";
         return dead(work, DeadReason::Refused, message.to_owned());
@@ -397,11 +419,11 @@ impl Written {
     }
 
     fn dead(items: &[Work], reason: DeadReason, failure: &Failure) -> Self {
-        Self::given_up(items, reason, &failure.to_string())
+        Self::dead_letters(items, reason, &failure.to_string())
     }
 
     /// Returns the result for a batch of events that all become dead letters, since retries can't help.
-    pub(super) fn given_up(items: &[Work], reason: DeadReason, message: &str) -> Self {
+    pub(super) fn dead_letters(items: &[Work], reason: DeadReason, message: &str) -> Self {
         let ends = items.iter();
         Self::all(
             ends.map(|work| dead(work, reason, message.to_owned()))
@@ -410,7 +432,7 @@ impl Written {
     }
 
     /// Returns the result for a batch of events that was not written. All of them are tried again.
-    pub(super) const fn not_tried(trouble: Trouble) -> Self {
+    pub(super) const fn not_written(trouble: Trouble) -> Self {
         Self {
             ends: Vec::new(),
             trouble: Some(trouble),
@@ -419,7 +441,7 @@ impl Written {
     }
 
     fn held(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
-        Self::not_tried(Trouble::from_failure(reason, scope, failure))
+        Self::not_written(Trouble::from_failure(reason, scope, failure))
     }
 }
 
@@ -479,22 +501,28 @@ mod tests {
             (RECORD.to_owned(), first),
             (PAYLOAD.to_owned(), format!("{:?}", PayloadDigest([1; 32]))),
         ]);
-        assert_eq!(met(&work(true), &first), ItemEnd::Deduplicated);
-        assert!(matches!(met(&work(false), &first), ItemEnd::Dead(_)));
+        assert_eq!(outcome_against(&work(true), &first), ItemEnd::Deduplicated);
+        assert!(matches!(
+            outcome_against(&work(false), &first),
+            ItemEnd::Dead(_)
+        ));
     }
 
     #[test]
     fn only_the_calls_that_bring_items_in_tell_of_load() {
         let slow = Duration::from_secs(2);
-        let told = |verb| signal(verb, &Ok(()), slow).is_some();
-        let telling: Vec<Verb> = Verb::ALL.into_iter().filter(|verb| told(*verb)).collect();
-        assert_eq!(telling, [Verb::Create, Verb::Get, Verb::Update]);
+        let has_signal = |verb| load_signal(verb, &Ok(()), slow).is_some();
+        let with_signal: Vec<Verb> = Verb::ALL
+            .into_iter()
+            .filter(|verb| has_signal(*verb))
+            .collect();
+        assert_eq!(with_signal, [Verb::Create, Verb::Get, Verb::Update]);
         let refused = Err::<(), _>(Failure {
             verb: Verb::List,
             object: "observations".into(),
             cause: Cause::from_answer(503, None, b""),
         });
-        assert!(signal(Verb::List, &refused, slow).is_none());
-        assert!(signal(Verb::Create, &refused, slow).is_some());
+        assert!(load_signal(Verb::List, &refused, slow).is_none());
+        assert!(load_signal(Verb::Create, &refused, slow).is_some());
     }
 }

@@ -60,18 +60,18 @@ pub struct Ledger {
     /// failed writes. Until that changes, the Ingestor's other Observations have to wait, too.
     pub crowded: BTreeSet<LogId>,
     /// Last failure of an expression in the Ingestor's spec.
-    pub expression: Option<Told>,
+    pub expression: Option<RecentFailure>,
     /// Last dead letter of the Ingestor.
-    pub letter: Option<Told>,
+    pub letter: Option<RecentFailure>,
     /// For each journal, when the oldest event that is being processed was accepted.
     pub fronts: BTreeMap<LogId, Millis>,
 }
 
 /// Failure with an event of an Ingestor, as its status reports it.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct RecentFailure {
     /// When an event of the Ingestor couldn't be processed, and why.
-    pub what: (Millis, String),
+    pub at_and_why: (Millis, String),
     /// Digest of the Ingestor's settings under which the failed event was accepted, if known. Once the Ingestor has
     /// other settings, the problem counts as solved.
     pub spec: Option<SpecDigest>,
@@ -80,7 +80,7 @@ pub struct Told {
 /// Summary of several Ingestors' writes: how many Ingestors have failed ones, which ones wait for something other
 /// than this core, and how long the events of all others have waited for it.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct WriteSummary {
     /// Number of Ingestors with failed writes that wait for another try. It is enough if the writes of a single
     /// Observation wait.
     pub held: usize,
@@ -96,7 +96,7 @@ impl Accounts {
     /// Returns the account of an Ingestor: its rate of writes, failed writes and last errors. Creates it if there
     /// is none.
     #[must_use]
-    pub fn of(&self, uid: &IngestorUid) -> Arc<Account> {
+    pub fn get_or_create(&self, uid: &IngestorUid) -> Arc<Account> {
         Arc::clone(self.by_uid.lock().entry(uid.clone()).or_default())
     }
 
@@ -114,34 +114,34 @@ impl Accounts {
     /// something other than this core, such as their `maxPerMinute`. For all other Ingestors together, it has the
     /// time when their oldest event was accepted.
     #[must_use]
-    pub fn standing<'a>(
+    pub fn summary<'a>(
         &self,
-        of: impl IntoIterator<Item = &'a IngestorUid>,
+        ingestors: impl IntoIterator<Item = &'a IngestorUid>,
         now: Instant,
-    ) -> Standing {
-        let mut standing = Standing::default();
-        for uid in of {
+    ) -> WriteSummary {
+        let mut summary = WriteSummary::default();
+        for uid in ingestors {
             let Some(account) = self.find(uid) else {
                 continue;
             };
             let ledger = account.lock();
             let free = ledger.holds.is_free();
-            standing.held += usize::from(!free);
+            summary.held += usize::from(!free);
             if ledger.holds.holds_all() || ledger.pace.check(now) != Permission::Now {
-                standing.idle.push(uid.clone());
+                summary.idle.push(uid.clone());
             } else if free {
                 let fronts = ledger.fronts.values().copied();
-                standing.front = standing.front.into_iter().chain(fronts).min();
+                summary.front = summary.front.into_iter().chain(fronts).min();
             }
         }
-        standing
+        summary
     }
 }
 
 impl Account {
     /// Counts a write of the Ingestor's Observations as under way until the returned value is dropped.
     #[must_use]
-    pub fn writes(self: &Arc<Self>) -> Writing {
+    pub fn begin_write(self: &Arc<Self>) -> Writing {
         self.writing.fetch_add(1, Ordering::Relaxed);
         Writing {
             account: Arc::clone(self),
@@ -150,7 +150,7 @@ impl Account {
 
     /// Returns how many writes of the Ingestor's Observations are under way, over all journals.
     #[must_use]
-    pub fn writing(&self) -> usize {
+    pub fn writes_in_flight(&self) -> usize {
         self.writing.load(Ordering::Relaxed)
     }
 
@@ -176,7 +176,7 @@ mod tests {
         let uids = ["busy", "paused", "slow", "held", "poisoned"];
         let uids = uids.map(|name| IngestorUid(name.into()));
         for (age, uid) in (1..).zip(&uids) {
-            let account = accounts.of(uid);
+            let account = accounts.get_or_create(uid);
             let mut ledger = account.lock();
             // Later ones have older events.
             ledger.fronts.insert(LogId(1), Millis(100 - age));
@@ -197,9 +197,9 @@ mod tests {
                 _ => {}
             }
         }
-        let standing = accounts.standing(&uids, now + Duration::from_millis(1));
-        assert_eq!(standing.held, 2);
-        assert_eq!(standing.idle, uids[1..4], "they would wait for any replica");
-        assert_eq!(standing.front, Some(Millis(99)));
+        let summary = accounts.summary(&uids, now + Duration::from_millis(1));
+        assert_eq!(summary.held, 2);
+        assert_eq!(summary.idle, uids[1..4], "they would wait for any replica");
+        assert_eq!(summary.front, Some(Millis(99)));
     }
 }

@@ -145,8 +145,8 @@ impl Hold {
         // person has to mend, or the other way round. An API server that comes back may refuse the
         // first request, before it knows the roles; it must not be left for half a minute because
         // it was away before.
-        let alike = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
-        let attempts = alike.map_or(0, |hold| hold.attempts).saturating_add(1);
+        let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
+        let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
         let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
         let asked = failed.retry_after.unwrap_or_default().min(LONGEST_ASKED);
         Self {
@@ -187,7 +187,7 @@ impl Holds {
         }
         let too_many = self.names.len() > MOST_NAMES;
         if too_many {
-            self.forget_least();
+            self.evict_least_failed();
         }
         let several = self.failing.len() >= SEVERAL || too_many;
         (several || self.ingestor.is_some())
@@ -205,10 +205,10 @@ impl Holds {
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let standing = self.ingestor.as_ref();
-        let began = standing.is_none();
-        if standing.is_none_or(|hold| hold.until <= now) {
-            self.ingestor = Some(Hold::next(standing, now, failed, jitter));
+        let current = self.ingestor.as_ref();
+        let began = current.is_none();
+        if current.is_none_or(|hold| hold.until <= now) {
+            self.ingestor = Some(Hold::next(current, now, failed, jitter));
         }
         self.failing.clear();
         self.ingestor.as_ref().filter(|_| began)
@@ -238,7 +238,7 @@ impl Holds {
         self.names.get(name).map_or(0, |hold| hold.attempts)
     }
 
-    fn forget_least(&mut self) {
+    fn evict_least_failed(&mut self) {
         let least = self.names.iter().min_by_key(|(_, hold)| hold.attempts);
         if let Some(name) = least.map(|(name, _)| name.clone()) {
             self.names.remove(&name);

@@ -90,7 +90,7 @@ impl Limiter {
     /// waits at the end of the line.
     pub async fn acquire(self: Arc<Self>) -> Permit {
         let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
-        self.pause_is_over().await;
+        self.wait_out_pause().await;
         self.state.lock().in_use += 1;
         Permit {
             limiter: self,
@@ -103,7 +103,7 @@ impl Limiter {
     /// Trial writes are counted separately, so they delay no other writes. Cancel-safe.
     pub async fn probe(self: Arc<Self>) -> Permit {
         let permit = Arc::clone(&self.probes).acquire_owned().await.ok();
-        self.pause_is_over().await;
+        self.wait_out_pause().await;
         Permit {
             limiter: self,
             permit,
@@ -123,7 +123,7 @@ impl Limiter {
         free > 1 && own < SHARE * free
     }
 
-    async fn pause_is_over(&self) {
+    async fn wait_out_pause(&self) {
         while let Some(wait) = self.pause_left() {
             tokio::time::sleep(wait).await;
         }

@@ -115,7 +115,7 @@ impl StorageLimit {
     }
 
     /// Adds an Observation that this core has created.
-    pub fn created(&mut self, namespace: &str) {
+    pub fn record_created(&mut self, namespace: &str) {
         self.total.created += 1;
         if let Some(count) = self.namespaces.get_mut(namespace) {
             count.created += 1;
@@ -123,7 +123,7 @@ impl StorageLimit {
     }
 
     /// Returns the namespaces whose Observations are to be counted now; `None` stands for the whole cluster.
-    pub fn due(&mut self, now: Instant) -> Vec<Option<String>> {
+    pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
         let all = self.total.is_due(self.max, now).then_some(None);
         let share = self.share();
         // Without any room, all wait, whatever they hold.
@@ -133,9 +133,9 @@ impl StorageLimit {
         all.into_iter().chain(some).collect()
     }
 
-    /// Takes the API server's answer for one of the namespaces that [`Self::due`] has returned. Without an answer,
+    /// Takes the API server's answer for one of the namespaces that [`Self::due_for_count`] has returned. Without an answer,
     /// the namespace is due again.
-    pub fn counted(&mut self, now: Instant, namespace: Option<&str>, stored: u64) {
+    pub fn record_count(&mut self, now: Instant, namespace: Option<&str>, stored: u64) {
         let count = match namespace {
             None => Some(&mut self.total),
             Some(name) => self.namespaces.get_mut(name),
@@ -160,7 +160,7 @@ mod tests {
         let writes = (0..most).take_while(|_| {
             let goes = !limit.holds_back(namespace);
             if goes {
-                limit.created(namespace);
+                limit.record_created(namespace);
             }
             goes
         });
@@ -170,14 +170,14 @@ mod tests {
     /// Returns a limit that is reached, with the number of Observations in each namespace.
     fn full(max: u64, now: Instant, held: &[(&str, u64)]) -> StorageLimit {
         let mut limit = StorageLimit::new(max);
-        limit.due(now);
-        limit.counted(now, None, held.iter().map(|(_, count)| count).sum());
+        limit.due_for_count(now);
+        limit.record_count(now, None, held.iter().map(|(_, count)| count).sum());
         for (namespace, _) in held {
             limit.holds_back(namespace);
         }
-        limit.due(now);
+        limit.due_for_count(now);
         for (namespace, count) in held {
-            limit.counted(now, Some(namespace), *count);
+            limit.record_count(now, Some(namespace), *count);
         }
         limit
     }
@@ -207,24 +207,24 @@ mod tests {
         let now = base::time::SystemClock.instant();
         let after = |secs| now + Duration::from_secs(secs);
         let mut limit = StorageLimit::new(1_000);
-        assert_eq!(limit.due(now), [None]);
-        assert_eq!(limit.due(now), [None], "the server didn't answer");
-        limit.counted(now, None, 100);
-        assert!(limit.due(after(59)).is_empty());
-        assert_eq!(limit.due(after(60)), [None]);
-        limit.counted(after(60), None, 100);
+        assert_eq!(limit.due_for_count(now), [None]);
+        assert_eq!(limit.due_for_count(now), [None], "the server didn't answer");
+        limit.record_count(now, None, 100);
+        assert!(limit.due_for_count(after(59)).is_empty());
+        assert_eq!(limit.due_for_count(after(60)), [None]);
+        limit.record_count(after(60), None, 100);
         // Other cores may have created as many.
         assert_eq!(fill(&mut limit, "a", 90), 90);
-        assert_eq!(limit.due(after(65)), [None]);
-        limit.counted(after(65), None, 1_000);
+        assert_eq!(limit.due_for_count(after(65)), [None]);
+        limit.record_count(after(65), None, 1_000);
         assert!(limit.is_unknown("a"));
         assert!(!limit.holds_back("a"), "nobody knows yet what it holds");
         assert!(!limit.is_unknown("a"));
-        assert_eq!(limit.due(after(65)), [Some("a".to_owned())]);
-        limit.counted(after(65), Some("a"), 1_000);
+        assert_eq!(limit.due_for_count(after(65)), [Some("a".to_owned())]);
+        limit.record_count(after(65), Some("a"), 1_000);
         assert!(limit.holds_back("a"));
-        assert_eq!(limit.due(after(70)), [None, Some("a".to_owned())]);
-        limit.counted(after(70), None, 999);
+        assert_eq!(limit.due_for_count(after(70)), [None, Some("a".to_owned())]);
+        limit.record_count(after(70), None, 999);
         assert!(!limit.holds_back("a"), "expired ones have made room");
     }
 
@@ -232,9 +232,9 @@ mod tests {
     fn what_is_created_while_the_server_counts_is_not_forgotten() {
         let now = base::time::SystemClock.instant();
         let mut limit = StorageLimit::new(100);
-        limit.due(now);
+        limit.due_for_count(now);
         fill(&mut limit, "a", 60);
-        limit.counted(now, None, 50);
+        limit.record_count(now, None, 50);
         assert_eq!(limit.stored(), 110);
     }
 }

@@ -12,21 +12,21 @@ use base::Bucket;
 const SMOOTH: Duration = Duration::from_secs(30);
 
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
-const TELL_EVERY: Duration = Duration::from_secs(30);
+const REPORT_EVERY: Duration = Duration::from_secs(30);
 
 /// Load of each bucket (shard): its events a second, smoothed; never below the number of the bucket's Ingestors, so
 /// that idle ones are spread as well.
 #[derive(Debug, Default)]
 pub(super) struct Load {
     rates: BTreeMap<Bucket, f64>,
-    told: BTreeMap<Bucket, u32>,
+    reported: BTreeMap<Bucket, u32>,
     measured: Option<Instant>,
-    told_at: Option<Instant>,
+    reported_at: Option<Instant>,
 }
 
 impl Load {
     /// Updates each owned bucket's load; `ended` has the number of its events finished since the last call. Returns
-    /// all loads if they must be reported: one has changed by more than a tenth, or `TELL_EVERY` has passed.
+    /// all loads if they must be reported: one has changed by more than a tenth, or `REPORT_EVERY` has passed.
     pub(super) fn measure(
         &mut self,
         now: Instant,
@@ -40,7 +40,7 @@ impl Load {
             let rate = self.rates.entry(*bucket).or_insert(0.0);
             if let Some(passed) = passed.filter(|passed| *passed > 0.0) {
                 let share = 1.0 - (-passed / SMOOTH.as_secs_f64()).exp();
-                *rate += (float(*count) / passed - *rate) * share;
+                *rate += (to_f64(*count) / passed - *rate) * share;
             }
         }
         let loads: BTreeMap<Bucket, u32> = self
@@ -48,31 +48,31 @@ impl Load {
             .iter()
             .map(|(bucket, rate)| {
                 let least = ingestors.get(bucket).copied().unwrap_or(0);
-                (*bucket, whole(*rate).max(least))
+                (*bucket, round_to_u32(*rate).max(least))
             })
             .collect();
         let due = self
-            .told_at
-            .is_none_or(|at| now.saturating_duration_since(at) >= TELL_EVERY);
-        let changed = loads.len() != self.told.len()
-            || loads
-                .iter()
-                .any(|(bucket, load)| differs(self.told.get(bucket).copied(), *load));
+            .reported_at
+            .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
+        let changed = loads.len() != self.reported.len()
+            || loads.iter().any(|(bucket, load)| {
+                differs_by_a_tenth(self.reported.get(bucket).copied(), *load)
+            });
         if loads.is_empty() || !(due || changed) {
             return None;
         }
-        self.told_at = Some(now);
-        self.told.clone_from(&loads);
+        self.reported_at = Some(now);
+        self.reported.clone_from(&loads);
         Some(loads.into_iter().collect())
     }
 }
 
 /// Returns whether a bucket's load has changed by more than a tenth.
-fn differs(before: Option<u32>, now: u32) -> bool {
+fn differs_by_a_tenth(before: Option<u32>, now: u32) -> bool {
     before.is_none_or(|before| u64::from(now.abs_diff(before)) * 10 > u64::from(before))
 }
 
-fn float(count: u64) -> f64 {
+fn to_f64(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
@@ -81,7 +81,7 @@ fn float(count: u64) -> f64 {
     clippy::cast_sign_loss,
     reason = "clamped to what fits; not a number is none"
 )]
-fn whole(rate: f64) -> u32 {
+fn round_to_u32(rate: f64) -> u32 {
     rate.round().clamp(0.0, f64::from(u32::MAX)) as u32
 }
 
@@ -110,36 +110,46 @@ mod tests {
         fn second(&mut self, events: u64) -> Option<u32> {
             self.now += Duration::from_secs(1);
             let ended = BTreeMap::from([(BUCKET, events)]);
-            let told = self.load.measure(self.now, &ended, &self.ingestors)?;
-            assert_eq!(told.len(), 1);
-            Some(told[0].1)
+            let reported = self.load.measure(self.now, &ended, &self.ingestors)?;
+            assert_eq!(reported.len(), 1);
+            Some(reported[0].1)
         }
     }
 
     #[test]
     fn an_idle_bucket_weighs_as_many_as_it_has_ingestors_and_is_told_every_half_minute() {
         let mut bench = Bench::new(3);
-        let told: Vec<_> = (0..61).map(|_| bench.second(0)).collect();
-        let at: Vec<_> = (0..61).filter(|at| told[*at].is_some()).collect();
+        let reported: Vec<_> = (0..61).map(|_| bench.second(0)).collect();
+        let at: Vec<_> = (0..61).filter(|at| reported[*at].is_some()).collect();
         assert_eq!(at, [0, 30, 60]);
-        assert!(told.iter().flatten().all(|load| *load == 3));
+        assert!(reported.iter().flatten().all(|load| *load == 3));
     }
 
     #[test]
     fn a_steady_rate_is_reached_and_told_by_tenths() {
         let mut bench = Bench::new(1);
-        let told: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
-        assert!((990..=1_000).contains(told.last().unwrap()), "{told:?}");
-        assert!(told.len() < 60, "{}: not at every second", told.len());
-        assert!(told.windows(2).all(|two| two[0] <= two[1]), "{told:?}");
+        let reported: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
+        assert!(
+            (990..=1_000).contains(reported.last().unwrap()),
+            "{reported:?}"
+        );
+        assert!(
+            reported.len() < 60,
+            "{}: not at every second",
+            reported.len()
+        );
+        assert!(
+            reported.windows(2).all(|two| two[0] <= two[1]),
+            "{reported:?}"
+        );
     }
 
     #[test]
     fn a_burst_of_a_second_is_a_thirtieth() {
         let mut bench = Bench::new(1);
         bench.second(0);
-        let told = bench.second(3_000).unwrap();
-        assert!((95..=100).contains(&told), "{told}");
+        let reported = bench.second(3_000).unwrap();
+        assert!((95..=100).contains(&reported), "{reported}");
     }
 
     #[test]
@@ -148,8 +158,8 @@ mod tests {
         bench.second(3_000);
         bench.second(3_000);
         let none = BTreeMap::new();
-        let told = bench.load.measure(bench.now, &none, &bench.ingestors);
-        assert_eq!(told, None);
+        let reported = bench.load.measure(bench.now, &none, &bench.ingestors);
+        assert_eq!(reported, None);
         assert_eq!(bench.second(0), Some(1), "and begins anew");
     }
 }

@@ -12,7 +12,7 @@ use base::{IngestorUid, LogId};
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
-pub(super) struct Left {
+pub(super) struct DetachedLog {
     pub(super) at: Instant,
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
     lost: Instant,
@@ -21,8 +21,8 @@ pub(super) struct Left {
     waiting: HashMap<IngestorUid, u64>,
 }
 
-impl Left {
-    pub(super) fn of(log: &Log, now: Instant) -> Self {
+impl DetachedLog {
+    pub(super) fn from_log(log: &Log, now: Instant) -> Self {
         let tallies = log.standing.tallies().into_iter();
         let waiting = tallies.filter(|(_, tally)| tally.backlog > 0);
         Self {
@@ -63,26 +63,26 @@ impl Log {
 impl Logs {
     /// Returns how many unfinished events of an Ingestor each gateway had when it last answered. The journal of
     /// this process is left out, since it belongs to no gateway.
-    pub(crate) fn heard(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
+    pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
         let by_id = self.by_id.read();
         let left = self.left.lock();
-        let there = by_id.values().filter(|log| !log.queues.is_local());
-        let there = there.map(|log| GatewayBacklog {
+        let attached = by_id.values().filter(|log| !log.queues.is_local());
+        let attached = attached.map(|log| GatewayBacklog {
             log: log.id,
             gateway: log.gateway(),
             events: log.standing.tally(uid).backlog,
             lost_for: log.lost_for(now),
             written: log.lost_for(now) >= WRITTEN,
         });
-        let away = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let away = away.map(|(log, left)| GatewayBacklog {
+        let detached = left.iter().filter(|(log, _)| !by_id.contains_key(log));
+        let detached = detached.map(|(log, left)| GatewayBacklog {
             log: *log,
             gateway: Arc::clone(&left.gateway),
             events: left.waiting.get(uid).copied().unwrap_or_default(),
             lost_for: left.lost_for(now),
             written: left.lost_for(now) >= WRITTEN,
         });
-        there.chain(away).collect()
+        attached.chain(detached).collect()
     }
 
     /// Returns the number of unfinished events by Ingestor, for each journal apart. Journals of missing gateways
@@ -90,14 +90,14 @@ impl Logs {
     pub(crate) fn backlogs(&self, now: Instant) -> Vec<(IngestorUid, u64)> {
         let by_id = self.by_id.read();
         let left = self.left.lock();
-        let there = by_id.values().filter(|log| !log.is_missing(now));
-        let there = there.flat_map(|log| log.standing.tallies());
-        let there = there.map(|(uid, tally)| (uid, tally.backlog));
-        let away = left
+        let attached = by_id.values().filter(|log| !log.is_missing(now));
+        let attached = attached.flat_map(|log| log.standing.tallies());
+        let attached = attached.map(|(uid, tally)| (uid, tally.backlog));
+        let detached = left
             .iter()
             .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let away = away.flat_map(|(_, left)| left.waiting.clone());
-        let all = there.chain(away).filter(|(_, events)| *events > 0);
+        let detached = detached.flat_map(|(_, left)| left.waiting.clone());
+        let all = attached.chain(detached).filter(|(_, events)| *events > 0);
         all.collect()
     }
 
@@ -105,18 +105,18 @@ impl Logs {
     pub(crate) fn backlog(&self, uid: &IngestorUid, now: Instant) -> u64 {
         let by_id = self.by_id.read();
         let left = self.left.lock();
-        let there = by_id.values().filter(|log| !log.is_missing(now));
-        let there = there.map(|log| log.standing.tally(uid).backlog);
-        let away = left
+        let attached = by_id.values().filter(|log| !log.is_missing(now));
+        let attached = attached.map(|log| log.standing.tally(uid).backlog);
+        let detached = left
             .iter()
             .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let away = away.filter_map(|(_, left)| left.waiting.get(uid).copied());
-        there.chain(away).sum()
+        let detached = detached.filter_map(|(_, left)| left.waiting.get(uid).copied());
+        attached.chain(detached).sum()
     }
 
     /// Returns how long each gateway has been unreachable, as a stage: 0 is less than 30 seconds, and 3 is five
     /// minutes or more. Each stage changes the Ingestors' statuses. `None`: the gateways never reached.
-    pub(crate) fn steps(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
+    pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
         let all = self.outages(now).into_iter();
         let all = all.map(|(id, lost_for)| (Some(id), step(lost_for)));
         all.chain([(None, step(self.age(now)))]).collect()
@@ -126,10 +126,10 @@ impl Logs {
     fn outages(&self, now: Instant) -> Vec<(LogId, Duration)> {
         let by_id = self.by_id.read();
         let left = self.left.lock();
-        let there = by_id.iter().map(|(id, log)| (*id, log.lost_for(now)));
-        let away = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let away = away.map(|(id, left)| (*id, left.lost_for(now)));
-        there.chain(away).collect()
+        let attached = by_id.iter().map(|(id, log)| (*id, log.lost_for(now)));
+        let detached = left.iter().filter(|(log, _)| !by_id.contains_key(log));
+        let detached = detached.map(|(id, left)| (*id, left.lost_for(now)));
+        attached.chain(detached).collect()
     }
 
     /// Returns whether all gateways have been unreachable for so long that senders can't reach one either.

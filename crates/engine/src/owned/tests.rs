@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 
-use super::{work::MOST_TOLD, *};
+use super::{work::MOST_RIVALS_REPORTED, *};
 
 const A: LogId = LogId(0xa);
 const B: LogId = LogId(0xb);
@@ -30,7 +30,7 @@ fn released(epoch: u64) -> Notice {
     }
 }
 
-fn told(epoch: u64, by: &str) -> Notice {
+fn fenced_notice(epoch: u64, by: &str) -> Notice {
     Notice::Fenced {
         bucket: BUCKET,
         epoch: Epoch(epoch),
@@ -39,23 +39,23 @@ fn told(epoch: u64, by: &str) -> Notice {
 }
 
 fn notices(owned: &mut Owned) -> Vec<Notice> {
-    std::iter::from_fn(|| owned.notice()).collect()
+    std::iter::from_fn(|| owned.pop_notice()).collect()
 }
 
 /// Claims the core's buckets in a journal, which agrees to all claims. Returns the steps that the core then takes.
-fn granted(owned: &mut Owned, log: LogId, session: u64) -> Vec<Act> {
-    let claims = owned.claims(log, session);
-    owned.answered(log, session, &claims, Some(&[]))
+fn granted(owned: &mut Owned, log: LogId, session: u64) -> Vec<Action> {
+    let claims = owned.take_pending_claims(log, session);
+    owned.on_claims_answered(log, session, &claims, Some(&[]))
 }
 
 /// Returns the state of a core that owns the bucket at epoch 5 and processes its events from two journals.
 fn working() -> (Owned, u64, u64) {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
-    let (a, b) = (owned.opened(A), owned.opened(B));
+    owned.set_holder(Some(holder("me#1")));
+    let (a, b) = (owned.open_session(A), owned.open_session(B));
     assert_eq!(owned.own(BUCKET, Epoch(5)), []);
-    assert_eq!(granted(&mut owned, A, a), [Act::Begin(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, B, b), [Act::Begin(B, BUCKET)]);
+    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(granted(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
     (owned, a, b)
 }
@@ -63,17 +63,24 @@ fn working() -> (Owned, u64, u64) {
 #[test]
 fn many_buckets_are_one_claim_for_each_log() {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
-    let a = owned.opened(A);
+    owned.set_holder(Some(holder("me#1")));
+    let a = owned.open_session(A);
     for bucket in 0..341 {
         owned.own(Bucket(bucket), Epoch(9));
     }
-    let claims = owned.claims(A, a);
+    let claims = owned.take_pending_claims(A, a);
     assert_eq!(claims.len(), 341);
     assert!(claims.iter().all(|claim| claim.epoch == Some(Epoch(9))));
-    assert_eq!(owned.claims(A, a), [], "they are asked already");
-    assert_eq!(owned.answered(A, a, &claims, Some(&[])).len(), 341);
-    assert_eq!(owned.claims(A, a), []);
+    assert_eq!(
+        owned.take_pending_claims(A, a),
+        [],
+        "they are asked already"
+    );
+    assert_eq!(
+        owned.on_claims_answered(A, a, &claims, Some(&[])).len(),
+        341
+    );
+    assert_eq!(owned.take_pending_claims(A, a), []);
 }
 
 #[test]
@@ -85,16 +92,16 @@ fn tenures_stay_the_same_map_until_a_bucket_changes() {
     assert!(Arc::ptr_eq(&first, &owned.tenures()));
     owned.own(BUCKET, Epoch(6));
     assert_eq!(owned.tenures()[&BUCKET].epoch, Epoch(6));
-    owned.refused(A, &fenced(BUCKET, 9, "other#1"));
+    owned.on_fenced(A, &fenced(BUCKET, 9, "other#1"));
     assert!(owned.tenures().is_empty(), "another has it");
 }
 
 #[test]
 fn nobody_owns_without_a_name() {
     let mut owned = Owned::default();
-    let a = owned.opened(A);
+    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(5));
-    assert_eq!(owned.claims(A, a), []);
+    assert_eq!(owned.take_pending_claims(A, a), []);
     assert_eq!(owned.epoch(BUCKET), None);
 }
 
@@ -102,7 +109,11 @@ fn nobody_owns_without_a_name() {
 fn a_higher_epoch_rises_log_by_log_without_a_pause() {
     let (mut owned, a, b) = working();
     assert_eq!(owned.own(BUCKET, Epoch(4)), []);
-    assert_eq!(owned.claims(A, a), [], "what isn't above is ignored");
+    assert_eq!(
+        owned.take_pending_claims(A, a),
+        [],
+        "what isn't above is ignored"
+    );
     assert_eq!(owned.own(BUCKET, Epoch(6)), []);
     assert_eq!(granted(&mut owned, A, a), [], "its queues go on");
     assert_eq!(granted(&mut owned, B, b), []);
@@ -112,44 +123,47 @@ fn a_higher_epoch_rises_log_by_log_without_a_pause() {
 #[test]
 fn an_epoch_that_rises_while_it_is_claimed_is_claimed_again() {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
-    let a = owned.opened(A);
+    owned.set_holder(Some(holder("me#1")));
+    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(5));
-    let claims = owned.claims(A, a);
+    let claims = owned.take_pending_claims(A, a);
     owned.own(BUCKET, Epoch(6));
-    let acts = owned.answered(A, a, &claims, Some(&[]));
-    assert_eq!(acts, [Act::Begin(A, BUCKET)]);
-    let again = owned.claims(A, a);
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions, [Action::Begin(A, BUCKET)]);
+    let again = owned.take_pending_claims(A, a);
     assert_eq!(again.first().and_then(|claim| claim.epoch), Some(Epoch(6)));
 }
 
 #[test]
 fn a_release_ends_with_the_last_queue_of_all_logs() {
     let (mut owned, ..) = working();
-    let acts = owned.release(BUCKET, Epoch(5), now());
-    assert_eq!(acts, [Act::Drain(A, BUCKET), Act::Drain(B, BUCKET)]);
+    let actions = owned.release(BUCKET, Epoch(5), now());
+    assert_eq!(
+        actions,
+        [Action::Drain(A, BUCKET), Action::Drain(B, BUCKET)]
+    );
     assert_eq!(owned.epoch(BUCKET), None, "no effect is started");
-    assert_eq!(owned.idle(B, BUCKET), [Act::Stop(B, BUCKET)]);
+    assert_eq!(owned.on_queues_ended(B, BUCKET), [Action::Stop(B, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
-    assert_eq!(owned.idle(A, BUCKET), [Act::Stop(A, BUCKET)]);
+    assert_eq!(owned.on_queues_ended(A, BUCKET), [Action::Stop(A, BUCKET)]);
     assert_eq!(notices(&mut owned), [released(5)]);
-    assert_eq!(owned.idle(A, BUCKET), []);
+    assert_eq!(owned.on_queues_ended(A, BUCKET), []);
     assert_eq!(notices(&mut owned), [], "once");
 }
 
 #[test]
 fn what_was_never_begun_is_released_at_once() {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
+    owned.set_holder(Some(holder("me#1")));
     assert_eq!(owned.release(BUCKET, Epoch(5), now()), []);
     assert_eq!(notices(&mut owned), [released(5)]);
-    let a = owned.opened(A);
+    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(6));
-    let claims = owned.claims(A, a);
+    let claims = owned.take_pending_claims(A, a);
     owned.release(BUCKET, Epoch(6), now());
     assert_eq!(notices(&mut owned), [released(6)], "its claim is under way");
-    let acts = owned.answered(A, a, &claims, Some(&[]));
-    assert_eq!(acts, [Act::Stop(A, BUCKET)], "and is given back");
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions, [Action::Stop(A, BUCKET)], "and is given back");
 }
 
 #[test]
@@ -157,19 +171,25 @@ fn a_release_waits_a_second_for_a_log_that_cannot_be_reached() {
     let (mut owned, ..) = working();
     let since = now();
     owned.release(BUCKET, Epoch(5), since);
-    owned.idle(A, BUCKET);
+    owned.on_queues_ended(A, BUCKET);
     let unreachable = |log| log == B;
     let early = since + Duration::from_millis(999);
-    assert_eq!(owned.overdue(early, unreachable), (vec![], BTreeMap::new()));
+    assert_eq!(
+        owned.expire_releases(early, unreachable),
+        (vec![], BTreeMap::new())
+    );
     let late = since + Duration::from_secs(1);
     assert_eq!(
-        owned.overdue(late, |_| false),
+        owned.expire_releases(late, |_| false),
         (vec![], BTreeMap::new()),
         "one that is only slow is waited for"
     );
     let given_up = BTreeMap::from([(B, 1)]);
-    let acts = vec![Act::Stop(B, BUCKET)];
-    assert_eq!(owned.overdue(late, unreachable), (acts, given_up));
+    let actions = vec![Action::Stop(B, BUCKET)];
+    assert_eq!(
+        owned.expire_releases(late, unreachable),
+        (actions, given_up)
+    );
     assert_eq!(notices(&mut owned), [released(5)]);
     assert!(!owned.is_releasing());
 }
@@ -179,8 +199,8 @@ fn a_released_that_was_not_sent_is_taken_back() {
     let release = || {
         let (mut owned, ..) = working();
         owned.release(BUCKET, Epoch(5), now());
-        owned.idle(A, BUCKET);
-        owned.idle(B, BUCKET);
+        owned.on_queues_ended(A, BUCKET);
+        owned.on_queues_ended(B, BUCKET);
         assert!(owned.has_notice());
         owned
     };
@@ -191,7 +211,7 @@ fn a_released_that_was_not_sent_is_taken_back() {
     owned.drop_bucket(BUCKET);
     assert_eq!(notices(&mut owned), []);
     let mut owned = release();
-    owned.became(None);
+    owned.set_holder(None);
     assert_eq!(notices(&mut owned), []);
 }
 
@@ -199,115 +219,126 @@ fn a_released_that_was_not_sent_is_taken_back() {
 fn one_that_is_owned_while_it_is_released_begins_anew() {
     let (mut owned, a, _) = working();
     owned.release(BUCKET, Epoch(5), now());
-    let acts = owned.own(BUCKET, Epoch(5));
-    assert_eq!(acts, [Act::Stop(A, BUCKET), Act::Stop(B, BUCKET)]);
-    assert_eq!(granted(&mut owned, A, a), [Act::Begin(A, BUCKET)]);
+    let actions = owned.own(BUCKET, Epoch(5));
+    assert_eq!(actions, [Action::Stop(A, BUCKET), Action::Stop(B, BUCKET)]);
+    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
 }
 
 #[test]
 fn a_log_that_refuses_ends_the_bucket_there_and_is_told_once() {
     let (mut owned, a, b) = working();
-    let refused = owned.refused(A, &fenced(BUCKET, 6, "other#1"));
-    assert_eq!(refused.acts, [Act::Stop(A, BUCKET)]);
-    assert!(refused.above && !refused.strange);
-    assert_eq!(owned.refused(A, &fenced(BUCKET, 6, "other#1")).acts, []);
-    let refused = owned.refused(B, &fenced(BUCKET, 6, "other#1"));
-    assert_eq!(refused.acts, [Act::Stop(B, BUCKET)]);
-    assert_eq!(notices(&mut owned), [told(6, "other#1")]);
-    assert_eq!(owned.claims(A, a), [], "not under this epoch");
+    let refused = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
+    assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
+    assert!(refused.is_superseded && !refused.is_unexplained);
+    assert_eq!(
+        owned.on_fenced(A, &fenced(BUCKET, 6, "other#1")).actions,
+        []
+    );
+    let refused = owned.on_fenced(B, &fenced(BUCKET, 6, "other#1"));
+    assert_eq!(refused.actions, [Action::Stop(B, BUCKET)]);
+    assert_eq!(notices(&mut owned), [fenced_notice(6, "other#1")]);
+    assert_eq!(owned.take_pending_claims(A, a), [], "not under this epoch");
     assert_eq!(owned.epoch(BUCKET), None);
     owned.own(BUCKET, Epoch(7));
-    assert_eq!(granted(&mut owned, A, a), [Act::Begin(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, B, b), [Act::Begin(B, BUCKET)]);
+    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(granted(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
 }
 
 #[test]
 fn a_claim_that_is_refused_leaves_the_other_buckets() {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
-    let a = owned.opened(A);
+    owned.set_holder(Some(holder("me#1")));
+    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(5));
     owned.own(Bucket(8), Epoch(5));
-    let claims = owned.claims(A, a);
+    let claims = owned.take_pending_claims(A, a);
     let refused = [fenced(BUCKET, 5, "other#1")];
-    let acts = owned.answered(A, a, &claims, Some(&refused));
-    assert_eq!(acts, [Act::Begin(A, Bucket(8))]);
-    assert_eq!(notices(&mut owned), [told(5, "other#1")]);
-    assert_eq!(owned.claims(A, a), []);
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&refused));
+    assert_eq!(actions, [Action::Begin(A, Bucket(8))]);
+    assert_eq!(notices(&mut owned), [fenced_notice(5, "other#1")]);
+    assert_eq!(owned.take_pending_claims(A, a), []);
 }
 
 #[test]
 fn a_claim_that_a_release_overtakes_is_made_again() {
     let (mut owned, a, _) = working();
     owned.own(BUCKET, Epoch(9));
-    let claims = owned.claims(A, a);
-    let refused = owned.refused(A, &fenced(BUCKET, 7, "other#1"));
-    assert_eq!(refused.acts, [Act::Stop(A, BUCKET)], "its epoch before is");
-    assert!(!refused.above && !refused.strange);
+    let claims = owned.take_pending_claims(A, a);
+    let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
+    assert_eq!(
+        refused.actions,
+        [Action::Stop(A, BUCKET)],
+        "its epoch before is"
+    );
+    assert!(!refused.is_superseded && !refused.is_unexplained);
     // The gateway has carried out the claim, and then the release.
-    let acts = owned.answered(A, a, &claims, Some(&[]));
-    assert_eq!(acts, [Act::Stop(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, A, a), [Act::Begin(A, BUCKET)]);
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions, [Action::Stop(A, BUCKET)]);
+    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
 }
 
 #[test]
 fn old_news_of_a_fence_changes_nothing_while_the_first_claim_is_under_way() {
     let mut owned = Owned::default();
-    owned.became(Some(holder("me#1")));
-    let a = owned.opened(A);
+    owned.set_holder(Some(holder("me#1")));
+    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(9));
-    let claims = owned.claims(A, a);
-    let refused = owned.refused(A, &fenced(BUCKET, 7, "other#1"));
-    assert_eq!(refused.acts, []);
-    assert!(!refused.above && !refused.strange);
-    let acts = owned.answered(A, a, &claims, Some(&[]));
-    assert_eq!(acts, [Act::Begin(A, BUCKET)]);
+    let claims = owned.take_pending_claims(A, a);
+    let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
+    assert_eq!(refused.actions, []);
+    assert!(!refused.is_superseded && !refused.is_unexplained);
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions, [Action::Begin(A, BUCKET)]);
 }
 
 #[test]
 fn a_log_that_does_not_serve_what_is_ours_is_asked_again() {
     let (mut owned, a, _) = working();
-    let refused = owned.refused(A, &fenced(BUCKET, 5, "me#1"));
-    assert!(refused.strange && !refused.above);
-    assert_eq!(refused.acts, [Act::Stop(A, BUCKET)]);
+    let refused = owned.on_fenced(A, &fenced(BUCKET, 5, "me#1"));
+    assert!(refused.is_unexplained && !refused.is_superseded);
+    assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
-    assert_eq!(granted(&mut owned, A, a), [Act::Begin(A, BUCKET)]);
+    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
 }
 
 #[test]
 fn a_status_above_us_is_told_once_for_each_stored_owner() {
     let (mut owned, ..) = working();
     let other = holder("other#1");
-    assert!(!owned.stored(BUCKET, Epoch(5), &holder("me#1")));
-    assert!(!owned.stored(BUCKET, Epoch(4), &other));
-    assert!(owned.stored(BUCKET, Epoch(5), &other));
-    assert!(owned.stored(BUCKET, Epoch(5), &other));
-    assert_eq!(notices(&mut owned), [told(5, "other#1")]);
+    assert!(!owned.note_stored_owner(BUCKET, Epoch(5), &holder("me#1")));
+    assert!(!owned.note_stored_owner(BUCKET, Epoch(4), &other));
+    assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
+    assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
+    assert_eq!(notices(&mut owned), [fenced_notice(5, "other#1")]);
     assert_eq!(
         owned.epoch(BUCKET),
         Some(Epoch(5)),
         "one status is not the bucket"
     );
     for epoch in 100..200 {
-        owned.stored(BUCKET, Epoch(epoch), &other);
+        owned.note_stored_owner(BUCKET, Epoch(epoch), &other);
     }
-    assert!(notices(&mut owned).len() < MOST_TOLD);
+    assert!(notices(&mut owned).len() < MOST_RIVALS_REPORTED);
 }
 
 #[test]
 fn a_claim_of_an_earlier_life_is_given_back() {
     let (mut owned, a, _) = working();
     owned.own(BUCKET, Epoch(6));
-    let claims = owned.claims(A, a);
+    let claims = owned.take_pending_claims(A, a);
     owned.drop_bucket(BUCKET);
     owned.own(BUCKET, Epoch(8));
-    let acts = owned.answered(A, a, &claims, Some(&[]));
-    assert_eq!(acts, [Act::Stop(A, BUCKET)]);
-    owned.became(Some(holder("me#2")));
-    assert_eq!(owned.answered(A, a, &claims, Some(&[])), []);
-    assert_eq!(owned.claims(A, a), [], "its subscription is over");
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions, [Action::Stop(A, BUCKET)]);
+    owned.set_holder(Some(holder("me#2")));
+    assert_eq!(owned.on_claims_answered(A, a, &claims, Some(&[])), []);
+    assert_eq!(
+        owned.take_pending_claims(A, a),
+        [],
+        "its subscription is over"
+    );
 }
 
 /// Random step of the test, such as a bucket that the core takes over, or a journal's refusal.
@@ -347,7 +378,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// Carries out the steps that [`Owned`] returns, and fails if one can't be right, as to begin the same work twice.
 #[derive(Default)]
-struct Edge {
+struct Executor {
     owned: Owned,
     lives: u64,
     sessions: BTreeMap<LogId, u64>,
@@ -359,26 +390,26 @@ struct Edge {
     epochs: BTreeMap<Bucket, Epoch>,
 }
 
-impl Edge {
-    fn act(&mut self, acts: Vec<Act>) {
-        for act in acts {
-            match act {
-                Act::Begin(log, bucket) => {
+impl Executor {
+    fn execute(&mut self, actions: Vec<Action>) {
+        for execute in actions {
+            match execute {
+                Action::Begin(log, bucket) => {
                     let before = self.claimed_buckets.insert((log, bucket), false);
                     assert_eq!(before, None, "begun twice");
                     assert!(self.epochs.contains_key(&bucket), "not ours");
                 }
-                Act::Drain(log, bucket) => {
+                Action::Drain(log, bucket) => {
                     let before = self.claimed_buckets.insert((log, bucket), true);
                     assert_eq!(before, Some(false), "drained what doesn't work");
                 }
-                Act::Stop(log, bucket) => drop(self.claimed_buckets.remove(&(log, bucket))),
+                Action::Stop(log, bucket) => drop(self.claimed_buckets.remove(&(log, bucket))),
             }
         }
     }
 
     fn send(&mut self) {
-        match self.owned.notice() {
+        match self.owned.pop_notice() {
             Some(Notice::Released { bucket, epoch }) => {
                 assert_eq!(self.releases.remove(&bucket), Some(epoch));
                 let busy = self.claimed_buckets.keys().any(|(_, of)| *of == bucket);
@@ -394,12 +425,12 @@ impl Edge {
             Step::Own(bucket, epoch) => {
                 let (bucket, epoch) = (Bucket(bucket), Epoch(epoch));
                 let releasing = self.releases.remove(&bucket).is_some();
-                let acts = self.owned.own(bucket, epoch);
+                let actions = self.owned.own(bucket, epoch);
                 if self.owned.holder().is_some() {
                     let known = self.epochs.entry(bucket).or_insert(epoch);
                     *known = if releasing { epoch } else { epoch.max(*known) };
                 }
-                self.act(acts);
+                self.execute(actions);
             }
             Step::Release(bucket) => {
                 let bucket = Bucket(bucket);
@@ -408,15 +439,15 @@ impl Edge {
                 }
                 let epoch = self.epochs.remove(&bucket).unwrap_or(Epoch(1));
                 self.releases.insert(bucket, epoch);
-                let acts = self.owned.release(bucket, epoch, now());
-                self.act(acts);
+                let actions = self.owned.release(bucket, epoch, now());
+                self.execute(actions);
             }
             Step::Drop(bucket) => {
                 let bucket = Bucket(bucket);
                 self.releases.remove(&bucket);
                 self.epochs.remove(&bucket);
-                let acts = self.owned.drop_bucket(bucket);
-                self.act(acts);
+                let actions = self.owned.drop_bucket(bucket);
+                self.execute(actions);
                 assert!(self.claimed_buckets.keys().all(|(_, of)| *of != bucket));
             }
             Step::Became => {
@@ -426,13 +457,13 @@ impl Edge {
                 self.sessions.clear();
                 self.under_way.clear();
                 let name = holder(&format!("me#{}", self.lives));
-                let acts = self.owned.became(Some(name));
-                self.act(acts);
+                let actions = self.owned.set_holder(Some(name));
+                self.execute(actions);
                 assert!(self.claimed_buckets.is_empty());
             }
             Step::Open(first) => {
                 if !self.sessions.contains_key(&log(first)) {
-                    let session = self.owned.opened(log(first));
+                    let session = self.owned.open_session(log(first));
                     self.sessions.insert(log(first), session);
                 }
             }
@@ -440,8 +471,8 @@ impl Edge {
                 let log = log(first);
                 self.under_way.remove(&log);
                 if let Some(session) = self.sessions.remove(&log) {
-                    let acts = self.owned.closed(log, session);
-                    self.act(acts);
+                    let actions = self.owned.close_session(log, session);
+                    self.execute(actions);
                     assert!(self.claimed_buckets.keys().all(|(of, _)| *of != log));
                 }
             }
@@ -449,14 +480,14 @@ impl Edge {
             Step::Answer(first, how) => self.answer(log(first), how),
             Step::Refuse(first, bucket, epoch) => {
                 let by = fenced(Bucket(bucket), epoch, "other#1");
-                let refused = self.owned.refused(log(first), &by);
-                self.act(refused.acts);
+                let refused = self.owned.on_fenced(log(first), &by);
+                self.execute(refused.actions);
             }
             Step::Idle(first, bucket) => {
                 let place = (log(first), Bucket(bucket));
                 if self.claimed_buckets.get(&place) == Some(&true) {
-                    let acts = self.owned.idle(place.0, place.1);
-                    self.act(acts);
+                    let actions = self.owned.on_queues_ended(place.0, place.1);
+                    self.execute(actions);
                 }
             }
             Step::Send => self.send(),
@@ -467,7 +498,7 @@ impl Edge {
         if let Some(session) = self.sessions.get(&log)
             && !self.under_way.contains_key(&log)
         {
-            let claims = self.owned.claims(log, *session);
+            let claims = self.owned.take_pending_claims(log, *session);
             if !claims.is_empty() {
                 self.under_way.insert(log, claims);
             }
@@ -485,8 +516,10 @@ impl Edge {
             .map(|claim| fenced(claim.bucket, claim.epoch.unwrap().0 + 1, "other#1"))
             .collect();
         let answer = (how != 0).then_some(&*refused);
-        let acts = self.owned.answered(log, *session, &claims, answer);
-        self.act(acts);
+        let actions = self
+            .owned
+            .on_claims_answered(log, *session, &claims, answer);
+        self.execute(actions);
     }
 
     /// Lets the journals grant every claim, and lets all work end. Then the release of every bucket must have been
@@ -498,15 +531,15 @@ impl Edge {
         for (bucket, epoch) in &mut self.epochs {
             // Above all refusals, so that refused ones are claimed again.
             *epoch = Epoch(100);
-            let acts = self.owned.own(*bucket, *epoch);
-            assert_eq!(acts, []);
+            let actions = self.owned.own(*bucket, *epoch);
+            assert_eq!(actions, []);
         }
         for log in [A, B] {
             self.answer(log, 2);
             self.step(Step::Open(log == A));
             self.claim(log);
             self.answer(log, 2);
-            assert_eq!(self.owned.claims(log, self.sessions[&log]), []);
+            assert_eq!(self.owned.take_pending_claims(log, self.sessions[&log]), []);
         }
         let draining: Vec<_> = self
             .claimed_buckets
@@ -515,8 +548,8 @@ impl Edge {
             .collect();
         let draining: Vec<_> = draining.into_iter().map(|(place, _)| *place).collect();
         for (log, bucket) in draining {
-            let acts = self.owned.idle(log, bucket);
-            self.act(acts);
+            let actions = self.owned.on_queues_ended(log, bucket);
+            self.execute(actions);
         }
         while self.owned.has_notice() {
             self.send();
@@ -543,11 +576,11 @@ proptest! {
     fn whatever_happens_what_is_ours_is_worked_on_and_each_release_is_told_once(
         steps in prop::collection::vec(step(), 0..60),
     ) {
-        let mut edge = Edge::default();
-        edge.step(Step::Became);
+        let mut executor = Executor::default();
+        executor.step(Step::Became);
         for step in steps {
-            edge.step(step);
+            executor.step(step);
         }
-        edge.settle();
+        executor.settle();
     }
 }

@@ -3,49 +3,49 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{Deref, DerefMut},
+    serial::Instant,
     sync::Arc,
-    time::Instant,
 };
 
 use base::{Bucket, Epoch, Holder, LogId};
 
-use super::{Act, Tenure};
+use super::{Action, Tenure};
 
 /// Maximum number of rival owners of one bucket that this core reports to the `coordination` crate at one epoch.
 /// Anybody who may edit Ingestors' statuses can write any number of owners into them.
-pub(super) const MOST_TOLD: usize = 8;
+pub(super) const MOST_RIVALS_REPORTED: usize = 8;
 
 /// Buckets whose events this core processes. `tenures` is a copy of the periods of ownership, for readers that ask
 /// several times a second; it is dropped when a bucket may have changed, which happens every few hours.
 #[derive(Debug, Default)]
-pub(super) struct Works {
-    by_bucket: BTreeMap<Bucket, Work>,
+pub(super) struct Buckets {
+    by_bucket: BTreeMap<Bucket, BucketState>,
     tenures: Option<Arc<BTreeMap<Bucket, Tenure>>>,
 }
 
-impl Deref for Works {
-    type Target = BTreeMap<Bucket, Work>;
+impl Deref for Buckets {
+    type Target = BTreeMap<Bucket, BucketState>;
 
     fn deref(&self) -> &Self::Target {
         &self.by_bucket
     }
 }
 
-impl DerefMut for Works {
+impl DerefMut for Buckets {
     fn deref_mut(&mut self) -> &mut Self::Target {
         self.tenures = None;
         &mut self.by_bucket
     }
 }
 
-impl Works {
+impl Buckets {
     /// Returns this core's present period of ownership of each bucket, if it may begin writes for the bucket.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         let all = self.by_bucket.iter();
         let made = self.tenures.get_or_insert_with(|| {
             let tenures = all.filter_map(|(bucket, work)| {
-                let (epoch, time) = (work.effective()?, work.time);
-                Some((*bucket, Tenure { epoch, time }))
+                let (epoch, serial) = (work.write_epoch()?, work.serial);
+                Some((*bucket, Tenure { epoch, serial }))
             });
             Arc::new(tenures.collect())
         });
@@ -54,13 +54,13 @@ impl Works {
 }
 
 #[derive(Debug)]
-pub(super) struct Work {
+pub(super) struct BucketState {
     pub(super) epoch: Epoch,
     /// Serial number of this period in which the core processes the bucket's events. No other period has it.
-    pub(super) time: u64,
+    pub(super) serial: u64,
     pub(super) releasing: Option<Releasing>,
-    pub(super) claims: BTreeMap<LogId, Claimed>,
-    told: BTreeSet<(Epoch, Holder)>,
+    pub(super) claims: BTreeMap<LogId, ClaimState>,
+    reported_rivals: BTreeSet<(Epoch, Holder)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +72,7 @@ pub(super) struct Releasing {
 
 /// State of this core's claim to a bucket's events in one journal, from when the core first asks for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Claimed {
+pub(super) enum ClaimState {
     /// The journal hasn't answered the claim of the bucket yet. `before` is the epoch of an earlier claim, under
     /// which the work goes on meanwhile; `None`: there was none.
     Asked {
@@ -84,7 +84,7 @@ pub(super) enum Claimed {
     Refused,
 }
 
-impl Claimed {
+impl ClaimState {
     /// Returns whether the journal has allowed this core to process the bucket's events.
     pub(super) const fn is_worked_on(self) -> bool {
         match self {
@@ -95,42 +95,43 @@ impl Claimed {
     }
 }
 
-impl Work {
-    pub(super) const fn new(epoch: Epoch, time: u64) -> Self {
+impl BucketState {
+    pub(super) const fn new(epoch: Epoch, serial: u64) -> Self {
         Self {
             epoch,
-            time,
+            serial,
             releasing: None,
             claims: BTreeMap::new(),
-            told: BTreeSet::new(),
+            reported_rivals: BTreeSet::new(),
         }
     }
 
     /// Raises the epoch (fencing token) under which this core owns the bucket, and ignores a lower one. Journals
     /// that refused the bucket's events are asked again, and rival owners of the bucket are reported again.
-    pub(super) fn rise(&mut self, epoch: Epoch) {
+    pub(super) fn raise_epoch(&mut self, epoch: Epoch) {
         if epoch > self.epoch {
             self.epoch = epoch;
-            self.told.clear();
-            self.claims.retain(|_, it| *it != Claimed::Refused);
+            self.reported_rivals.clear();
+            self.claims.retain(|_, it| *it != ClaimState::Refused);
         }
     }
 
     /// Returns whether to report this rival owner of the bucket to the `coordination` crate: once for each owner.
-    pub(super) fn is_news(&mut self, epoch: Epoch, holder: &Holder) -> bool {
-        self.told.len() < MOST_TOLD && self.told.insert((epoch, holder.clone()))
+    pub(super) fn should_report_rival(&mut self, epoch: Epoch, holder: &Holder) -> bool {
+        self.reported_rivals.len() < MOST_RIVALS_REPORTED
+            && self.reported_rivals.insert((epoch, holder.clone()))
     }
 
     /// Returns the epoch (fencing token) under which this core may begin writes for the bucket. `None` while it is
     /// giving the bucket up, or if a journal has accepted a newer owner.
-    pub(super) fn effective(&self) -> Option<Epoch> {
-        let refused = self.claims.values().any(|it| *it == Claimed::Refused);
+    pub(super) fn write_epoch(&self) -> Option<Epoch> {
+        let refused = self.claims.values().any(|it| *it == ClaimState::Refused);
         (self.releasing.is_none() && !refused).then_some(self.epoch)
     }
 
-    pub(super) fn stops(self, bucket: Bucket) -> impl Iterator<Item = Act> {
+    pub(super) fn stop_actions(self, bucket: Bucket) -> impl Iterator<Item = Action> {
         self.claims
             .into_keys()
-            .map(move |log| Act::Stop(log, bucket))
+            .map(move |log| Action::Stop(log, bucket))
     }
 }

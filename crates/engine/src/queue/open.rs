@@ -9,7 +9,7 @@ use crate::redelivery::Delivery;
 
 /// An event that is being processed, whose outcome isn't in the journal yet.
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct OpenRecord {
     pub(super) accepted_at: Millis,
     /// Digest of the Ingestor's settings under which the event was accepted.
     pub(super) spec: SpecDigest,
@@ -25,7 +25,7 @@ pub(super) struct Open {
     pub(super) observed: Option<Arc<str>>,
 }
 
-impl Open {
+impl OpenRecord {
     pub(super) fn new(record: &Record, bytes: usize) -> Self {
         Self {
             accepted_at: record.event.accepted_at,
@@ -40,14 +40,14 @@ impl Open {
         }
     }
 
-    pub(super) fn dead(&mut self, letter: Letter) {
+    pub(super) fn add_dead_letter(&mut self, letter: Letter) {
         self.items.dead_lettered += 1;
         self.letters.push(letter);
     }
 
     /// Returns the outcome of the event. If it was split and its parts have different outcomes, the first of these
     /// applies: dead-lettered, observed, deduplicated, filtered. An event without parts counts as filtered.
-    pub(super) fn ended(&mut self, position: Position) -> Ended {
+    pub(super) fn take_outcome(&mut self, position: Position) -> Ended {
         let items = self.items;
         let end = if items.dead_lettered > 0 {
             End::DeadLettered

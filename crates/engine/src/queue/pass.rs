@@ -17,7 +17,7 @@ use super::{Verdict, Window};
 /// Events that were skipped because writes of the same Observation have failed, and the names of the affected
 /// Observations. The journal still has these events.
 #[derive(Debug, Default)]
-pub(super) struct Passed {
+pub(super) struct Skipped {
     /// Names of the Observations whose writes have failed, so that later events for them were skipped. When one of
     /// them can be written again, all skipped events are read again.
     held: HashSet<Arc<str>>,
@@ -28,10 +28,10 @@ pub(super) struct Passed {
     first: Option<Position>,
 }
 
-impl Passed {
+impl Skipped {
     /// Returns whether to skip an event, and counts it if so. An event is skipped if earlier events for one of its
     /// Observations were skipped after failed writes, since it must not overtake them.
-    pub(super) fn takes(&mut self, position: Position, items: &[Verdict]) -> bool {
+    pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
         if self.first.is_none() {
             return false;
         }
@@ -63,17 +63,17 @@ impl Window {
     /// the journal for later. The oldest event of each such Observation stays in memory, and so do split events and
     /// those before them. Returns whether any event was dropped.
     pub fn pass_over(&mut self, held: impl Fn(&str) -> bool) -> bool {
-        let before = self.passed.records;
+        let before = self.skipped.records;
         let lanes = self.lanes.iter();
         let long = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && held(name));
         let names: Vec<_> = long.map(|(name, _)| Arc::clone(name)).collect();
         for name in names {
-            self.shorten(&name);
+            self.drop_lane_tail(&name);
         }
-        self.passed.records > before
+        self.skipped.records > before
     }
 
-    fn shorten(&mut self, name: &Arc<str>) {
+    fn drop_lane_tail(&mut self, name: &Arc<str>) {
         while let Some(lane) = self
             .lanes
             .get_mut(name)
@@ -88,25 +88,25 @@ impl Window {
                 return;
             }
             lane.waiting.pop_back();
-            self.forget(position);
-            self.passed.note(position);
-            self.passed.held.insert(Arc::clone(name));
+            self.remove_record(position);
+            self.skipped.note(position);
+            self.skipped.held.insert(Arc::clone(name));
         }
     }
 
     /// Records that the Observation `name` was written. If later events for it were skipped after failed writes,
     /// returns the position of the first skipped event, from which the journal is to be read again.
     pub fn let_in(&mut self, name: &str) -> Option<Position> {
-        if !self.passed.held.contains(name) {
+        if !self.skipped.held.contains(name) {
             return None;
         }
-        std::mem::take(&mut self.passed).first
+        std::mem::take(&mut self.skipped).first
     }
 
     /// Returns how many events the queue has skipped because writes of the same Observations have failed.
     #[must_use]
     pub const fn passed_over(&self) -> usize {
-        self.passed.records
+        self.skipped.records
     }
 
     /// Returns how many Observations can't be written yet since their writes have failed, as `held` says.

@@ -15,12 +15,12 @@ use base::{IngestorUid, Millis};
 use journal::{Tally, totals};
 
 /// How often to update the metric of gateways that can't be reached. Each update looks at every Ingestor.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_EVERY: Duration = Duration::from_secs(10);
 
 impl Reporter {
     /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait. Gateways
     /// that are gone count as they were last known.
-    pub(super) fn counted(
+    pub(super) fn count_events(
         &self,
         uid: &IngestorUid,
         ingestor: &Ingestor,
@@ -36,15 +36,17 @@ impl Reporter {
             totals::add(&mut tally, &one);
         }
         let logs = &self.shared.logs;
-        let mut heard = logs.heard(uid, now);
-        for one in &mut heard {
+        let mut backlogs = logs.gateway_backlogs(uid, now);
+        for one in &mut backlogs {
             // While the write gate was shut no status could be written, so they may not have yet what is known.
-            let open_for = self.shut.map(|shut| now.saturating_duration_since(shut));
+            let open_for = self
+                .gate_shut_at
+                .map(|gate_shut_at| now.saturating_duration_since(gate_shut_at));
             one.written &= open_for.is_none_or(|open_for| open_for >= WRITTEN);
         }
         let before = ingestor.status.as_ref().map(|status| &status.waiting);
         let before = before.map_or(&[][..], Vec::as_slice);
-        let waiting = waiting(&heard, before, logs.age(now), wall);
+        let waiting = waiting(&backlogs, before, logs.age(now), wall);
         let events = waiting
             .iter()
             .map(|one| u64::try_from(one.events).unwrap_or(0));
@@ -53,7 +55,7 @@ impl Reporter {
     }
 
     /// Checks whether the API server has kept all fields of an Ingestor's status that were written.
-    pub(super) fn compare(&mut self, written: &IngestorStatus, stored: &Ingestor) {
+    pub(super) fn detect_pruned_fields(&mut self, written: &IngestorStatus, stored: &Ingestor) {
         let stored = stored.status.as_ref();
         let dropped = stored.is_some_and(|stored| {
             let waiting = !written.waiting.is_empty() && stored.waiting.is_empty();
@@ -61,7 +63,7 @@ impl Reporter {
                 !written.refused_requests.is_empty() && stored.refused_requests.is_empty();
             waiting || refused
         });
-        if dropped && !std::mem::replace(&mut self.prunes, true) {
+        if dropped && !std::mem::replace(&mut self.server_prunes_fields, true) {
             warn!(
                 "the cluster's CRDs are older than this release, so statuses can't show refused requests and the events of missing gateways: apply the CRDs of this release (zen-fabric crd)"
             );
@@ -69,24 +71,26 @@ impl Reporter {
     }
 
     /// Updates the metric of events in unreachable gateways. It covers all cores, since each sees every status.
-    pub(super) fn gauge_missing(&mut self, now: Instant) {
-        let (named, looked) = &mut self.missing;
-        if looked.is_some_and(|looked| now.saturating_duration_since(looked) < LOOK_EVERY) {
+    pub(super) fn update_missing_gauge(&mut self, now: Instant) {
+        let (labelled, updated_at) = &mut self.missing;
+        if updated_at
+            .is_some_and(|updated_at| now.saturating_duration_since(updated_at) < CHECK_EVERY)
+        {
             return;
         }
-        *looked = Some(now);
+        *updated_at = Some(now);
         let gauge = &self.shared.metrics.missing;
-        let missing = self.shared.missing();
+        let missing = self.shared.missing_gateways();
         for one in &missing {
             gauge
                 .with_label_values(&[one.gateway.as_str()])
                 .set(one.events);
         }
         let names: BTreeSet<String> = missing.into_iter().map(|one| one.gateway).collect();
-        for back in named.difference(&names) {
+        for back in labelled.difference(&names) {
             // An error says that there is no such series.
             gauge.remove_label_values(&[back.as_str()]).ok();
         }
-        *named = names;
+        *labelled = names;
     }
 }

@@ -7,7 +7,7 @@ use crate::{shared::Shared, standby::spec_text, status::RECENT};
 use api::Ingestor;
 use base::{Millis, SpecDigest};
 use journal::facts::Facts;
-use pacing::account::{Ledger, Told};
+use pacing::account::{Ledger, RecentFailure};
 
 /// Last dead letter and last failed expression of an Ingestor, if its status still reports them.
 #[derive(Debug, Default)]
@@ -19,39 +19,46 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    pub(super) fn of(
+    pub(super) fn from_ledger(
         ledger: &Ledger,
         shared: &Shared,
         ingestor: &Ingestor,
         facts: Option<&Facts>,
         now: Millis,
     ) -> Self {
-        let is_recent = |told: &&Told| now.0.saturating_sub(told.what.0.0) < RECENT;
+        let is_recent =
+            |failure: &&RecentFailure| now.0.saturating_sub(failure.at_and_why.0.0) < RECENT;
         let [letter, expression] =
-            [&ledger.letter, &ledger.expression].map(|told| told.as_ref().filter(is_recent));
+            [&ledger.letter, &ledger.expression].map(|failure| failure.as_ref().filter(is_recent));
         if letter.is_none() && expression.is_none() {
             return Self::default();
         }
-        let today = in_force(shared, ingestor, facts);
-        let is_so = |told: &&Told| {
-            let specs = told.spec.zip(today);
-            specs.is_none_or(|(then, today)| then == today)
+        let current = digest_in_force(shared, ingestor, facts);
+        let is_current = |failure: &&RecentFailure| {
+            let specs = failure.spec.zip(current);
+            specs.is_none_or(|(then, current)| then == current)
         };
-        let [letter, expression] = [letter, expression].map(|told| told.filter(is_so));
+        let [letter, expression] = [letter, expression].map(|failure| failure.filter(is_current));
         let ends = [letter, expression].into_iter().flatten();
-        let left = ends.map(|told| Millis(told.what.0.0.saturating_add(RECENT)).since(now));
-        let what = |told: Option<&Told>| told.map(|told| told.what.clone());
+        let left =
+            ends.map(|failure| Millis(failure.at_and_why.0.0.saturating_add(RECENT)).since(now));
+        let at_and_why =
+            |failure: Option<&RecentFailure>| failure.map(|failure| failure.at_and_why.clone());
         Self {
             lasts: left.min(),
-            letter: what(letter),
-            expression: what(expression),
+            letter: at_and_why(letter),
+            expression: at_and_why(expression),
         }
     }
 }
 
 /// Returns the digest of the settings under which the Ingestor's new events are accepted; `None`: the gateway
 /// hasn't taken over the Ingestor's current generation yet.
-fn in_force(shared: &Shared, ingestor: &Ingestor, facts: Option<&Facts>) -> Option<SpecDigest> {
+fn digest_in_force(
+    shared: &Shared,
+    ingestor: &Ingestor,
+    facts: Option<&Facts>,
+) -> Option<SpecDigest> {
     let generation = ingestor.metadata.generation;
     facts.filter(|facts| facts.refused.is_none() && facts.generation == generation)?;
     spec_text(shared, ingestor).map(|text| SpecDigest::of(&text))

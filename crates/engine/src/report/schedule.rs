@@ -18,10 +18,10 @@ use crate::status::StatusChange;
 use base::IngestorUid;
 
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct WriteQueue {
     /// Ingestors whose status must be checked, since something may have changed.
     stale: BTreeSet<IngestorUid>,
-    places: HashMap<IngestorUid, Schedule>,
+    schedules: HashMap<IngestorUid, Schedule>,
     /// Ingestors whose status is to be written: the most urgent first, then the one that waits longest, so that
     /// busy Ingestors don't keep others from their turn.
     due: BTreeSet<(Reverse<StatusChange>, Option<Instant>, IngestorUid)>,
@@ -37,29 +37,29 @@ pub(super) enum Schedule {
     Later(Instant),
 }
 
-impl Turns {
+impl WriteQueue {
     /// Marks an Ingestor's status to be checked, since something may have changed.
     pub(super) fn touch(&mut self, uid: IngestorUid) {
         self.stale.insert(uid);
     }
 
-    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`Turns::put`] after
+    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`WriteQueue::put`] after
     /// that.
     pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
         while self.later.first().is_some_and(|(at, _)| *at <= now) {
             if let Some((_, uid)) = self.later.pop_first() {
-                self.places.remove(&uid);
+                self.schedules.remove(&uid);
                 stale.insert(uid);
             }
         }
         stale
     }
 
-    /// Schedules when the status of an Ingestor is written or checked next. If `place` is `None`, nothing happens
+    /// Schedules when the status of an Ingestor is written or checked next. If `schedule` is `None`, nothing happens
     /// until something changes.
-    pub(super) fn put(&mut self, uid: &IngestorUid, place: Option<Schedule>) {
-        match self.places.remove(uid) {
+    pub(super) fn put(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
+        match self.schedules.remove(uid) {
             Some(Schedule::Due(change, tried)) => {
                 self.due.remove(&(Reverse(change), tried, uid.clone()));
             }
@@ -68,7 +68,7 @@ impl Turns {
             }
             None => {}
         }
-        match place {
+        match schedule {
             Some(Schedule::Due(change, tried)) => {
                 self.due.insert((Reverse(change), tried, uid.clone()));
             }
@@ -77,13 +77,14 @@ impl Turns {
             }
             None => return,
         }
-        self.places.extend(place.map(|place| (uid.clone(), place)));
+        self.schedules
+            .extend(schedule.map(|schedule| (uid.clone(), schedule)));
     }
 
     /// Returns the Ingestor whose status is to be written next, and removes it from the schedule.
     pub(super) fn next(&mut self) -> Option<IngestorUid> {
         let (_, _, uid) = self.due.pop_first()?;
-        self.places.remove(&uid);
+        self.schedules.remove(&uid);
         Some(uid)
     }
 }
@@ -103,48 +104,50 @@ mod tests {
     fn everyone_comes_in_turn() {
         let mut random = StdRng::seed_from_u64(19);
         let began = ManualClock::at(Millis(0)).instant();
-        let (mut turns, mut now) = (Turns::default(), began);
-        let mut places: HashMap<IngestorUid, Schedule> = HashMap::new();
+        let (mut queue, mut now) = (WriteQueue::default(), began);
+        let mut schedules: HashMap<IngestorUid, Schedule> = HashMap::new();
         for _ in 0..20_000 {
             let uid = IngestorUid(random.random_range(0..30_u8).to_string().into());
             let mut some = || began + Duration::from_secs(random.random_range(0..2_000));
             let (at, tried) = (some(), Some(some()));
             match random.random_range(0..6_u8) {
                 0 => {
-                    turns.put(&uid, None);
-                    places.remove(&uid);
+                    queue.put(&uid, None);
+                    schedules.remove(&uid);
                 }
                 kind @ 1..4 => {
-                    let place = match kind {
+                    let schedule = match kind {
                         1 => Schedule::Later(at),
                         2 => Schedule::Due(StatusChange::Counters, tried),
                         _ => Schedule::Due(StatusChange::Conditions, tried.filter(|_| at > now)),
                     };
-                    turns.put(&uid, Some(place));
-                    places.insert(uid, place);
+                    queue.put(&uid, Some(schedule));
+                    schedules.insert(uid, schedule);
                 }
                 4 => {
-                    let due = places.iter().filter_map(|(uid, place)| match place {
-                        Schedule::Due(change, tried) => Some((Reverse(*change), *tried, uid)),
-                        Schedule::Later(_) => None,
-                    });
+                    let due = schedules
+                        .iter()
+                        .filter_map(|(uid, schedule)| match schedule {
+                            Schedule::Due(change, tried) => Some((Reverse(*change), *tried, uid)),
+                            Schedule::Later(_) => None,
+                        });
                     let next = due.min().map(|(_, _, uid)| uid.clone());
-                    assert_eq!(turns.next(), next);
-                    next.map(|next| places.remove(&next));
+                    assert_eq!(queue.next(), next);
+                    next.map(|next| schedules.remove(&next));
                 }
                 _ => {
                     now = (now + Duration::from_millis(500)).max(began);
-                    turns.touch(uid.clone());
+                    queue.touch(uid.clone());
                     let is_over =
-                        |place: &Schedule| matches!(place, Schedule::Later(at) if *at <= now);
-                    let over = places.iter().filter(|(_, place)| is_over(place));
+                        |schedule: &Schedule| matches!(schedule, Schedule::Later(at) if *at <= now);
+                    let over = schedules.iter().filter(|(_, schedule)| is_over(schedule));
                     let over = over.map(|(uid, _)| uid.clone());
                     let stale: BTreeSet<_> = over.chain([uid]).collect();
-                    assert_eq!(turns.take_stale(now), stale);
-                    places.retain(|_, place| !is_over(place));
+                    assert_eq!(queue.take_stale(now), stale);
+                    schedules.retain(|_, schedule| !is_over(schedule));
                 }
             }
-            assert_eq!(turns.places, places);
+            assert_eq!(queue.schedules, schedules);
         }
     }
 }

@@ -54,7 +54,7 @@ impl Backlog {
 impl View {
     /// Reads all changes since the last call. Returns the Ingestors whose status may have to change. If the changes
     /// are incomplete, this includes all of `known`, as some of these may have been deleted.
-    pub(super) fn learn<'a>(
+    pub(super) fn refresh<'a>(
         &mut self,
         shared: &Shared,
         now: Instant,
@@ -74,8 +74,8 @@ impl View {
         }
         (self.holder, self.tenures) = (holder, tenures);
 
-        all |= self.attach(shared.logs.all(), now);
-        let steps = shared.logs.steps(now);
+        all |= self.update_logs(shared.logs.all(), now);
+        let steps = shared.logs.outage_stages(now);
         all |= self.steps != steps;
         self.steps = steps;
         let is_served = !shared.logs.is_unserved(now);
@@ -97,7 +97,7 @@ impl View {
             self.count_all(shared, now);
         } else {
             for uid in &changed {
-                self.count(shared, uid, now);
+                self.recount(shared, uid, now);
             }
         }
         let (cursor, ingestors) = shared.ingestors.since(self.ingestors);
@@ -122,7 +122,7 @@ impl View {
 
     /// Updates the list of gateways' journals. Returns true if it has changed, or if a journal was reached for the
     /// first time.
-    fn attach(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
+    fn update_logs(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
         let is_known = |log: &Arc<Log>| log.was_reached() || log.is_missing(now);
         let whole = logs.iter().all(is_known);
         let before = self.logs.iter().map(|(log, _)| Arc::as_ptr(log));
@@ -147,7 +147,7 @@ impl View {
         }
     }
 
-    fn count(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
+    fn recount(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
         if self.tenures.contains_key(&Bucket::of(uid)) {
             self.backlog.set(uid, shared.logs.backlog(uid, now));
         }

@@ -53,12 +53,12 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         return Due::No;
     }
     let before = annotation(object, WINDOW_END).and_then(parse_time);
-    let record = annotation(object, RECORD).and_then(record);
+    let record = annotation(object, RECORD).and_then(parse_record);
     match (annotation(object, INGESTOR_UID), record) {
         (Some(ingestor), Some(record)) => Due::Unless {
             ingestor: ingestor.to_owned(),
             record,
-            logs: logs(record, &object.spec.applied),
+            logs: logs_counted(record, &object.spec.applied),
             before,
         },
         // Somebody else's, or its annotations were taken away: nothing of ours depends on it.
@@ -78,9 +78,9 @@ fn annotation<'a>(object: &'a Aging, name: &str) -> Option<&'a str> {
     annotations.get(name).map(String::as_str)
 }
 
-fn record(text: &str) -> Option<RecordId> {
+fn parse_record(text: &str) -> Option<RecordId> {
     let mut parts = text.split('/');
-    let log = log(parts.next()?)?;
+    let log = parse_log(parts.next()?)?;
     let position = parts.next()?.parse().ok()?;
     Some(RecordId {
         log,
@@ -88,12 +88,12 @@ fn record(text: &str) -> Option<RecordId> {
     })
 }
 
-fn log(text: &str) -> Option<LogId> {
+fn parse_log(text: &str) -> Option<LogId> {
     u32::from_str_radix(text, 16).ok().map(LogId)
 }
 
-fn logs(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
-    let counted = applied.iter().filter_map(|one| log(&one.log));
+fn logs_counted(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
+    let counted = applied.iter().filter_map(|one| parse_log(&one.log));
     let others = counted.filter(|log| *log != record.log);
     [record.log].into_iter().chain(others).collect()
 }
@@ -134,7 +134,7 @@ mod tests {
         });
         let expected = Due::Unless {
             ingestor: "i".into(),
-            record: record("00007f3a/4711/0").unwrap(),
+            record: parse_record("00007f3a/4711/0").unwrap(),
             logs: vec![LogId(0x7f3a), LogId(0xb)],
             before: Some(Millis(600_500)),
         };

@@ -18,23 +18,26 @@ use controllers::notification;
 const COMES_BACK: Duration = Duration::from_hours(1);
 
 /// Time until the next look at an Ingestor whose event is overdue, while a gateway is away that may have it.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const RECHECK_AFTER: Duration = Duration::from_secs(5);
 
 /// Returns the condition `Silent`. `None`: people needn't know whether events come.
-pub(super) fn silent(known: &StatusInputs<'_>, last_event: Option<&str>) -> Option<ConditionState> {
-    let after = expected_every(known.ingestor)?;
-    let status = known.ingestor.status.as_ref();
+pub(super) fn silent(
+    inputs: &StatusInputs<'_>,
+    last_event: Option<&str>,
+) -> Option<ConditionState> {
+    let after = expected_every(inputs.ingestor)?;
+    let status = inputs.ingestor.status.as_ref();
     match status.and_then(condition) {
         Some(before) if before.status == "True" => {
-            let told = status.and_then(|status| status.last_event_time.as_deref());
-            if last_event == told {
+            let stored = status.and_then(|status| status.last_event_time.as_deref());
+            if last_event == stored {
                 return Some(condition_true(Reason::EventOverdue, before.message.clone()));
             }
         }
         Some(before) => {
             let since = quiet_since(before, last_event);
             let came_back = |served_for: Duration| served_for >= after.min(COMES_BACK);
-            if overdue_at(since, after) <= known.now && known.served_for.is_some_and(came_back) {
+            if overdue_at(since, after) <= inputs.now && inputs.served_for.is_some_and(came_back) {
                 let every = duration::format(after);
                 let message = format!("no event since {since}, and one is expected every {every}");
                 return Some(condition_true(Reason::EventOverdue, message));
@@ -47,7 +50,7 @@ pub(super) fn silent(known: &StatusInputs<'_>, last_event: Option<&str>) -> Opti
 }
 
 /// Returns after which time the condition `Silent` in `status` has to be judged again, even if nothing happens.
-pub(crate) fn silence_lasts(
+pub(crate) fn silence_recheck_after(
     ingestor: &Ingestor,
     status: &IngestorStatus,
     now: Millis,
@@ -56,12 +59,12 @@ pub(crate) fn silence_lasts(
     let silent = condition(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
     let left = overdue_at(since, after).since(now);
-    Some(if left.is_zero() { LOOK_AGAIN } else { left })
+    Some(if left.is_zero() { RECHECK_AFTER } else { left })
 }
 
 /// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
 /// `None`: no silence has begun or ended.
-pub(crate) fn silence_news(
+pub(crate) fn silence_notification(
     ingestor: &Ingestor,
     new: &IngestorStatus,
     now: Millis,
@@ -132,7 +135,7 @@ mod tests {
     use super::{
         super::{
             project,
-            tests::{ingestor, known},
+            tests::{ingestor, inputs},
         },
         *,
     };
@@ -145,7 +148,7 @@ mod tests {
         ingestor: Ingestor,
         last_event: Option<Millis>,
         /// Id of each Observation, and whether it says that the silence is over.
-        told: Vec<(String, bool)>,
+        notified: Vec<(String, bool)>,
     }
 
     impl Backup {
@@ -153,12 +156,12 @@ mod tests {
             Self {
                 ingestor: ingestor(&json!({ "silentAfter": "1h" })),
                 last_event: None,
-                told: Vec::new(),
+                notified: Vec::new(),
             }
         }
 
         /// Lets a core look at the Ingestor. If `ends`, the core ends before it writes the status.
-        fn look(&mut self, now: i64, served_for: Option<i64>, ends: bool) {
+        fn reconcile(&mut self, now: i64, served_for: Option<i64>, ends: bool) {
             let status = project(&StatusInputs {
                 tally: Tally {
                     last_accepted_at: self.last_event,
@@ -166,12 +169,12 @@ mod tests {
                 },
                 served_for: served_for.map(|millis| Duration::from_millis(millis.unsigned_abs())),
                 now: Millis(now),
-                ..known(&self.ingestor, None)
+                ..inputs(&self.ingestor, None)
             });
-            if let Some((id, spec)) = silence_news(&self.ingestor, &status, Millis(now)) {
-                let told = (id, spec["ended"] == true);
-                if !self.told.contains(&told) {
-                    self.told.push(told);
+            if let Some((id, spec)) = silence_notification(&self.ingestor, &status, Millis(now)) {
+                let notified = (id, spec["ended"] == true);
+                if !self.notified.contains(&notified) {
+                    self.notified.push(notified);
                 }
             }
             if !ends {
@@ -182,9 +185,9 @@ mod tests {
         /// Looks once a minute from `from` to `to`, both in minutes, and returns how often people were told.
         fn watch(&mut self, from: i64, to: i64) -> usize {
             for minute in from..=to {
-                self.look(minute * MINUTE, Some(100 * MINUTE), false);
+                self.reconcile(minute * MINUTE, Some(100 * MINUTE), false);
             }
-            self.told.len()
+            self.notified.len()
         }
     }
 
@@ -194,7 +197,7 @@ mod tests {
         assert_eq!(backup.watch(0, 60), 0, "a new one has the whole time");
         assert_eq!(backup.watch(61, 200), 1);
         assert_eq!(
-            backup.told[0],
+            backup.notified[0],
             (
                 "no event since 1970-01-01T00:00:00Z, and one is expected every 1h".to_owned(),
                 false
@@ -202,7 +205,7 @@ mod tests {
         );
         backup.last_event = Some(Millis(200 * MINUTE));
         assert_eq!(backup.watch(201, 261), 2);
-        assert!(backup.told[1].1);
+        assert!(backup.notified[1].1);
         assert_eq!(backup.watch(262, 263), 3);
         backup.ingestor.spec.enabled = false;
         assert_eq!(backup.watch(264, 900), 4, "nothing is expected of it");
@@ -216,15 +219,16 @@ mod tests {
         let mut backup = Backup::new();
         backup.watch(0, 0);
         for served_for in [None, Some(0), Some(59 * MINUTE)] {
-            backup.look(500 * MINUTE, served_for, false);
-            assert_eq!(backup.told, []);
+            backup.reconcile(500 * MINUTE, served_for, false);
+            assert_eq!(backup.notified, []);
         }
         let status = backup.ingestor.status.clone().unwrap();
-        let lasts = |minute| silence_lasts(&backup.ingestor, &status, Millis(minute * MINUTE));
+        let lasts =
+            |minute| silence_recheck_after(&backup.ingestor, &status, Millis(minute * MINUTE));
         assert_eq!(lasts(50), Some(Duration::from_secs(601)));
-        assert_eq!(lasts(500), Some(LOOK_AGAIN));
-        backup.look(500 * MINUTE, Some(60 * MINUTE), false);
-        assert_eq!(backup.told.len(), 1);
+        assert_eq!(lasts(500), Some(RECHECK_AFTER));
+        backup.reconcile(500 * MINUTE, Some(60 * MINUTE), false);
+        assert_eq!(backup.notified.len(), 1);
     }
 
     /// Wherever cores end, a silence and its end are each told once, and in turn.
@@ -233,24 +237,24 @@ mod tests {
         let mut random = StdRng::seed_from_u64(47);
         for _ in 0..20 {
             let (mut backup, mut silences) = (Backup::new(), 0);
-            backup.look(0, Some(0), false);
+            backup.reconcile(0, Some(0), false);
             let mut now = 0;
             for _ in 0..10 {
                 // An event, and then silence for more than an hour, with cores that end.
                 let quiet = random.random_range(62..300);
                 for _ in 0..quiet {
                     now += MINUTE;
-                    backup.look(now, Some(100 * MINUTE), random.random_bool(0.5));
+                    backup.reconcile(now, Some(100 * MINUTE), random.random_bool(0.5));
                 }
                 now += MINUTE;
-                backup.look(now, Some(100 * MINUTE), false);
+                backup.reconcile(now, Some(100 * MINUTE), false);
                 silences += 1;
-                assert_eq!(backup.told.len(), 2 * silences - 1);
+                assert_eq!(backup.notified.len(), 2 * silences - 1);
                 backup.last_event = Some(Millis(now));
                 now += MINUTE;
-                backup.look(now, Some(100 * MINUTE), false);
+                backup.reconcile(now, Some(100 * MINUTE), false);
             }
-            let ended: Vec<bool> = backup.told.iter().map(|told| told.1).collect();
+            let ended: Vec<bool> = backup.notified.iter().map(|notified| notified.1).collect();
             let in_turn: Vec<bool> = (0..ended.len()).map(|number| number % 2 == 1).collect();
             assert_eq!(ended, in_turn);
         }

@@ -24,13 +24,13 @@ use journal::facts::Refusal;
 
 /// Returns how far the objects or logs that the Ingestor follows were read. Before this core has a report of that,
 /// the status keeps what it says.
-pub(super) fn followed(known: &StatusInputs<'_>) -> Option<Followed> {
-    known.ingestor.spec.source.inside()?;
-    let before = known.ingestor.status.as_ref();
+pub(super) fn followed(inputs: &StatusInputs<'_>) -> Option<Followed> {
+    inputs.ingestor.spec.source.inside()?;
+    let before = inputs.ingestor.status.as_ref();
     let before = || before.and_then(|status| status.source.clone());
-    known
+    inputs
         .source
-        .map_or_else(before, |told| Some(told.followed.clone()))
+        .map_or_else(before, |state| Some(state.followed.clone()))
 }
 
 /// Returns whether this status is the first that says from where to go on reading the objects or logs that the
@@ -47,9 +47,9 @@ pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> 
 
 /// Returns the condition `Ready` of the Ingestor's status, if it is to stay as it is. That is so while this core,
 /// which has just taken over, doesn't know yet whether it can follow the Ingestor's objects or logs.
-pub(super) fn unheard<'a>(known: &StatusInputs<'a>) -> Option<&'a Condition> {
-    let ingestor = known.ingestor;
-    if known.source.is_some() || !ingestor.spec.enabled {
+pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a Condition> {
+    let ingestor = inputs.ingestor;
+    if inputs.source.is_some() || !ingestor.spec.enabled {
         return None;
     }
     ingestor.spec.source.inside()?;
@@ -60,9 +60,9 @@ pub(super) fn unheard<'a>(known: &StatusInputs<'a>) -> Option<&'a Condition> {
     })
 }
 
-pub(super) fn accepted(known: &StatusInputs<'_>) -> ConditionState {
+pub(super) fn accepted(inputs: &StatusInputs<'_>) -> ConditionState {
     let pending = |message| condition_unknown(Reason::Pending, message);
-    let Some(facts) = known.facts else {
+    let Some(facts) = inputs.facts else {
         return pending("no gateway has it yet");
     };
     match &facts.refused {
@@ -81,21 +81,21 @@ pub(super) fn accepted(known: &StatusInputs<'_>) -> ConditionState {
             };
             condition_false(reason(refused), format!("{refused}{then}"))
         }
-        None if facts.generation != known.ingestor.metadata.generation => {
+        None if facts.generation != inputs.ingestor.metadata.generation => {
             pending("the gateway has no mapping of this generation yet")
         }
         None => condition_true(Reason::AsExpected, "the spec is in force"),
     }
 }
 
-pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
-    let namespace = known.ingestor.metadata.namespace.as_deref();
+pub(super) fn ready(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
+    let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
     let (kind, place) = (
         rights::resource(source),
         rights::scope_words(source, namespace),
     );
-    let standing = known.source.map(|told| &told.standing);
+    let summary = inputs.source.map(|state| &state.standing);
     let trouble = match standing {
         None | Some(FeedState::Begins) => {
             return condition_unknown(Reason::Pending, "the source begins");
@@ -108,7 +108,7 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> ConditionSt
         }
         Some(FeedState::Stands(trouble)) => trouble,
     };
-    let refused = known.facts.and_then(|facts| facts.refused.as_ref());
+    let refused = inputs.facts.and_then(|facts| facts.refused.as_ref());
     if let (Trouble::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (trouble, refused) {
         // No gateway takes events without a mapping.
         return condition_false(reason(refused), refused.to_string());
@@ -122,7 +122,7 @@ pub(super) fn ready(known: &StatusInputs<'_>, source: Inside<'_>) -> ConditionSt
         ),
         Trouble::Forbidden(verb) => (
             Reason::Forbidden,
-            rights::source_yaml(source, namespace, verb, known.core),
+            rights::source_yaml(source, namespace, verb, inputs.core),
         ),
         Trouble::NoKind => {
             let advice = source.advice_without_kind();
@@ -162,7 +162,7 @@ fn recent_gap<'a>(
 ) -> Option<(&'a Gap, i64)> {
     ingestor.spec.source.inside()?;
     let stored = || ingestor.status.as_ref()?.source.as_ref();
-    let followed = source.map_or_else(stored, |told| Some(&told.followed));
+    let followed = source.map_or_else(stored, |state| Some(&state.followed));
     let gap = followed?.last_gap.as_ref()?;
     let until = parse_time(&gap.until)?;
     let left = RECENT - now.0.saturating_sub(until.0);
@@ -171,7 +171,7 @@ fn recent_gap<'a>(
 
 /// Returns how much longer the status has to show that changes of the followed objects or logs may be missing. It
 /// must be written again after this time, even if nothing else happens.
-pub(crate) fn fades(
+pub(crate) fn gap_shown_for(
     ingestor: &Ingestor,
     source: Option<&SourceState>,
     now: Millis,
@@ -182,13 +182,13 @@ pub(crate) fn fades(
 
 /// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
 /// wait in the gateway, or if some of their changes were missed lately.
-pub(super) fn degraded(known: &StatusInputs<'_>) -> Option<ConditionState> {
-    let standing = known.source.map(|told| &told.standing);
+pub(super) fn degraded(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let summary = inputs.source.map(|state| &state.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
         let message = format!("{why}; the source continues when there is room");
         return Some(condition_true(Reason::BacklogFull, message));
     }
-    let (gap, _) = recent_gap(known.ingestor, known.source, known.now)?;
+    let (gap, _) = recent_gap(inputs.ingestor, inputs.source, inputs.now)?;
     let what = match gap.missed {
         // Every object's newest version was told.
         Missed::Replaced => return None,

@@ -29,7 +29,7 @@ fn serving() -> Facts {
     }
 }
 
-pub(super) fn known<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> StatusInputs<'a> {
+pub(super) fn inputs<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> StatusInputs<'a> {
     StatusInputs {
         ingestor,
         tally: Tally::default(),
@@ -60,7 +60,7 @@ fn without_a_gateway_no_endpoint_is_ready() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
     let status = project(&StatusInputs {
         unserved: true,
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     assert_eq!(brief(&status)[1], "Ready=False GatewayUnavailable");
 }
@@ -68,7 +68,7 @@ fn without_a_gateway_no_endpoint_is_ready() {
 #[test]
 fn a_healthy_one_is_accepted_ready_and_not_degraded() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
-    let status = project(&known(&ingestor, Some(&facts)));
+    let status = project(&inputs(&ingestor, Some(&facts)));
     assert_eq!(
         brief(&status),
         [
@@ -173,10 +173,10 @@ fn every_fault_has_its_condition() {
         (&strangers, Some(&fine), "Unauthenticated=True AnyonesToken"),
     ];
     for (ingestor, facts, expected) in rows {
-        let told = brief(&project(&known(ingestor, facts)));
+        let conditions = brief(&project(&inputs(ingestor, facts)));
         assert!(
-            told.iter().any(|one| one == expected),
-            "{expected} not in {told:?}"
+            conditions.iter().any(|one| one == expected),
+            "{expected} not in {conditions:?}"
         );
     }
 }
@@ -191,7 +191,7 @@ fn a_refusal_says_what_the_endpoint_does_meanwhile() {
             serving,
             ..self::serving()
         };
-        let status = project(&known(&plain, Some(&facts)));
+        let status = project(&inputs(&plain, Some(&facts)));
         status.conditions[0].message.clone()
     };
     let expression = || Refusal::Expression("filters: oops".into());
@@ -217,7 +217,7 @@ fn values_of_a_secret_that_are_not_used_are_told() {
         keys: vec!["secret hook: its key is current".into()],
         ..serving()
     };
-    let status = project(&known(&plain, Some(&facts)));
+    let status = project(&inputs(&plain, Some(&facts)));
     let ready = status.conditions.iter().find(|one| one.type_ == "Ready");
     let message = &ready.unwrap().message;
     assert!(
@@ -239,16 +239,16 @@ fn an_entry_without_its_keys_is_named_while_the_others_serve() {
         secret,
         ..serving()
     };
-    let status = project(&known(&plain, Some(&facts)));
+    let status = project(&inputs(&plain, Some(&facts)));
     assert!(brief(&status).contains(&"Ready=True AsExpected".into()));
     let message = &status.conditions[1].message;
-    for told in [
+    for reported in [
         "secret one",
         "zen-fabric-gateway-secrets",
         "deploy/rbac/secrets.yaml",
         "secret two doesn't exist",
     ] {
-        assert!(message.contains(told), "{message}");
+        assert!(message.contains(reported), "{message}");
     }
     assert_eq!(
         SecretState::of_all(vec![forbidden.clone(), forbidden.clone()], true),
@@ -259,19 +259,19 @@ fn an_entry_without_its_keys_is_named_while_the_others_serve() {
 #[test]
 fn holds_letters_and_errors_are_told_and_the_latter_fade() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
-    let told = (Millis(1_700_000_000_000), "Refused: no".to_owned());
-    let mut known = known(&ingestor, Some(&facts));
-    known.expression = Some(&told);
-    assert!(brief(&project(&known)).contains(&"Degraded=True ExpressionErrors".into()));
-    known.letter = Some(&told);
-    assert!(brief(&project(&known)).contains(&"Degraded=True DeadLetters".into()));
-    known.held = Some("create observation team/x: 403 Forbidden: no");
-    let status = project(&known);
+    let reported = (Millis(1_700_000_000_000), "Refused: no".to_owned());
+    let mut inputs = inputs(&ingestor, Some(&facts));
+    inputs.expression = Some(&reported);
+    assert!(brief(&project(&inputs)).contains(&"Degraded=True ExpressionErrors".into()));
+    inputs.letter = Some(&reported);
+    assert!(brief(&project(&inputs)).contains(&"Degraded=True DeadLetters".into()));
+    inputs.held = Some("create observation team/x: 403 Forbidden: no");
+    let status = project(&inputs);
     assert!(brief(&status).contains(&"Degraded=True WritesHeld".into()));
-    assert_eq!(status.conditions[2].message, known.held.unwrap());
-    known.held = None;
-    known.now = Millis(told.0.0 + RECENT);
-    assert!(brief(&project(&known)).contains(&"Degraded=False AsExpected".into()));
+    assert_eq!(status.conditions[2].message, inputs.held.unwrap());
+    inputs.held = None;
+    inputs.now = Millis(reported.0.0 + RECENT);
+    assert!(brief(&project(&inputs)).contains(&"Degraded=False AsExpected".into()));
 }
 
 #[test]
@@ -282,9 +282,9 @@ fn a_conflict_names_the_owner() {
     older.metadata.name = Some("first".into());
     older.spec.source.webhook.as_mut().unwrap().path = Some("github".into());
     let owners = paths::owners([&mine, &older]);
-    let mut known = known(&mine, Some(&facts));
-    known.conflict = owners.conflict(&mine);
-    let status = project(&known);
+    let mut inputs = inputs(&mine, Some(&facts));
+    inputs.conflict = owners.conflict(&mine);
+    let status = project(&inputs);
     assert!(brief(&status).contains(&"Accepted=False PathConflict".into()));
     assert!(brief(&status).contains(&"Ready=False PathConflict".into()));
     assert!(status.conditions[0].message.contains("first"));
@@ -293,10 +293,10 @@ fn a_conflict_names_the_owner() {
 #[test]
 fn a_transition_has_its_time_and_a_second_look_changes_nothing() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
-    let first = project(&known(&ingestor, Some(&facts)));
+    let first = project(&inputs(&ingestor, Some(&facts)));
     assert_eq!(change(None, &first), StatusChange::Conditions);
     ingestor.status = Some(first.clone());
-    let mut later = known(&ingestor, Some(&facts));
+    let mut later = inputs(&ingestor, Some(&facts));
     later.now = Millis(later.now.0 + 60_000);
     let second = project(&later);
     assert_eq!(change(Some(&first), &second), StatusChange::Nothing);
@@ -328,14 +328,14 @@ fn a_missing_gateway_is_named() {
         missing_since: missing_since.map(str::to_owned),
     };
     let (there, gone) = ([waits(7, None)], [waits(7, Some("2026-01-01T00:00:00Z"))]);
-    let mut knows = known(&ingestor, Some(&facts));
-    knows.waiting = &there;
-    let first = project(&knows);
+    let mut current = inputs(&ingestor, Some(&facts));
+    current.waiting = &there;
+    let first = project(&current);
     assert_eq!(first.waiting, there);
     assert_eq!(brief(&first)[2], "Degraded=False AsExpected");
-    knows.waiting = &gone;
-    knows.held = Some("x");
-    let second = project(&knows);
+    current.waiting = &gone;
+    current.held = Some("x");
+    let second = project(&current);
     assert_eq!(change(Some(&first), &second), StatusChange::Conditions);
     assert_eq!(brief(&second)[2], "Degraded=True GatewayMissing");
     let message = &second.conditions[2].message;
@@ -347,7 +347,7 @@ fn a_missing_gateway_is_named() {
     ingestor.status = Some(second.clone());
     let unsure = project(&StatusInputs {
         whole: false,
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     assert_eq!(change(Some(&second), &unsure), StatusChange::Nothing);
 }
@@ -355,23 +355,23 @@ fn a_missing_gateway_is_named() {
 #[test]
 fn conditions_of_others_are_left_alone() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
-    let mut foreign = project(&known(&ingestor, Some(&facts))).conditions[0].clone();
+    let mut foreign = project(&inputs(&ingestor, Some(&facts))).conditions[0].clone();
     foreign.type_ = "ReviewedBySecurity".into();
     ingestor.status = Some(IngestorStatus {
         conditions: vec![foreign.clone()],
         ..IngestorStatus::default()
     });
-    let status = project(&known(&ingestor, Some(&facts)));
+    let status = project(&inputs(&ingestor, Some(&facts)));
     assert!(status.conditions.contains(&foreign));
 }
 
 /// Returns an Ingestor whose status was written by another core, which owned the Ingestor before.
-fn told(tally: Tally) -> Ingestor {
+fn with_former_status(tally: Tally) -> Ingestor {
     let mut ingestor = ingestor(&json!({}));
     let facts = serving();
     let mut status = project(&StatusInputs {
         tally,
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     status.owner = Some(api::Owner {
         holder: "core-0#1".into(),
@@ -396,10 +396,10 @@ fn seen() -> Tally {
 
 #[test]
 fn taking_an_ingestor_over_is_no_change() {
-    let (ingestor, facts) = (told(seen()), serving());
+    let (ingestor, facts) = (with_former_status(seen()), serving());
     let after = project(&StatusInputs {
         tally: seen(),
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     let mut owned = after.clone();
     owned.owner = None;
@@ -413,7 +413,7 @@ fn taking_an_ingestor_over_is_no_change() {
 
 #[test]
 fn counters_never_fall_while_a_log_is_not_reached() {
-    let (ingestor, facts) = (told(seen()), serving());
+    let (ingestor, facts) = (with_former_status(seen()), serving());
     let before = ingestor.status.clone().unwrap();
     // One of two logs has never been reached.
     let part = Tally {
@@ -425,7 +425,7 @@ fn counters_never_fall_while_a_log_is_not_reached() {
     let after = project(&StatusInputs {
         tally: part,
         whole: false,
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     let counters = after.counters.unwrap();
     assert_eq!((counters.accepted, counters.observed), (12, 6));
@@ -434,7 +434,7 @@ fn counters_never_fall_while_a_log_is_not_reached() {
     assert_eq!(after.last_event_time, before.last_event_time);
     let after = project(&StatusInputs {
         tally: part,
-        ..known(&ingestor, Some(&facts))
+        ..inputs(&ingestor, Some(&facts))
     });
     assert_eq!(after.backlog, Some(1), "all logs have told");
 }
@@ -448,7 +448,7 @@ fn who_wants_two_copies_is_told_when_there_is_one() {
         ..serving()
     };
     let serving = serving();
-    let last = |ingestor, facts| brief(&project(&known(ingestor, Some(facts)))).pop();
+    let last = |ingestor, facts| brief(&project(&inputs(ingestor, Some(facts)))).pop();
     assert_eq!(last(&plain, &single).unwrap(), "Degraded=False AsExpected");
     assert_eq!(last(&two, &serving).unwrap(), "Protected=True AsExpected");
     assert_eq!(last(&two, &single).unwrap(), "Protected=False SingleCopy");
@@ -472,25 +472,25 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
         since: "2023-11-14T22:00:00Z".to_owned(),
         until: "2023-11-14T22:13:00Z".to_owned(),
     };
-    let (mut ingestor, told) = following(FeedState::Follows, Some(&gap));
+    let (mut ingestor, reported) = following(FeedState::Follows, Some(&gap));
     ingestor.status = Some(IngestorStatus {
-        source: Some(told.followed.clone()),
+        source: Some(reported.followed.clone()),
         ..IngestorStatus::default()
     });
     let facts = serving();
-    for source in [Some(&told), None] {
-        let mut known = StatusInputs {
+    for source in [Some(&reported), None] {
+        let mut inputs = StatusInputs {
             source,
-            ..known(&ingestor, Some(&facts))
+            ..inputs(&ingestor, Some(&facts))
         };
-        let says = |known: &StatusInputs<'_>| brief(&project(known))[2].clone();
-        assert_eq!(says(&known), "Degraded=True ChangesMissed");
-        let left = fades(&ingestor, source, known.now).unwrap();
-        known.now.0 += i64::try_from(left.as_millis()).unwrap() - 1;
-        assert_eq!(says(&known), "Degraded=True ChangesMissed");
-        known.now.0 += 1;
-        assert_eq!(says(&known), "Degraded=False AsExpected");
-        assert_eq!(fades(&ingestor, source, known.now), None);
+        let degraded = |inputs: &StatusInputs<'_>| brief(&project(inputs))[2].clone();
+        assert_eq!(degraded(&inputs), "Degraded=True ChangesMissed");
+        let left = gap_shown_for(&ingestor, source, inputs.now).unwrap();
+        inputs.now.0 += i64::try_from(left.as_millis()).unwrap() - 1;
+        assert_eq!(degraded(&inputs), "Degraded=True ChangesMissed");
+        inputs.now.0 += 1;
+        assert_eq!(degraded(&inputs), "Degraded=False AsExpected");
+        assert_eq!(gap_shown_for(&ingestor, source, inputs.now), None);
     }
 }
 
@@ -498,13 +498,13 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
 fn a_source_that_waits_for_its_mapping_says_what_is_wrong_with_that() {
     let mut facts = serving();
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
-        let standing = FeedState::Stands(trouble("why".to_owned()));
-        let (ingestor, told) = following(standing, None);
-        let known = StatusInputs {
-            source: Some(&told),
-            ..known(&ingestor, Some(facts))
+        let summary = FeedState::Stands(trouble("why".to_owned()));
+        let (ingestor, reported) = following(standing, None);
+        let inputs = StatusInputs {
+            source: Some(&reported),
+            ..inputs(&ingestor, Some(facts))
         };
-        brief(&project(&known))[1].clone()
+        brief(&project(&inputs))[1].clone()
     };
     let unavailable = "Ready=False GatewayUnavailable";
     assert_eq!(ready(Trouble::NoMapping, &facts), unavailable);

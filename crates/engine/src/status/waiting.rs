@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{time, whole};
+use super::{saturating_i64, time};
 use api::ingestor::{GATEWAYS, Waiting};
 use base::{LogId, Millis};
 
@@ -50,7 +50,7 @@ pub fn step(lost_for: Duration) -> u8 {
 /// process has looked for gateways (`age`) for at least [`MISSING`].
 #[must_use]
 pub fn waiting(
-    heard: &[GatewayBacklog],
+    backlogs: &[GatewayBacklog],
     before: &[Waiting],
     age: Duration,
     now: Millis,
@@ -59,37 +59,37 @@ pub fn waiting(
         let lost_for = i64::try_from(lost_for.as_millis()).unwrap_or(i64::MAX);
         time(Millis(now.0.saturating_sub(lost_for))).to_string()
     };
-    let missing = |told: Option<&Waiting>, lost_for: Duration| {
-        let told = told.and_then(|told| told.missing_since.clone());
-        told.or_else(|| (lost_for >= MISSING).then(|| since(lost_for)))
+    let missing = |stored: Option<&Waiting>, lost_for: Duration| {
+        let stored = stored.and_then(|stored| stored.missing_since.clone());
+        stored.or_else(|| (lost_for >= MISSING).then(|| since(lost_for)))
     };
     let mut all = Vec::new();
-    for one in heard {
+    for one in backlogs {
         let log = one.log.to_string();
-        let told = before.iter().find(|told| told.log == log);
+        let stored = before.iter().find(|stored| stored.log == log);
         if one.written {
-            all.extend(told.map(|told| Waiting {
-                missing_since: missing(Some(told), one.lost_for),
-                ..told.clone()
+            all.extend(stored.map(|stored| Waiting {
+                missing_since: missing(Some(stored), one.lost_for),
+                ..stored.clone()
             }));
         } else if one.events > 0 {
             let is_there = one.lost_for.is_zero();
             all.push(Waiting {
                 gateway: one.gateway.to_string(),
                 log,
-                events: whole(one.events),
-                missing_since: missing(told.filter(|_| !is_there), one.lost_for),
+                events: saturating_i64(one.events),
+                missing_since: missing(stored.filter(|_| !is_there), one.lost_for),
             });
         }
     }
-    let is_heard = |told: &&Waiting| heard.iter().any(|one| one.log.to_string() == told.log);
+    let is_known = |stored: &&Waiting| backlogs.iter().any(|one| one.log.to_string() == stored.log);
     all.extend(
         before
             .iter()
-            .filter(|told| !is_heard(told))
-            .map(|told| Waiting {
-                missing_since: missing(Some(told), age),
-                ..told.clone()
+            .filter(|stored| !is_known(stored))
+            .map(|stored| Waiting {
+                missing_since: missing(Some(stored), age),
+                ..stored.clone()
             }),
     );
     // Those that are missing first, should there be more than the status can hold.
@@ -114,7 +114,7 @@ mod tests {
     const NOW: Millis = Millis(3_600_000);
     const NONE: Duration = Duration::ZERO;
 
-    fn heard(log: u32, events: u64, lost_for: Duration) -> GatewayBacklog {
+    fn backlog(log: u32, events: u64, lost_for: Duration) -> GatewayBacklog {
         GatewayBacklog {
             log: LogId(log),
             gateway: format!("gateway-{log}").into(),
@@ -133,10 +133,15 @@ mod tests {
 
     #[test]
     fn a_gateway_that_goes_is_remembered_until_it_is_back_or_given_up() {
-        let there = waiting(&[heard(1, 7, NONE), heard(2, 0, NONE)], &[], MISSING, NOW);
+        let there = waiting(
+            &[backlog(1, 7, NONE), backlog(2, 0, NONE)],
+            &[],
+            MISSING,
+            NOW,
+        );
         assert_eq!(brief(&there), [("gateway-1", 7, None)]);
         // More events came before it went than the status says.
-        let gone = |lost_for| [heard(1, 9, lost_for)];
+        let gone = |lost_for| [backlog(1, 9, lost_for)];
         let soon = waiting(&gone(Duration::from_secs(1)), &there, MISSING, NOW);
         assert_eq!(brief(&soon), [("gateway-1", 9, None)]);
         let missing = waiting(&gone(MISSING), &soon, MISSING, NOW);
@@ -151,14 +156,14 @@ mod tests {
         assert_eq!(waiting(&gone(WRITTEN), &[], MISSING, NOW), []);
         let back = waiting(&gone(NONE), &missing, MISSING, NOW);
         assert_eq!(brief(&back), [("gateway-1", 9, None)]);
-        assert_eq!(waiting(&[heard(1, 0, NONE)], &back, MISSING, NOW), []);
+        assert_eq!(waiting(&[backlog(1, 0, NONE)], &back, MISSING, NOW), []);
     }
 
     #[test]
     fn a_process_that_has_just_started_waits_for_gateways_before_it_misses_them() {
-        let told = waiting(&[heard(1, 7, NONE)], &[], MISSING, NOW);
-        assert_eq!(waiting(&[], &told, MISSING / 2, NOW), told);
-        let missing = waiting(&[], &told, MISSING, NOW);
+        let stored = waiting(&[backlog(1, 7, NONE)], &[], MISSING, NOW);
+        assert_eq!(waiting(&[], &stored, MISSING / 2, NOW), stored);
+        let missing = waiting(&[], &stored, MISSING, NOW);
         let since = Some("1970-01-01T00:58:00Z");
         assert_eq!(brief(&missing), [("gateway-1", 7, since)]);
     }

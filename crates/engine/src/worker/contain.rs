@@ -9,7 +9,7 @@ use tracing::error;
 
 use super::Queue;
 use crate::{
-    log::{ClaimedBucket, Turn},
+    log::{ClaimedBucket, QueuePermit},
     shared::Shared,
 };
 use base::{IngestorUid, LogId, wait::sleep_until};
@@ -30,41 +30,48 @@ struct QueueGuard {
 }
 
 impl QueueGuard {
-    fn go_on(&self) -> Option<Turn> {
-        self.shared.slots.go_on(&self.uid, self.log, &self.more)
+    fn finish_or_restart(&self) -> Option<QueuePermit> {
+        self.shared
+            .slots
+            .finish_or_restart(&self.uid, self.log, &self.more)
     }
 }
 
 impl Drop for QueueGuard {
     fn drop(&mut self) {
-        drop(self.go_on());
+        drop(self.finish_or_restart());
     }
 }
 
 /// Runs the queue of one Ingestor in one journal until there are no events left, or this core loses the bucket. If
 /// the bucket is claimed again meanwhile, the queue begins anew.
-pub(crate) async fn run(shared: Arc<Shared>, uid: IngestorUid, turn: Turn, more: Arc<Notify>) {
-    let log = turn.claimed().log.id;
-    let place = QueueGuard {
+pub(crate) async fn run(
+    shared: Arc<Shared>,
+    uid: IngestorUid,
+    permit: QueuePermit,
+    more: Arc<Notify>,
+) {
+    let log = permit.claimed().log.id;
+    let guard = QueueGuard {
         shared,
         uid,
         log,
         more,
     };
-    let mut turn = Some(turn);
-    while let Some(now) = turn {
-        work(&place, now.claimed()).await;
-        forget_holds(&place);
-        // The slot is free, or the next turn's, before this turn ends and its bucket is reported
+    let mut permit = Some(permit);
+    while let Some(current) = permit {
+        run_until_no_panic(&guard, current.claimed()).await;
+        forget_holds(&guard);
+        // The slot is free, or the next permit's, before this one is dropped and its bucket is reported
         // idle.
-        turn = place.go_on();
+        permit = guard.finish_or_restart();
     }
 }
 
-async fn work(place: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
-    let QueueGuard { shared, uid, .. } = place;
+async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
+    let QueueGuard { shared, uid, .. } = guard;
     loop {
-        let more = Arc::clone(&place.more);
+        let more = Arc::clone(&guard.more);
         let queue = Queue::new(Arc::clone(shared), Arc::clone(claimed), uid.clone(), more);
         // Nothing of the queue is used again; what it shares is behind locks that outlive a panic.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
@@ -79,7 +86,7 @@ async fn work(place: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
         };
         let jitter = shared.jitter();
         let until = {
-            let account = shared.accounts.of(uid);
+            let account = shared.accounts.get_or_create(uid);
             let mut ledger = account.lock();
             if ledger.holds.ingestor_failed(now, failed, jitter).is_some() {
                 shared.metrics.holding(failed.reason);
@@ -96,11 +103,11 @@ async fn work(place: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
 
 /// Forgets the failed writes of an Ingestor, unless this core still processes its events from another journal. The
 /// bucket's next owner tries the writes anew, even if that is this core again.
-fn forget_holds(place: &QueueGuard) {
+fn forget_holds(guard: &QueueGuard) {
     let QueueGuard {
         shared, uid, log, ..
-    } = place;
-    if !shared.slots.runs_beside(uid, *log)
+    } = guard;
+    if !shared.slots.is_running_elsewhere(uid, *log)
         && let Some(account) = shared.accounts.find(uid)
     {
         let mut ledger = account.lock();

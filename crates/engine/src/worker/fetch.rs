@@ -9,7 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     MOST_BYTES, MOST_ITEMS, Queue,
-    tenant::{Tenant, tenant},
+    tenant::{Tenant, check_tenant},
 };
 use crate::{
     log::ClaimedBucket,
@@ -29,15 +29,15 @@ use pacing::hold::HoldReason;
 
 /// How long the core decides on events without a break before it lets other tasks run. A single event may take
 /// longer.
-const TURN: Duration = Duration::from_millis(1);
+const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// When a long calculation, of what becomes of many events, last paused to let the core's other tasks run.
-struct Turn(Instant);
+struct TimeSlice(Instant);
 
-impl Turn {
-    /// Lets other tasks run if [`TURN`] has passed since they last could. It is called between two events.
-    async fn pass(&mut self, clock: &dyn Clock) {
-        if clock.instant().saturating_duration_since(self.0) >= TURN {
+impl TimeSlice {
+    /// Lets other tasks run if [`TIME_SLICE`] has passed since they last could. It is called between two events.
+    async fn yield_if_spent(&mut self, clock: &dyn Clock) {
+        if clock.instant().saturating_duration_since(self.0) >= TIME_SLICE {
             tokio::task::yield_now().await;
             self.0 = clock.instant();
         }
@@ -78,7 +78,10 @@ pub(super) struct Decided {
 }
 
 /// Reserves memory for events that are to be fetched; `None` if there isn't enough at the moment.
-pub(super) fn room(claimed: &ClaimedBucket, limit: FetchLimit) -> Option<OwnedSemaphorePermit> {
+pub(super) fn try_reserve_memory(
+    claimed: &ClaimedBucket,
+    limit: FetchLimit,
+) -> Option<OwnedSemaphorePermit> {
     let budget = Arc::clone(&claimed.log.budget);
     budget.try_acquire_many_owned(kib(limit)).ok()
 }
@@ -101,10 +104,10 @@ pub(super) async fn fetch(
         let budget = Arc::clone(&claimed.log.budget);
         budget.acquire_many_owned(kib(limit)).await.ok()
     };
-    shared.slots.fetching(&uid, claimed.log.id);
-    let asked = claimed.log.ask(shared.clock.instant());
+    shared.slots.mark_fetching(&uid, claimed.log.id);
+    let call = claimed.log.begin_call(shared.clock.instant());
     let records = claimed.subscription.fetch(&uid, after, limit).await;
-    drop(asked);
+    drop(call);
     let journal::Fetched { records, end } = records?;
     let mut fetched = Fetched {
         decided: Vec::with_capacity(records.len()),
@@ -114,7 +117,7 @@ pub(super) async fn fetch(
     };
     let mut tenants: Vec<(Arc<Home>, Tenant)> = Vec::new();
     let (mut items, mut size) = (0, 0);
-    let mut turn = Turn(shared.clock.instant());
+    let mut slice = TimeSlice(shared.clock.instant());
     for record in records {
         let decider = match decider(&shared, &claimed, &record).await? {
             Ok(decider) => decider,
@@ -127,7 +130,7 @@ pub(super) async fn fetch(
         let tenant = if let Some((_, tenant)) = known {
             tenant.clone()
         } else {
-            let tenant = tenant(&shared, &decider.home).await;
+            let tenant = check_tenant(&shared, &decider.home).await;
             tenants.push((Arc::clone(&decider.home), tenant.clone()));
             tenant
         };
@@ -135,7 +138,7 @@ pub(super) async fn fetch(
         let mut decision = deciding.in_scope(|| decider.compiled.decide(&record));
         match tenant {
             Tenant::Same => {}
-            Tenant::Dead(reason, message) => give_up(&mut decision, reason, &message),
+            Tenant::Dead(reason, message) => dead_letter_all(&mut decision, reason, &message),
             Tenant::Unknown(trouble) => {
                 fetched.stop_for(trouble);
                 break;
@@ -156,12 +159,12 @@ pub(super) async fn fetch(
         // The rest is read again when this is written: a small body may explode into much.
         if items >= MOST_ITEMS / 2
             || size >= MOST_BYTES / 2
-            || !widen(&mut fetched.room, size, &claimed)
+            || !grow_reservation(&mut fetched.room, size, &claimed)
         {
             fetched.exhausted = false;
             break;
         }
-        turn.pass(&*shared.clock).await;
+        slice.yield_if_spent(&*shared.clock).await;
     }
     Ok(fetched)
 }
@@ -171,7 +174,7 @@ impl Queue {
     /// event is finished already, this one ends without a write.
     pub(super) fn admit(&mut self, decided: Decided) {
         let (record, items) = (&decided.record, decided.decision.items);
-        let is_twin = |delivery| self.shared.twins.lock().has_twin_of(&delivery);
+        let is_twin = |delivery| self.shared.finished_requests.lock().has_twin_of(&delivery);
         if decided.delivery.is_some_and(is_twin) {
             return self.window.admit_twin(record, items.len());
         }
@@ -184,18 +187,22 @@ impl Queue {
 
     /// Collects the outcomes of finished events, and remembers their requests to recognise duplicates from other
     /// gateways. A request that led to a dead letter isn't remembered, so that a repetition of it is processed.
-    pub(super) fn take_ends(&mut self) {
+    pub(super) fn collect_outcomes(&mut self) {
         let ends = self.window.ended();
         let whole = ends.iter().filter(|end| end.letters.is_empty());
         for delivery in whole.filter_map(|end| self.window.delivery(end.position)) {
-            self.shared.twins.lock().note(delivery);
+            self.shared.finished_requests.lock().note(delivery);
         }
         self.ends.extend(ends);
     }
 }
 
 /// Extends the memory reserved in `room` to `size` bytes. Returns false if there isn't enough left.
-fn widen(room: &mut Option<OwnedSemaphorePermit>, size: usize, claimed: &ClaimedBucket) -> bool {
+fn grow_reservation(
+    room: &mut Option<OwnedSemaphorePermit>,
+    size: usize,
+    claimed: &ClaimedBucket,
+) -> bool {
     let Some(room) = room else { return true };
     let missing = size.div_ceil(1_024).saturating_sub(room.num_permits());
     let Ok(missing) = u32::try_from(missing) else {
@@ -219,18 +226,21 @@ async fn decider(
     let known = shared.specs.get(digest, || None);
     let found = match known {
         Ok(None) => {
-            let asked = claimed.log.ask(shared.clock.instant());
+            let call = claimed.log.begin_call(shared.clock.instant());
             let text = claimed.subscription.spec(digest).await;
-            drop(asked);
+            drop(call);
             let text = text?;
             shared.specs.get(digest, || text)
         }
         known => known,
     };
-    Ok(decided_by(record, found))
+    Ok(decider_or_hold(record, found))
 }
 
-fn decided_by(record: &Record, found: Result<Option<Decider>, Error>) -> Result<Decider, Trouble> {
+fn decider_or_hold(
+    record: &Record,
+    found: Result<Option<Decider>, Error>,
+) -> Result<Decider, Trouble> {
     let digest = record.event.spec;
     let message = match found {
         Ok(Some(decider)) => return Ok(decider),
@@ -245,7 +255,7 @@ fn decided_by(record: &Record, found: Result<Option<Decider>, Error>) -> Result<
     })
 }
 
-fn give_up(decision: &mut Decision, reason: DeadReason, message: &str) {
+fn dead_letter_all(decision: &mut Decision, reason: DeadReason, message: &str) {
     for verdict in &mut decision.items {
         if let Verdict::Write(item) = verdict {
             *verdict = Verdict::Dead(Letter {
@@ -267,12 +277,15 @@ mod tests {
     #[test]
     fn others_have_a_turn_once_a_millisecond_was_spent() {
         let clock = ManualClock::at(Millis(0));
-        let mut turn = Turn(clock.instant());
-        clock.advance(TURN / 2);
-        assert!(turn.pass(&clock).now_or_never().is_some());
-        clock.advance(TURN / 2);
-        assert!(turn.pass(&clock).now_or_never().is_none(), "it goes last");
-        let mut turn = Turn(clock.instant());
-        assert!(turn.pass(&clock).now_or_never().is_some());
+        let mut slice = TimeSlice(clock.instant());
+        clock.advance(TIME_SLICE / 2);
+        assert!(slice.yield_if_spent(&clock).now_or_never().is_some());
+        clock.advance(TIME_SLICE / 2);
+        assert!(
+            slice.yield_if_spent(&clock).now_or_never().is_none(),
+            "it goes last"
+        );
+        let mut slice = TimeSlice(clock.instant());
+        assert!(slice.yield_if_spent(&clock).now_or_never().is_some());
     }
 }

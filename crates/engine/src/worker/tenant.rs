@@ -20,7 +20,7 @@ pub(super) enum Tenant {
 
 /// Checks whether the namespace is still the one for which the event was accepted, and not another of the same
 /// name. Asks the API server only if the watch doesn't confirm it.
-pub(super) async fn tenant(shared: &Shared, home: &Home) -> Tenant {
+pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
     let (name, recorded) = (&*home.namespace, &*home.uid);
     if shared.namespaces.is(name, recorded) {
         return Tenant::Same;
@@ -56,12 +56,12 @@ pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Wr
     let Some(first) = batch.items.first() else {
         return Written::default();
     };
-    match tenant(shared, &first.home).await {
-        Tenant::Same => match shared.storage.trouble(&first.home.namespace) {
-            Some(trouble) => Written::not_tried(trouble),
+    match check_tenant(shared, &first.home).await {
+        Tenant::Same => match shared.storage.hold_for(&first.home.namespace) {
+            Some(trouble) => Written::not_written(trouble),
             None => writer.write(batch).await,
         },
-        Tenant::Dead(reason, message) => Written::given_up(&batch.items, reason, &message),
-        Tenant::Unknown(trouble) => Written::not_tried(trouble),
+        Tenant::Dead(reason, message) => Written::dead_letters(&batch.items, reason, &message),
+        Tenant::Unknown(trouble) => Written::not_written(trouble),
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Course, Queue};
+use super::{Phase, Queue};
 use pacing::pace::Permission;
 
 /// How many bytes of events a task may keep in memory during a long wait, if it has skipped later ones after failed
@@ -20,7 +20,7 @@ const LONG_HELD_WAIT: Duration = Duration::from_millis(250);
 impl Queue {
     /// Handles the notice that there are new events, or that the Ingestor's writes work again after failures. Ends
     /// this task's wait, unless all writes of the Ingestor have to wait.
-    pub(super) fn more_came(&mut self) {
+    pub(super) fn on_more_events(&mut self) {
         self.exhausted = false;
         let now = self.shared.clock.instant();
         let ledger = self.account.lock();
@@ -37,16 +37,16 @@ impl Queue {
 
     /// Forbids new writes if the bucket is being released and the short time for its last writes is over.
     pub(super) fn close_when_due(&mut self, now: Instant) {
-        if matches!(self.course, Course::Flushes(until) if until <= now) {
-            self.course = Course::Closes;
-            self.asking = None;
+        if matches!(self.phase, Phase::Flushing(until) if until <= now) {
+            self.phase = Phase::Closing;
+            self.acquiring = None;
             self.permit = None;
         }
     }
 
     /// Returns whether the bucket of the Ingestor is being released, or the process ends.
-    pub(super) fn drains(&self) -> bool {
-        self.course != Course::Works
+    pub(super) fn is_draining(&self) -> bool {
+        self.phase != Phase::Running
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -57,17 +57,17 @@ impl Queue {
     }
 
     /// Returns whether this task may end: no events are left, or the bucket's next owner has to process them.
-    pub(super) fn is_over(&mut self) -> bool {
-        if self.drains() && !self.shared.may_start() {
+    pub(super) fn may_end(&mut self) -> bool {
+        if self.is_draining() && !self.shared.is_gate_open() {
             // The gate is shut. What can't be started isn't waited for; what is under way is.
             return self.writing.is_empty() && self.committing.is_none();
         }
-        if self.is_busy() || self.asking.is_some() {
+        if self.is_busy() || self.acquiring.is_some() {
             return false;
         }
-        if self.drains() {
+        if self.is_draining() {
             let now = self.shared.clock.instant();
-            let can_go_on = self.course != Course::Closes
+            let can_go_on = self.phase != Phase::Closing
                 && self.window.has_ready(now)
                 && self.paced_until.is_none();
             if can_go_on && !self.account.lock().pace.is_paused() {
@@ -79,8 +79,12 @@ impl Queue {
         if !done {
             return false;
         }
-        if self.shared.slots.leave(&self.uid, self.claimed.log.id) {
-            let runs = self.shared.slots.runs(&self.uid);
+        if self
+            .shared
+            .slots
+            .leave_if_idle(&self.uid, self.claimed.log.id)
+        {
+            let runs = self.shared.slots.is_running(&self.uid);
             if !runs && self.shared.ingestors.get(&self.uid).is_none() {
                 self.shared.accounts.close(&self.uid);
             }
@@ -96,9 +100,9 @@ impl Queue {
         if let Some(parked) = self.parked {
             return parked;
         }
-        let closes = match self.course {
-            Course::Flushes(until) => Some(until),
-            Course::Works | Course::Closes => None,
+        let closes = match self.phase {
+            Phase::Flushing(until) => Some(until),
+            Phase::Running | Phase::Closing => None,
         };
         let times = [
             self.window.next_wake(),
@@ -112,7 +116,7 @@ impl Queue {
     /// Gives back the memory reserved for this task's events, if all of them wait after failed writes, so that it
     /// can read events for other Observations. It still keeps a few events. Returns false if it has too many for
     /// that, or if too many tasks already keep events without a reservation.
-    pub(super) fn gives_room_back(&mut self, now: Instant) -> bool {
+    pub(super) fn try_release_memory(&mut self, now: Instant) -> bool {
         if self.is_busy() || self.window.has_ready(now) {
             return false;
         }
@@ -124,20 +128,20 @@ impl Queue {
         if self.window.bytes() > KEPT_BYTES {
             return false;
         }
-        if self.keeps.is_none() {
-            self.keeps = Arc::clone(&self.claimed.log.keepers)
+        if self.keeper_permit.is_none() {
+            self.keeper_permit = Arc::clone(&self.claimed.log.keepers)
                 .try_acquire_owned()
                 .ok();
         }
-        if self.keeps.is_some() {
+        if self.keeper_permit.is_some() {
             self.room = None;
         }
-        self.keeps.is_some()
+        self.keeper_permit.is_some()
     }
 
     /// Drops all events of this task from memory if none can be written soon. The journal delivers them again.
     pub(super) fn park_if_idle(&mut self, now: Instant) {
-        if self.is_busy() || self.parked.is_some() || self.drains() {
+        if self.is_busy() || self.parked.is_some() || self.is_draining() {
             return;
         }
         let (paused, held) = {
@@ -154,8 +158,8 @@ impl Queue {
         if paused || (!can_go_on && far && !passing) {
             self.window.clear();
             self.room = None;
-            self.keeps = None;
-            self.asking = None;
+            self.keeper_permit = None;
+            self.acquiring = None;
             self.permit = None;
             self.cursor = None;
             self.exhausted = false;

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use futures::FutureExt as _;
 use tracing::{info, warn};
 
-use super::{BATCH_ITEMS, COALESCE, Course, MOST_WRITES, Queue, is_full, tenant};
+use super::{BATCH_ITEMS, COALESCE, MOST_WRITES, Phase, Queue, is_full, tenant};
 use crate::{
     queue::Batch,
     writer::{Scope, Trouble, Written},
@@ -20,9 +20,9 @@ impl Queue {
         let account = Arc::clone(&self.account);
         while self.may_write(now, &account) {
             let Some(permit) = self.permit.take() else {
-                if self.asking.is_none() {
+                if self.acquiring.is_none() {
                     let limiter = Arc::clone(&self.shared.limiter);
-                    self.asking = Some(if account.lock().holds.holds_all() {
+                    self.acquiring = Some(if account.lock().holds.holds_all() {
                         limiter.probe().boxed()
                     } else {
                         limiter.acquire().boxed()
@@ -45,7 +45,7 @@ impl Queue {
             }
             ledger.pace.spend(now);
             drop(ledger);
-            let (shared, counted) = (Arc::clone(&self.shared), account.writes());
+            let (shared, counted) = (Arc::clone(&self.shared), account.begin_write());
             let write = async move {
                 let writer = if permit.is_probe() {
                     // A probe shows one Ingestor's troubles, which are known, so the server's width
@@ -72,14 +72,14 @@ impl Queue {
         let beside = if self.writing.is_empty() {
             0
         } else {
-            account.writing()
+            account.writes_in_flight()
         };
         let ledger = account.lock();
         // This is always called, and first: it wakes the names whose time has come. One that isn't
         // woken would wake this queue again and again.
         let idle = !self.window.has_ready(now)
-            || self.course == Course::Closes
-            || !self.shared.may_start()
+            || self.phase == Phase::Closing
+            || !self.shared.is_gate_open()
             || self.writing.len() >= ledger.holds.width(MOST_WRITES)
             || self.parked.is_some()
             || !self.shared.limiter.has_room_for(beside);
@@ -96,7 +96,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn wrote(&mut self, batch: Batch, written: Written) {
+    pub(super) fn on_written(&mut self, batch: Batch, written: Written) {
         let now = self.shared.clock.instant();
         let counts = batch
             .items
@@ -127,10 +127,10 @@ impl Queue {
             }
         }
         if let Some(trouble) = &written.trouble {
-            self.held(&batch.name, trouble);
+            self.hold_writes(&batch.name, trouble);
         }
         let whole = self.window.waiting(&batch.name) >= BATCH_ITEMS;
-        let coalesce = counts && !written.ends.is_empty() && !self.drains() && !whole;
+        let coalesce = counts && !written.ends.is_empty() && !self.is_draining() && !whole;
         let until = coalesce.then(|| now + COALESCE);
         self.window.finished(batch, written.ends, until);
     }
@@ -143,7 +143,7 @@ impl Queue {
             .wake_gathered(|waiting| full || waiting >= BATCH_ITEMS);
     }
 
-    pub(super) fn held(&self, name: &str, trouble: &Trouble) {
+    pub(super) fn hold_writes(&self, name: &str, trouble: &Trouble) {
         let now = self.shared.clock.instant();
         let jitter = self.shared.jitter();
         let failed = Failed {

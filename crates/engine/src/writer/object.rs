@@ -21,18 +21,18 @@ use decide::{
 };
 
 /// Returns the Observation to create for an event, or for one part of a split event, with this spec.
-pub(super) fn of(work: &Work, spec: ObservationSpec) -> Bytes {
+pub(super) fn to_create(work: &Work, spec: ObservationSpec) -> Bytes {
     let item = &work.item;
     let mut object = Observation::new(&item.name, spec);
     object.metadata.namespace = Some(work.home.namespace.to_string());
     object.metadata.labels = Some(item.labels.clone());
     object.metadata.annotations = Some(item.annotations.clone());
-    bytes(&object)
+    to_json(&object)
 }
 
 /// Returns the event with a new id, and so a new Observation name, since another event has used its id. `None`: the
 /// sender has chosen or signed the id itself, so it is the sender's mistake to use it for two bodies.
-pub(super) fn apart(work: &Work) -> Option<Work> {
+pub(super) fn with_own_id(work: &Work) -> Option<Work> {
     let item = &work.item;
     let event_id = item.annotations.get(EVENT_ID)?;
     if !names::is_given(event_id) {
@@ -55,7 +55,7 @@ pub(super) fn apart(work: &Work) -> Option<Work> {
 
 /// Returns the event with the name of the Observation that follows the one with the UID `before`: see
 /// [`names::after`].
-pub(super) fn after(work: &Work, before: &str) -> Option<Work> {
+pub(super) fn with_next_name(work: &Work, before: &str) -> Option<Work> {
     let item = Item {
         name: names::after(&ingestor(&work.item)?, before),
         ..work.item.as_ref().clone()
@@ -84,12 +84,12 @@ pub(super) fn with_sum<'a>(
     object.spec = aggregate::add(object.spec, items);
     // The server keeps what we leave out here, and it may be longer than the object.
     object.metadata.managed_fields = None;
-    bytes(&object)
+    to_json(&object)
 }
 
 /// Returns a plain Observation to try after the one of `work` was refused: it has every field, none with a strange
 /// value, and the same namespace and labels. If it is refused too, the event isn't the reason.
-pub(super) fn plain(work: &Work) -> (String, Bytes) {
+pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
     let at = Time(Timestamp::UNIX_EPOCH);
     let mut details = Map::new();
     details.insert("plain".to_owned(), Value::Bool(true));
@@ -131,7 +131,7 @@ pub(super) fn plain(work: &Work) -> (String, Bytes) {
             .map(|(name, value)| (name.clone(), value.clone()))
             .collect(),
     );
-    (plain_name(&work.item.name), bytes(&object))
+    (plain_name(&work.item.name), to_json(&object))
 }
 
 /// Returns a name for the minimal Observation that is sent as a test. No real one has this name, since real names
@@ -144,6 +144,6 @@ fn plain_name(name: &str) -> String {
 
 /// Returns an Observation as JSON. That never fails, since our own types have string keys and finite numbers. If it
 /// did, the body would be empty, and the API server would refuse it with 400.
-fn bytes(object: &Observation) -> Bytes {
+fn to_json(object: &Observation) -> Bytes {
     Bytes::from(serde_json::to_vec(object).unwrap_or_default())
 }

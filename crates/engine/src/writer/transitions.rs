@@ -8,7 +8,7 @@ use api::annotations::RECEIVED_AT;
 use controllers::conditions::parse_time;
 use ops::kube::failure::{Failure, Verb};
 
-use super::{Writer, met, object};
+use super::{Writer, object, outcome_against};
 use crate::{
     queue::{ItemEnd, Work},
     verdict::{Verdict, verdict},
@@ -20,7 +20,7 @@ const MOST: usize = 101;
 
 impl Writer {
     /// Creates the Observation of an event that changes whether something has ended.
-    pub(super) async fn make_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
+    pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
         let mut work = event.clone();
         let mut is_transition = true;
         for _ in 0..MOST {
@@ -37,7 +37,7 @@ impl Writer {
                 read => read?,
             };
             let annotations = &stored.metadata.annotations;
-            if met(&work, annotations) == ItemEnd::Observed {
+            if outcome_against(&work, annotations) == ItemEnd::Observed {
                 return Ok(ItemEnd::Observed);
             }
             is_transition = stored.spec.ended != work.item.spec.ended;
@@ -48,7 +48,7 @@ impl Writer {
             if is_transition && !is_older {
                 break;
             }
-            let Some(next) = object::after(&work, &stored.metadata.uid) else {
+            let Some(next) = object::with_next_name(&work, &stored.metadata.uid) else {
                 break;
             };
             work = next;
