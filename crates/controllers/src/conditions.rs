@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn a_long_message_is_cut_since_the_api_server_would_refuse_the_status() {
-        let says = ConditionState::new(false, "Refused", "ä".repeat(40_000));
-        let condition = says.to_condition(ConditionType::Ready, &[], None, Millis(0));
+        let state = ConditionState::new(false, "Refused", "ä".repeat(40_000));
+        let condition = state.to_condition(ConditionType::Ready, &[], None, Millis(0));
         assert_eq!(condition.message.len(), LONGEST_MESSAGE);
     }
 }

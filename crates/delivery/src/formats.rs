@@ -53,7 +53,7 @@ const SEVERITIES: [Severity; 5] = [
     Severity::Info,
 ];
 
-const fn word(severity: Severity) -> &'static str {
+const fn severity_label(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "critical",
         Severity::High => "high",
@@ -105,7 +105,7 @@ impl Entry {
             if is_title || entry.links.iter().any(|link| value == link.url.as_str()) {
                 continue;
             }
-            let line = cut(&format!("{}: {text}", one_line(name)), longest);
+            let line = truncate(&format!("{}: {text}", one_line(name)), longest);
             if line.len() <= bytes && lines > 0 {
                 (bytes, lines) = (bytes - line.len(), lines - 1);
                 entry.lines.push(line);
@@ -126,7 +126,7 @@ impl Entry {
 
 /// Creates the message for a chat that takes at most `most` bytes. A larger one shows fewer Observations, and at last
 /// no texts of senders.
-fn fitting(
+fn shrink_to_fit(
     digest: &Digest,
     most: usize,
     mut style: Style<'_>,
@@ -137,7 +137,7 @@ fn fitting(
         let count = digest.shown.len();
         let entries = digest.shown.iter();
         let entries: Vec<_> = entries.map(|item| Entry::new(item, count, style)).collect();
-        let made = message(&entries, others(&digest.others));
+        let made = message(&entries, summarize_omitted(&digest.others));
         if style.is_plain || made.to_string().len() <= most {
             return made;
         }
@@ -149,15 +149,16 @@ fn fitting(
 #[must_use]
 pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
     let section = |text: String| json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } });
-    fitting(digest, SLACK, style, |entries, others| {
+    shrink_to_fit(digest, SLACK, style, |entries, others| {
         let (mut texts, mut blocks) = (Vec::new(), Vec::new());
         for entry in entries {
             let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
             blocks.push(section(lines.join("\n")));
             let links = entry.links.iter();
-            let links = links.map(|link| format!("<{}|{}>", address(&link.url), inert(&link.text)));
+            let links = links
+                .map(|link| format!("<{}|{}>", link_url(&link.url), without_markup(&link.text)));
             let links: Vec<_> = links.collect();
-            texts.push(inert(&entry.title));
+            texts.push(without_markup(&entry.title));
             texts.extend_from_slice(&links);
             if !links.is_empty() {
                 let links = links.iter();
@@ -176,7 +177,7 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
 pub fn teams(digest: &Digest, style: Style<'_>) -> Value {
     let block = |run: Value, is_first: bool| json!({ "type": "RichTextBlock", "separator": is_first, "inlines": [run] });
     let run = |text: &str| json!({ "type": "TextRun", "text": text });
-    fitting(digest, TEAMS, style, |entries, others| {
+    shrink_to_fit(digest, TEAMS, style, |entries, others| {
         let mut blocks = Vec::new();
         for entry in entries {
             blocks.push(block(run(&entry.title), true));
@@ -218,9 +219,9 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
         Severity::Medium => "warning",
         Severity::Low | Severity::Info => "info",
     };
-    let affected = spec
+    let affected_resource = spec
         .as_ref()
-        .and_then(|spec| affected(spec.resource.as_ref()));
+        .and_then(|spec| affected_resource(spec.resource.as_ref()));
     json!({
         "routing_key": routing_key,
         "event_action": if resolves { "resolve" } else { "trigger" },
@@ -228,7 +229,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
         "links": links.collect::<Value>(),
         "payload": {
             "summary": title(item, spec.as_ref()),
-            "source": affected.unwrap_or_else(|| item.title()),
+            "source": affected_resource.unwrap_or_else(|| item.title()),
             "severity": severity,
             "timestamp": spec.as_ref().map(|spec| spec.detected_at.0.to_string()),
             "class": item.spec.event_type,
@@ -238,7 +239,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
 }
 
 /// Returns namespace and name of what an Observation is about, by which PagerDuty groups and routes events.
-fn affected(resource: Option<&Resource>) -> Option<String> {
+fn affected_resource(resource: Option<&Resource>) -> Option<String> {
     let Resource {
         namespace, name, ..
     } = resource?;
@@ -260,7 +261,7 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let severity = if item.is_end() {
         "ok"
     } else {
-        word(item.spec.severity)
+        severity_label(item.spec.severity)
     };
     let event_type = &item.spec.event_type;
     // The event type of a beginning or an end mostly says only that.
@@ -271,15 +272,15 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     };
     let room = TITLE.saturating_sub(begin.len());
     let end = match (&text, &resource) {
-        (Some(text), Some(resource)) if !has_word(&cut(text, room), resource) => {
+        (Some(text), Some(resource)) if !has_word(&truncate(text, room), resource) => {
             format!(" ({resource})")
         }
         _ => String::new(),
     };
-    let end = cut(&end, TITLE / 3);
+    let end = truncate(&end, TITLE / 3);
     let text = text.or(resource).unwrap_or_default();
     let room = TITLE.saturating_sub(begin.len() + end.len());
-    cut(&format!("{begin}{}{end}", cut(&text, room)), TITLE)
+    truncate(&format!("{begin}{}{end}", truncate(&text, room)), TITLE)
 }
 
 /// Returns whether a text has a name as a whole word: `webhook` doesn't name the resource `web`.
@@ -305,7 +306,7 @@ fn links(spec: &ObservationSpec) -> Vec<Link> {
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"<>|\\".contains(&byte);
         let is_safe = !host.is_empty() && host.bytes().all(is_host) && url.bytes().all(is_plain);
         is_safe.then(|| Link {
-            text: format!("{} ({host})", cut(&one_line(name), LINK_NAME)),
+            text: format!("{} ({host})", truncate(&one_line(name), LINK_NAME)),
             url: url.to_owned(),
         })
     };
@@ -326,13 +327,13 @@ fn escaped(text: &str) -> String {
 }
 
 /// Returns a URL as it can stand in a link of Slack. Some chats make Markdown of it, where a parenthesis would end it.
-fn address(url: &str) -> String {
+fn link_url(url: &str) -> String {
     escaped(url).replace('(', "%28").replace(')', "%29")
 }
 
 /// Returns a text that neither Slack nor a chat that reads Markdown takes for markup: nothing in it calls people or
 /// leads anywhere.
-fn inert(text: &str) -> String {
+fn without_markup(text: &str) -> String {
     let marks = ["@", "](", "][", "]:", "://", "www."];
     marks.iter().fold(escaped(text), |text, mark| {
         let (first, rest) = mark.split_at(1);
@@ -347,19 +348,19 @@ fn one_line(text: &str) -> String {
 }
 
 /// Returns how many Observations a message leaves out, by severity; `None` if it shows all.
-fn others(counts: &Counts) -> Option<String> {
+fn summarize_omitted(counts: &Counts) -> Option<String> {
     let counts = SEVERITIES
         .iter()
         .zip(counts)
         .filter(|(_, count)| **count > 0);
     let counts: Vec<String> = counts
-        .map(|(severity, count)| format!("{count} {}", word(*severity)))
+        .map(|(severity, count)| format!("{count} {}", severity_label(*severity)))
         .collect();
     (!counts.is_empty()).then(|| format!("and {}", counts.join(", ")))
 }
 
 /// Cuts a text to `most` bytes. One that was cut ends in `…`.
-fn cut(text: &str, most: usize) -> String {
+fn truncate(text: &str, most: usize) -> String {
     if text.len() <= most {
         return text.to_owned();
     }

@@ -25,7 +25,7 @@ use super::{
     worker::contain,
 };
 
-/// How long to collect newly owned buckets (shards), so that one call claims all of them in a journal. Buckets that
+/// How long to collect newly owned buckets, so that one call claims all of them in a journal. Buckets that
 /// are taken over together are announced one after the other within microseconds.
 const GATHER_CLAIMS: Duration = Duration::from_millis(1);
 

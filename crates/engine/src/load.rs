@@ -17,7 +17,7 @@ use super::{metrics::set_gauge, shared::Shared};
 /// How often the load of the owned buckets is measured.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Measures the events a second in the buckets (shards) that this core owns, until the engine stops.
+/// Measures the events a second in the buckets that this core owns, until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut load = Load::default();
     let mut seen: BTreeMap<Bucket, u64> = BTreeMap::new();

@@ -18,8 +18,8 @@ mod work;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    serial::{Duration, Instant},
     sync::Arc,
+    time::{Duration, Instant},
 };
 
 use base::{Bucket, Epoch, Holder, LogId};
@@ -34,11 +34,11 @@ const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
 /// Report of the code that processes events to the `coordination` crate, which decides who owns which bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This core has released a bucket (shard): nothing of it is in flight, and the outcomes of all finished events
+    /// This core has released a bucket: nothing of it is in flight, and the outcomes of all finished events
     /// are stored.
     Released {
         bucket: Bucket,
-        /// Epoch (fencing token) that the request to release the bucket named.
+        /// Epoch that the request to release the bucket named.
         epoch: Epoch,
     },
     /// A journal, or the status of an object, names another core as the newer owner of the bucket. Writes of this
@@ -78,7 +78,7 @@ pub(super) struct Owned {
     outbox: VecDeque<Notice>,
 }
 
-/// A period in which this core owns a bucket: its epoch (fencing token) and a serial number. If the core loses the
+/// A period in which this core owns a bucket: its epoch and a serial number. If the core loses the
 /// bucket and gets it back with the same epoch, only the number is different.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tenure {
@@ -115,7 +115,7 @@ impl Owned {
             .collect()
     }
 
-    /// Begins to process the events of a bucket. If this core does that already, only the epoch (fencing token)
+    /// Begins to process the events of a bucket. If this core does that already, only the epoch
     /// rises. Nothing happens while the core has no name as an owner (`holder`), since it may own no buckets then.
     pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
@@ -178,7 +178,7 @@ impl Owned {
     /// Records that a subscription to a journal is open, and returns its number.
     pub(super) fn open_session(&mut self, log: LogId) -> u64 {
         self.opened += 1;
-        self.open.insert(log, self.open_session);
+        self.open.insert(log, self.opened);
         self.opened
     }
 
@@ -267,7 +267,7 @@ impl Owned {
     }
 
     /// Returns `None` if this core doesn't await the journal's answer to `claim`. Otherwise returns the epoch
-    /// (fencing token) of its earlier claim to the bucket, valid until the answer; `Some(None)`: there was none.
+    /// of its earlier claim to the bucket, valid until the answer; `Some(None)`: there was none.
     #[expect(
         clippy::option_option,
         reason = "not asked; asked for the first time; to rise"
@@ -429,7 +429,7 @@ impl Owned {
 
     // === what is known ===
 
-    /// Returns the epoch (fencing token) for writes of the bucket's Ingestors; `None`: no write may begin.
+    /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
         self.work.get(&bucket).and_then(BucketState::write_epoch)
     }

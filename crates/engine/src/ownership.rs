@@ -223,7 +223,7 @@ impl Shared {
     }
 
     /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
-    /// by its epoch (fencing token). If so, that owner is reported to the `coordination` crate, but only once.
+    /// by its epoch. If so, that owner is reported to the `coordination` crate, but only once.
     pub(super) fn note_stored_owner(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
         self.with_owned(|owned| owned.note_stored_owner(bucket, epoch, holder))
     }
@@ -310,7 +310,7 @@ impl Shared {
 
     // === what is known ===
 
-    /// Returns the epoch (fencing token) for writes of the bucket's Ingestors; `None`: no write may begin.
+    /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
         self.owned.lock().epoch(bucket)
     }

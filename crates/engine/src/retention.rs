@@ -41,7 +41,7 @@ pub trait Backlog: Send + Sync + std::fmt::Debug {
     /// Returns whether this core owns the Ingestor, so that it may delete the Ingestor's expired Observations.
     fn is_ours(&self, ingestor: &IngestorUid) -> bool;
 
-    /// Returns how many buckets (shards) this core owns.
+    /// Returns how many buckets this core owns.
     fn buckets(&self) -> usize;
 
     /// Returns when the oldest unfinished event of an Ingestor was accepted; `Some(None)`: all are finished.

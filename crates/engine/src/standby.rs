@@ -26,7 +26,7 @@ const MOST_PRECOMPILED: usize = 750;
 /// over next. If these are other buckets than before, it compiles at once, since it may soon own one of them.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// Buckets (shards) that this core would take over next, and for which its caches are kept warm.
+/// Buckets that this core would take over next, and for which its caches are kept warm.
 #[derive(Debug, Default)]
 pub(super) struct Standby {
     buckets: Mutex<BTreeSet<Bucket>>,

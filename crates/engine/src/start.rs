@@ -112,7 +112,7 @@ pub struct Handle {
 }
 
 impl Engine {
-    /// Starts the part of a core that processes events. It owns no bucket (shard) yet.
+    /// Starts the part of a core that processes events. It owns no bucket yet.
     ///
     /// The gate `ingestors` opens when the first list of Ingestors is complete; before that no
     /// event is worked on, since its pace isn't known.
@@ -259,7 +259,7 @@ impl Handle {
         }
     }
 
-    /// Makes this core the owner of these buckets, each with its epoch (fencing token). If it owns a bucket
+    /// Makes this core the owner of these buckets, each with its epoch. If it owns a bucket
     /// already, a higher epoch replaces the present one without a pause, and any other is ignored. Each journal
     /// gets one request to accept this core as the owner of all of them.
     pub fn own(&self, buckets: &[(Bucket, Epoch)]) {
@@ -356,7 +356,7 @@ impl Handle {
         followers(all.iter().map(|(_, one)| &**one))
     }
 
-    /// Returns the highest epoch (fencing token of a bucket) in each journal, and the highest in an Ingestor's
+    /// Returns the highest epoch in each journal, and the highest in an Ingestor's
     /// status. A lost `ShardMap` is made anew from them. Waits for the first list of Ingestors, and leaves out
     /// journals that can't be reached.
     pub async fn survey(&self) -> Vec<Epoch> {

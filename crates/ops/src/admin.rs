@@ -45,7 +45,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 use tracing::{debug, warn};
 
-use self::connections::{Connections, Open};
+use self::connections::{Connection, Connections};
 use super::{metrics, ready::Readiness};
 use base::tasks::Tasks;
 
@@ -250,7 +250,7 @@ async fn serve_connection(
     stream: TcpStream,
     peer: SocketAddr,
     router: Router,
-    open: Arc<Open>,
+    open: Arc<Connection>,
     stop: CancellationToken,
 ) {
     let requests = Arc::clone(&open);
@@ -275,7 +275,7 @@ async fn serve_connection(
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
-        () = open.made_way() => return,
+        () = open.evicted() => return,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -56,7 +56,7 @@ impl Printer {
 
     /// Queues a line for the process's output, without waiting until it is written.
     pub fn line(&self, line: &str) {
-        self.put(Text {
+        self.enqueue(Text {
             text: format!("{line}\n"),
             written: None,
         });
@@ -70,7 +70,7 @@ impl Printer {
     pub async fn tell(&self, text: String) -> io::Result<()> {
         let (written, outcome) = oneshot::channel();
         let written = Some(written);
-        self.put(Text { text, written });
+        self.enqueue(Text { text, written });
         match tokio::time::timeout(PATIENCE, outcome).await {
             Ok(Ok(outcome)) => outcome,
             // The queue was full, or the write didn't end in time: nobody reads.
@@ -78,7 +78,7 @@ impl Printer {
         }
     }
 
-    fn put(&self, text: Text) {
+    fn enqueue(&self, text: Text) {
         let full = self.queue.try_send(text).is_err();
         if full && !self.full.swap(full, Ordering::Relaxed) {
             warn!("nobody reads this process's output; what it would be told there is left out");
@@ -89,7 +89,7 @@ impl Printer {
 }
 
 fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
-    let mut told = false;
+    let mut has_warned = false;
     for Text { text, written } in texts {
         let outcome = out.write_all(text.as_bytes()).and_then(|()| out.flush());
         match written {
@@ -98,7 +98,7 @@ fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
             // The process works on without a reader of its output.
             None => {
                 if let Err(error) = outcome
-                    && !std::mem::replace(&mut told, true)
+                    && !std::mem::replace(&mut has_warned, true)
                 {
                     warn!(%error, "this process's output can't be written; not logged again");
                 }

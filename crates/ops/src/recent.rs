@@ -11,8 +11,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::Serialize;
 
+#[doc(hidden)]
+pub use RecentEvent as Kept;
+
 /// Maximum number of recent events that are kept of one Ingestor for the admin port's web page.
-const EACH: usize = 200;
+const MOST_PER_INGESTOR: usize = 200;
 
 /// Largest payload that is kept for the admin port's web page, in bytes. Larger events are kept without their
 /// payload.
@@ -49,7 +52,7 @@ pub enum Kind {
 
 /// A recent event that is kept for the admin port's web page.
 #[derive(Debug)]
-pub struct Kept {
+pub struct RecentEvent {
     pub record: Record,
     /// `namespace/name` of the Ingestor.
     pub ingestor: Arc<str>,
@@ -67,7 +70,7 @@ pub struct Kept {
 pub struct Entry {
     /// Number of the event among all recent ones. It rises with each event, also across restarts.
     pub id: u64,
-    pub kept: Arc<Kept>,
+    pub kept: Arc<RecentEvent>,
     /// The event's row on the web page, and whether the row can't change any more. `None` until somebody has looked
     /// at the page.
     pub row: Option<(Row, bool)>,
@@ -85,7 +88,7 @@ struct Memory {
     used: usize,
     last_id: u64,
     entries: BTreeMap<u64, Entry>,
-    shelves: HashMap<IngestorUid, Shelf>,
+    by_ingestor: HashMap<IngestorUid, IngestorEvents>,
     /// Current second as a Unix time, and the number of events that were copied in it for the admin port's web
     /// page. The number is limited, because copies cost senders time.
     second: (i64, u32),
@@ -93,7 +96,7 @@ struct Memory {
 
 /// The recent events of one Ingestor, oldest first.
 #[derive(Debug, Default)]
-struct Shelf {
+struct IngestorEvents {
     bytes: usize,
     ids: VecDeque<u64>,
     second: i64,
@@ -123,7 +126,7 @@ impl Recent {
     /// whether the copy has the payload.
     #[must_use]
     pub fn copy(&self, event: &Event) -> Option<(Event, bool)> {
-        if !self.is_on() || !self.memory.lock().has_time(event) {
+        if !self.is_on() || !self.memory.lock().within_copy_budget(event) {
             return None;
         }
         let has_payload = event.body.len() <= PAYLOAD;
@@ -141,7 +144,7 @@ impl Recent {
     }
 
     /// Stores a recent event for the web page, once it is durable in the journal.
-    pub fn keep(&self, kept: Kept) {
+    pub fn keep(&self, kept: RecentEvent) {
         self.memory.lock().keep(kept, self.bytes);
     }
 
@@ -168,10 +171,10 @@ impl Recent {
 }
 
 impl Memory {
-    fn has_time(&mut self, event: &Event) -> bool {
+    fn within_copy_budget(&mut self, event: &Event) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
-        let shelf = self.shelves.get(&event.ingestor);
-        let is_first = shelf.is_none_or(|shelf| shelf.second != second);
+        let events = self.by_ingestor.get(&event.ingestor);
+        let is_first = events.is_none_or(|events| events.second != second);
         if self.second.0 != second {
             self.second = (second, 0);
         }
@@ -179,21 +182,24 @@ impl Memory {
         is_first || self.second.1 <= PER_SECOND
     }
 
-    fn keep(&mut self, kept: Kept, bytes: usize) {
-        let (size, whose) = (kept.size(), kept.record.event.ingestor.clone());
+    fn keep(&mut self, kept: RecentEvent, bytes: usize) {
+        let (size, uid) = (kept.size(), kept.record.event.ingestor.clone());
         if size > bytes {
             return;
         }
         if self
-            .shelves
-            .get(&whose)
-            .is_some_and(|shelf| shelf.ids.len() >= EACH)
+            .by_ingestor
+            .get(&uid)
+            .is_some_and(|events| events.ids.len() >= MOST_PER_INGESTOR)
         {
-            self.drop_oldest(&whose);
+            self.drop_oldest(&uid);
         }
         // The Ingestor with the most bytes gives way, so that a busy one doesn't push out a quiet one.
         while self.used + size > bytes {
-            let largest = self.shelves.iter().max_by_key(|(_, shelf)| shelf.bytes);
+            let largest = self
+                .by_ingestor
+                .iter()
+                .max_by_key(|(_, events)| events.bytes);
             let Some(largest) = largest.map(|(uid, _)| uid.clone()) else {
                 return;
             };
@@ -201,10 +207,10 @@ impl Memory {
         }
         self.last_id += 1;
         self.used += size;
-        let shelf = self.shelves.entry(whose).or_default();
-        shelf.bytes += size;
-        shelf.ids.push_back(self.last_id);
-        shelf.second = kept.record.event.accepted_at.0.div_euclid(1_000);
+        let events = self.by_ingestor.entry(uid).or_default();
+        events.bytes += size;
+        events.ids.push_back(self.last_id);
+        events.second = kept.record.event.accepted_at.0.div_euclid(1_000);
         let entry = Entry {
             id: self.last_id,
             kept: Arc::new(kept),
@@ -213,22 +219,22 @@ impl Memory {
         self.entries.insert(self.last_id, entry);
     }
 
-    fn drop_oldest(&mut self, whose: &IngestorUid) {
-        let Some(shelf) = self.shelves.get_mut(whose) else {
+    fn drop_oldest(&mut self, uid: &IngestorUid) {
+        let Some(events) = self.by_ingestor.get_mut(uid) else {
             return;
         };
-        let oldest = shelf.ids.pop_front();
+        let oldest = events.ids.pop_front();
         if let Some(oldest) = oldest.and_then(|id| self.entries.remove(&id)) {
             self.used -= oldest.kept.size();
-            shelf.bytes -= oldest.kept.size();
+            events.bytes -= oldest.kept.size();
         }
-        if shelf.ids.is_empty() {
-            self.shelves.remove(whose);
+        if events.ids.is_empty() {
+            self.by_ingestor.remove(uid);
         }
     }
 }
 
-impl Kept {
+impl RecentEvent {
     /// Returns how many bytes of memory the event takes. 512 of them are for its identifiers and for its row on the
     /// web page.
     fn size(&self) -> usize {

@@ -49,8 +49,8 @@ impl Samples {
         Some(Summary {
             count: sorted.len(),
             min: *sorted.first()?,
-            p50: ranked(&sorted, 50)?,
-            p99: ranked(&sorted, 99)?,
+            p50: percentile(&sorted, 50)?,
+            p99: percentile(&sorted, 99)?,
             max: *sorted.last()?,
         })
     }
@@ -71,7 +71,7 @@ impl Extend<f64> for Samples {
 }
 
 /// Returns the smallest value that at least `percent` of all values don't exceed.
-fn ranked(sorted: &[f64], percent: usize) -> Option<f64> {
+fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
     let rank = (sorted.len() * percent).div_ceil(100).max(1);
     sorted.get(rank - 1).copied()
 }

@@ -137,7 +137,7 @@ impl Signals {
     }
 
     /// Waits until the user has pressed Ctrl-C twice. If a Ctrl-C has begun the stop, it counts as the first.
-    async fn insistent(&mut self) {
+    async fn second_interrupt(&mut self) {
         while self.interrupts < 2 {
             self.next().await;
         }
@@ -180,7 +180,7 @@ impl Draining {
             // A drain that has ended has ended, whatever comes at the same moment.
             biased;
             done = drain => Ok(done),
-            () = self.signals.insistent() => Err(Aborted::Signal),
+            () = self.signals.second_interrupt() => Err(Aborted::Signal),
             () = tokio::time::sleep(grace) => Err(Aborted::GraceOver(grace)),
         };
         if let Err(aborted) = &outcome {

@@ -10,7 +10,7 @@ use base::{
 use bytes::Bytes;
 use decide::pipeline::Compiled;
 use journal::{End, LetterSummary, Tally, facts::RefusedRequests};
-use ops::recent::{Kept, Kind, Recent};
+use ops::recent::{Kind, Recent, RecentEvent};
 use serde_json::json;
 
 use crate::{
@@ -48,7 +48,7 @@ fn id(position: u64) -> RecordId {
 fn keep(recent: &Recent, position: u64, event: &Event) {
     let (event, has_payload) = recent.copy(event).unwrap();
     let id = id(position);
-    recent.keep(Kept {
+    recent.keep(RecentEvent {
         ingestor: (&*event.ingestor.0).into(),
         record: Record { id, event },
         client: None,

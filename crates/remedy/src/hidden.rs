@@ -29,11 +29,11 @@ const OPEN: [&str; 16] = [
 
 /// Returns the changes as people see them: with numbers and booleans, and with texts only where no secret can be.
 #[must_use]
-pub fn shown(changes: &[Change]) -> Vec<Change> {
+pub fn redact(changes: &[Change]) -> Vec<Change> {
     let changes = changes.iter().map(|change| {
         let show = |text: &Option<String>| {
             let value = serde_json::from_str(text.as_ref()?).unwrap_or_default();
-            Some(value_at(&change.path, &value))
+            Some(redact_at(&change.path, &value))
         };
         let (mut before, mut after) = (show(&change.before), show(&change.after));
         // An earlier release that undoes the change must take neither value for the real one.
@@ -58,7 +58,7 @@ fn is_hidden(text: Option<&String>) -> bool {
 }
 
 /// Returns the value at a JSON pointer as people see it.
-fn value_at(path: &str, value: &Value) -> String {
+fn redact_at(path: &str, value: &Value) -> String {
     let is_data = !["/spec", "/metadata"]
         .iter()
         .any(|part| path.starts_with(part));
@@ -67,21 +67,24 @@ fn value_at(path: &str, value: &Value) -> String {
     }
     let mut names = path.rsplit('/');
     let name = names.next().unwrap_or_default();
-    show(value, (names.next().unwrap_or_default(), name))
+    redact_value(value, (names.next().unwrap_or_default(), name))
 }
 
 /// Returns a value as people see it, given the names of the field that has it and of the one around that.
-fn show(value: &Value, (around, name): (&str, &str)) -> String {
+fn redact_value(value: &Value, (around, name): (&str, &str)) -> String {
     match value {
         Value::String(_) if around != "labels" && !OPEN.contains(&name) => HIDDEN.to_owned(),
         Value::Array(items) => {
-            let items: Vec<String> = items.iter().map(|it| show(it, (around, name))).collect();
+            let items: Vec<String> = items
+                .iter()
+                .map(|it| redact_value(it, (around, name)))
+                .collect();
             format!("[{}]", items.join(","))
         }
         Value::Object(fields) => {
             let fields = fields.iter();
-            let fields =
-                fields.map(|(field, it)| format!("{}:{}", json!(field), show(it, (name, field))));
+            let fields = fields
+                .map(|(field, it)| format!("{}:{}", json!(field), redact_value(it, (name, field))));
             format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
         }
         plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => {
@@ -94,14 +97,14 @@ fn show(value: &Value, (around, name): (&str, &str)) -> String {
 /// status has all values.
 #[must_use]
 pub fn annotation(uid: &str, changes: &[Change]) -> Option<String> {
-    let is_shown = shown(changes) == changes;
+    let is_shown = redact(changes) == changes;
     (!is_shown).then(|| json!({ uid: changes }).to_string())
 }
 
 /// Returns the changes of the remediation `uid` with their real values, given those in its status; `None` if they
 /// are lost, because the changed object has no annotation of this remediation.
 #[must_use]
-pub fn real(uid: &str, stored: Vec<Change>, object: &Value) -> Option<Vec<Change>> {
+pub fn restore(uid: &str, stored: Vec<Change>, object: &Value) -> Option<Vec<Change>> {
     let hides = |one: &Change| is_hidden(one.before.as_ref()) || is_hidden(one.after.as_ref());
     if !stored.iter().any(hides) {
         return Some(stored);
@@ -126,8 +129,8 @@ mod tests {
         }
     }
 
-    fn told(path: &str, before: Value, after: Value) -> String {
-        let shown = shown(&[change(path, before, after)]);
+    fn displayed(path: &str, before: Value, after: Value) -> String {
+        let shown = redact(&[change(path, before, after)]);
         shown[0].to_string()
     }
 
@@ -171,7 +174,10 @@ mod tests {
                 r#"[{"args":[…,…],"image":"a:1","name":"db"}] → [{"args":[…,…],"image":"a:2","name":"db"}]"#,
             ),
         ] {
-            assert_eq!(told(path, before, after), format!("{path}: {expected}"));
+            assert_eq!(
+                displayed(path, before, after),
+                format!("{path}: {expected}")
+            );
         }
     }
 
@@ -179,14 +185,14 @@ mod tests {
     fn an_undo_finds_the_real_values_in_the_object() {
         let open = vec![change("/spec/replicas", json!(3), json!(5))];
         assert_eq!(annotation("u", &open), None);
-        assert_eq!(real("u", open.clone(), &json!({})), Some(open));
+        assert_eq!(restore("u", open.clone(), &json!({})), Some(open));
         let secret = vec![change("/data/a", json!("hunter2"), json!("b"))];
         let kept = annotation("u", &secret).unwrap();
         let object = json!({ "metadata": { "annotations": { FORMER_VALUES: kept } } });
-        assert_eq!(real("u", shown(&secret), &object), Some(secret.clone()));
-        assert_eq!(real("other", shown(&secret), &object), None);
-        assert_eq!(real("u", shown(&secret), &json!({})), None);
+        assert_eq!(restore("u", redact(&secret), &object), Some(secret.clone()));
+        assert_eq!(restore("other", redact(&secret), &object), None);
+        assert_eq!(restore("u", redact(&secret), &json!({})), None);
         // Statuses of earlier releases have the real values themselves.
-        assert_eq!(real("u", secret.clone(), &json!({})), Some(secret));
+        assert_eq!(restore("u", secret.clone(), &json!({})), Some(secret));
     }
 }

@@ -9,7 +9,7 @@ use crate::Refusal;
 
 /// Shortest time for which a finished Job is kept, in seconds. While it exists, no other core can start it again for
 /// an Observation that is still young enough.
-const KEPT: u64 = 24 * 3_600;
+const KEEP_FOR: u64 = 24 * 3_600;
 
 /// Command lines of a container, in which the kubelet replaces `$(NAME)`.
 const COMMANDS: [&str; 7] = [
@@ -44,7 +44,7 @@ pub fn job(
     let kept = spec.get("ttlSecondsAfterFinished").and_then(Value::as_u64);
     spec.insert(
         "ttlSecondsAfterFinished".to_owned(),
-        kept.unwrap_or_default().max(KEPT).into(),
+        kept.unwrap_or_default().max(KEEP_FOR).into(),
     );
     let pod = spec.get_mut("template").and_then(|it| it.get_mut("spec"));
     let pod = pod.and_then(Value::as_object_mut).into_iter();
@@ -52,7 +52,7 @@ pub fn job(
     let lists =
         lists.filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));
     for container in lists.filter_map(|(_, list)| list.as_array_mut()).flatten() {
-        if let Some(variable) = in_script(container, variables) {
+        if let Some(variable) = variable_in_script(container, variables) {
             let name = container.get("name").and_then(Value::as_str);
             let name = name.unwrap_or_default();
             let why = format!(
@@ -60,7 +60,7 @@ pub fn job(
             );
             return Err(Refusal::new("EnvInCommand", why));
         }
-        set(container, variables);
+        add_variables(container, variables);
     }
     Ok(json!({
         "apiVersion": "batch/v1", "kind": "Job",
@@ -78,7 +78,10 @@ pub fn completions(job: &Value) -> u64 {
 
 /// Returns the first variable that stands in a script of a container's command lines: in a part with white space, or in
 /// one that follows a flag such as `-c`.
-fn in_script<'v>(container: &Value, variables: &'v BTreeMap<String, String>) -> Option<&'v str> {
+fn variable_in_script<'v>(
+    container: &Value,
+    variables: &'v BTreeMap<String, String>,
+) -> Option<&'v str> {
     let parts = COMMANDS.iter();
     let parts = parts.filter_map(|path| container.pointer(path)?.as_array());
     let mut before = "";
@@ -97,7 +100,7 @@ fn in_script<'v>(container: &Value, variables: &'v BTreeMap<String, String>) -> 
 
 /// Adds the variables to a container. They replace those of the same name, and come last, so that no variable of the
 /// template takes them up.
-fn set(container: &mut Value, variables: &BTreeMap<String, String>) {
+fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
     let Some(container) = container.as_object_mut() else {
         return;
     };
@@ -182,7 +185,7 @@ mod tests {
             job["spec"]["template"]["spec"]["containers"][0]["env"],
             expected
         );
-        assert_eq!(job["spec"]["ttlSecondsAfterFinished"], KEPT);
+        assert_eq!(job["spec"]["ttlSecondsAfterFinished"], KEEP_FOR);
         let labels = json!({ "team": "a", "zen.io/rule": "scan" });
         assert_eq!(job["metadata"]["labels"], labels);
         assert_eq!(

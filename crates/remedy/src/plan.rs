@@ -56,14 +56,14 @@ pub fn read(text: &str) -> Result<Value, Refusal> {
     };
     match fields.get("metadata") {
         None => {}
-        Some(Value::Object(meta)) => metadata(meta).map_err(bad)?,
+        Some(Value::Object(meta)) => check_metadata(meta).map_err(bad)?,
         Some(_) => return Err(bad("must have an object as metadata".to_owned())),
     }
     Ok(patch)
 }
 
 /// Checks the `metadata` of a remediation's patch. The error says what is wrong.
-fn metadata(meta: &Map<String, Value>) -> Result<(), String> {
+fn check_metadata(meta: &Map<String, Value>) -> Result<(), String> {
     for (field, values) in meta {
         if !["annotations", "labels"].contains(&field.as_str()) {
             return Err(format!(
@@ -91,7 +91,7 @@ fn metadata(meta: &Map<String, Value>) -> Result<(), String> {
 ///
 /// # Errors
 /// The workload is paused, or replaces only Pods that somebody deletes.
-pub fn restarts(object: &Value, title: &str) -> Result<(), Refusal> {
+pub fn check_restartable(object: &Value, title: &str) -> Result<(), Refusal> {
     if object.pointer("/spec/paused") == Some(&true.into()) {
         let why = format!("{title} is paused: resume it first");
         return Err(Refusal::new("Paused", why));
@@ -109,7 +109,7 @@ pub fn restarts(object: &Value, title: &str) -> Result<(), Refusal> {
 /// The changes are too many or too large for a status, or the patch has too many levels of nested fields.
 pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<Change>, Refusal> {
     let mut paths = Vec::new();
-    if !leaves(patch, Some(before), "", DEPTH, &mut paths) {
+    if !collect_changed_paths(patch, Some(before), "", DEPTH, &mut paths) {
         let why = format!("spec.action.patch sets fields deeper than {DEPTH} levels");
         return Err(Refusal::new("PlanTooLarge", why));
     }
@@ -136,9 +136,9 @@ pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<Chang
 }
 
 /// Gathers JSON pointers to the values that a patch sets. Returns false if the patch is too deep.
-fn leaves(
+fn collect_changed_paths(
     patch: &Value,
-    there: Option<&Value>,
+    current: Option<&Value>,
     path: &str,
     depth: usize,
     found: &mut Vec<String>,
@@ -146,7 +146,7 @@ fn leaves(
     let fields = patch.as_object().into_iter().flatten();
     for (name, value) in fields {
         let path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
-        let below = there.and_then(|there| there.get(name));
+        let below = current.and_then(|current| current.get(name));
         // An undo removes an added object as a whole, since the API server often refuses its empty remains.
         // Annotations and labels may be added by others as well.
         let is_new = below.is_none() && !path.contains("/metadata");
@@ -155,7 +155,7 @@ fn leaves(
             && !is_new;
         if !goes_on {
             found.push(path);
-        } else if depth == 0 || !leaves(value, below, &path, depth - 1, found) {
+        } else if depth == 0 || !collect_changed_paths(value, below, &path, depth - 1, found) {
             return false;
         }
     }
@@ -177,7 +177,7 @@ pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[Change])
 
 /// Returns a remediation's change in one line, such as `restart`, given the changes as people see them.
 #[must_use]
-pub fn short(action: &Action, changes: &[Change]) -> String {
+pub fn summarize(action: &Action, changes: &[Change]) -> String {
     if action.delete.is_some() {
         return "delete".to_owned();
     }
@@ -199,10 +199,10 @@ pub fn short(action: &Action, changes: &[Change]) -> String {
 /// Returns `patch` with two additions: the API server refuses it if `object` has changed since it was read, and it
 /// writes `mark` into an annotation of the object.
 #[must_use]
-pub fn marked(mut patch: Value, object: &Value, mark: &str) -> Value {
+pub fn with_precondition_and_mark(mut patch: Value, object: &Value, mark: &str) -> Value {
     for name in ["uid", "resourceVersion"] {
         let value = object.pointer(&format!("/metadata/{name}"));
-        set(
+        set_at_pointer(
             &mut patch,
             &format!("/metadata/{name}"),
             value.cloned().unwrap_or_default(),
@@ -215,7 +215,7 @@ pub fn marked(mut patch: Value, object: &Value, mark: &str) -> Value {
 /// Adds an annotation to a merge patch.
 pub fn annotate(patch: &mut Value, name: &str, text: String) {
     let path = format!("/metadata/annotations/{}", name.replace('/', "~1"));
-    set(patch, &path, text.into());
+    set_at_pointer(patch, &path, text.into());
 }
 
 /// Returns the mark, a text in an annotation, that a remediation has left in the object that it changed.
@@ -228,7 +228,7 @@ pub fn mark(object: &Value) -> Option<&str> {
 /// Returns whether a remediation has made its change, as its target shows. `object` is `None` if the target is
 /// gone, or another object has its name.
 #[must_use]
-pub fn is_made(remediation: &ZenAgentRemediation, object: Option<&Value>) -> bool {
+pub fn is_applied(remediation: &ZenAgentRemediation, object: Option<&Value>) -> bool {
     let is_deletion = remediation.spec.action.delete.is_some();
     match object {
         None => is_deletion,
@@ -239,7 +239,7 @@ pub fn is_made(remediation: &ZenAgentRemediation, object: Option<&Value>) -> boo
 
 /// How to undo the changes of a remediation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Back {
+pub struct UndoPlan {
     /// Merge patch that restores the former values, except where somebody has changed them again since.
     pub patch: Value,
     /// JSON pointers to the values that somebody else has changed since the remediation. Undoing the remediation
@@ -249,8 +249,8 @@ pub struct Back {
 
 /// Returns how to undo the changes of a remediation in `object`, given its current values.
 #[must_use]
-pub fn back(changes: &[Change], object: &Value) -> Back {
-    let mut way = Back {
+pub fn plan_undo(changes: &[Change], object: &Value) -> UndoPlan {
+    let mut undo = UndoPlan {
         patch: json!({}),
         others: Vec::new(),
     };
@@ -263,27 +263,27 @@ pub fn back(changes: &[Change], object: &Value) -> Back {
         let now = object.pointer(&change.path);
         if now == after.as_ref() {
             let before = before.unwrap_or_default();
-            set(&mut way.patch, &change.path, replacing(before, now));
+            set_at_pointer(&mut undo.patch, &change.path, replacing_patch(before, now));
         } else if now != before.as_ref() {
-            way.others.push(change.path.clone());
+            undo.others.push(change.path.clone());
         }
     }
-    way
+    undo
 }
 
-/// Returns a merge patch that puts `value` in place of `there`: a merge leaves the fields that only `there` has.
-fn replacing(mut value: Value, there: Option<&Value>) -> Value {
-    if let (Some(fields), Some(Value::Object(there))) = (value.as_object_mut(), there) {
-        for (name, there) in there {
+/// Returns a merge patch that puts `value` in place of `current`: a merge leaves the fields that only `current` has.
+fn replacing_patch(mut value: Value, current: Option<&Value>) -> Value {
+    if let (Some(fields), Some(Value::Object(current))) = (value.as_object_mut(), current) {
+        for (name, current) in current {
             let field = fields.get_mut(name).map(Value::take).unwrap_or_default();
-            fields.insert(name.clone(), replacing(field, Some(there)));
+            fields.insert(name.clone(), replacing_patch(field, Some(current)));
         }
     }
     value
 }
 
 /// Sets a value at a JSON pointer in `object`, and creates the objects around the value that are missing.
-fn set(object: &mut Value, path: &str, value: Value) {
+fn set_at_pointer(object: &mut Value, path: &str, value: Value) {
     let mut place = object;
     for name in path.split('/').skip(1) {
         if !place.is_object() {
@@ -347,14 +347,14 @@ mod tests {
                 "/spec/strategy: \"old\" → {\"type\":\"new\"}",
             ]
         );
-        let way = back(&found, &after);
-        assert_eq!(way.others, Vec::<String>::new());
-        assert_eq!(patched(&after, &way.patch), before);
+        let undo = plan_undo(&found, &after);
+        assert_eq!(undo.others, Vec::<String>::new());
+        assert_eq!(patched(&after, &undo.patch), before);
         // Somebody else has scaled it meanwhile: that stays.
         let scaled = patched(&after, &json!({ "spec": { "replicas": 8 } }));
-        let way = back(&found, &scaled);
-        assert_eq!(way.others, ["/spec/replicas"]);
-        assert_eq!(patched(&scaled, &way.patch)["spec"]["replicas"], 8);
+        let undo = plan_undo(&found, &scaled);
+        assert_eq!(undo.others, ["/spec/replicas"]);
+        assert_eq!(patched(&scaled, &undo.patch)["spec"]["replicas"], 8);
         // The server may have filled in fields that the former value lacks.
         let change = Change {
             path: "/spec".to_owned(),
@@ -362,13 +362,13 @@ mod tests {
             after: Some(json!({ "type": "RollingUpdate", "more": {} }).to_string()),
         };
         let now = json!({ "spec": { "type": "RollingUpdate", "more": {} } });
-        let way = back(&[change], &now);
+        let undo = plan_undo(&[change], &now);
         assert_eq!(
-            patched(&now, &way.patch),
+            patched(&now, &undo.patch),
             json!({ "spec": { "type": "Recreate" } })
         );
         // Taken back twice, nothing more changes.
-        assert_eq!(back(&found, &before).patch, json!({}));
+        assert_eq!(plan_undo(&found, &before).patch, json!({}));
     }
 
     #[test]
@@ -436,8 +436,9 @@ mod tests {
 
     #[test]
     fn a_workload_whose_pods_would_stay_is_not_restarted() {
-        let reason =
-            |spec: Value| restarts(&json!({ "spec": spec }), "web").map_err(|it| it.reason);
+        let reason = |spec: Value| {
+            check_restartable(&json!({ "spec": spec }), "web").map_err(|it| it.reason)
+        };
         assert_eq!(reason(json!({ "paused": true })), Err("Paused"));
         let by_hand = json!({ "updateStrategy": { "type": "OnDelete" } });
         assert_eq!(reason(by_hand), Err("OnDelete"));
@@ -448,18 +449,18 @@ mod tests {
     fn the_target_shows_whether_the_change_is_made() {
         let mut restart = remediation(json!({ "restart": {} }));
         restart.metadata.uid = Some("r".to_owned());
-        let restarted = patched(&web(), &marked(json!({}), &web(), "r"));
-        assert!(is_made(&restart, Some(&restarted)));
-        assert!(!is_made(&restart, Some(&web())) && !is_made(&restart, None));
+        let restarted = patched(&web(), &with_precondition_and_mark(json!({}), &web(), "r"));
+        assert!(is_applied(&restart, Some(&restarted)));
+        assert!(!is_applied(&restart, Some(&web())) && !is_applied(&restart, None));
         let delete = remediation(json!({ "delete": {} }));
         let terminating = json!({ "metadata": { "deletionTimestamp": "2026-01-01T00:00:00Z" } });
-        assert!(is_made(&delete, None) && is_made(&delete, Some(&terminating)));
-        assert!(!is_made(&delete, Some(&web())));
+        assert!(is_applied(&delete, None) && is_applied(&delete, Some(&terminating)));
+        assert!(!is_applied(&delete, Some(&web())));
     }
 
     #[test]
     fn a_marked_patch_names_the_version_that_was_read() {
-        let patch = marked(json!({ "spec": { "replicas": 5 } }), &web(), "m");
+        let patch = with_precondition_and_mark(json!({ "spec": { "replicas": 5 } }), &web(), "m");
         let expected = json!({
             "metadata": { "uid": "u", "resourceVersion": "7", "annotations": { REMEDIATION: "m" } },
             "spec": { "replicas": 5 },

@@ -222,7 +222,7 @@ fn made_by(rule: &RemediationRule) -> MadeBy {
 }
 
 /// Returns the remediations in `all` that the rule with this UID has created.
-fn of_rule<'a>(
+fn made_by_rule<'a>(
     uid: Option<&String>,
     all: impl Iterator<Item = &'a ZenAgentRemediation>,
 ) -> impl Iterator<Item = &'a ZenAgentRemediation> {
@@ -238,7 +238,7 @@ pub fn has_room<'a>(
     now: Millis,
 ) -> bool {
     let mut unfinished = 0;
-    for one in of_rule(rule.metadata.uid.as_ref(), all) {
+    for one in made_by_rule(rule.metadata.uid.as_ref(), all) {
         let status = one.status.as_ref();
         let phase = status.and_then(|status| status.phase);
         let is_open = matches!(phase, None | Some(Phase::Proposed | Phase::Running));
@@ -259,7 +259,7 @@ pub fn has_room<'a>(
 ///
 /// # Errors
 /// A person has to approve the remediation. The error has the reason in one word, and a message.
-pub fn begins_alone<'a>(
+pub fn check_automatic_approval<'a>(
     one: &ZenAgentRemediation,
     rule: Option<&RemediationRule>,
     all: impl Iterator<Item = &'a ZenAgentRemediation> + Clone,
@@ -275,7 +275,7 @@ pub fn begins_alone<'a>(
     };
     let rule = rule.map_err(|why| ("ApprovalRequired", why.to_owned()))?;
     let begun = |within: Duration, is_it: &dyn Fn(&ZenAgentRemediation) -> bool| {
-        let ours = of_rule(rule.metadata.uid.as_ref(), all.clone());
+        let ours = made_by_rule(rule.metadata.uid.as_ref(), all.clone());
         let begun = ours.filter(|one| {
             let status = one.status.as_ref().filter(|it| it.approved_by.is_none());
             let began = time(status.and_then(|status| status.began_at.as_ref()));
@@ -443,7 +443,7 @@ mod tests {
         });
         let one = made(&rule, "web", json!({ "phase": "Proposed" }));
         let begins = |rule: Option<&RemediationRule>, all: &[ZenAgentRemediation]| {
-            begins_alone(&one, rule, all.iter(), NOW).map_err(|(reason, _)| reason)
+            check_automatic_approval(&one, rule, all.iter(), NOW).map_err(|(reason, _)| reason)
         };
         assert_eq!(begins(Some(&rule), &[]), Ok(()));
         let mut changed = rule.clone();
@@ -455,7 +455,7 @@ mod tests {
             (Some(&changed), "has changed"),
             (Some(&careful), "requires an approval"),
         ] {
-            let (reason, why) = begins_alone(&one, rule, [].iter(), NOW).unwrap_err();
+            let (reason, why) = check_automatic_approval(&one, rule, [].iter(), NOW).unwrap_err();
             assert!(
                 reason == "ApprovalRequired" && why.contains(expected),
                 "{why}"

@@ -18,7 +18,7 @@ const EXPIRES: Duration = Duration::from_hours(24);
 const BEGINS: Duration = Duration::from_hours(48);
 
 /// How long a remediation is kept after its end.
-const KEPT: Duration = Duration::from_hours(7 * 24);
+const KEEP_FOR: Duration = Duration::from_hours(7 * 24);
 
 /// Next step of a remediation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         }
         (Some(Phase::Running), _) => Step::Verify,
         (Some(Phase::Succeeded | Phase::Failed), Some(Decision::Undo)) => Step::Undo,
-        (Some(_), _) => by(status.ended_at.as_ref(), KEPT, Step::Remove),
+        (Some(_), _) => by(status.ended_at.as_ref(), KEEP_FOR, Step::Remove),
     }
 }
 

@@ -58,7 +58,7 @@ impl Logs {
     }
 
     /// Returns path and query of the request for a container's log. Each line of the answer begins with its time.
-    fn of(&self, log: &Log) -> String {
+    fn stream_uri(&self, log: &Log) -> String {
         let mut uri = self.uri(&log.pod, &log.container.name) + "&timestamps=true";
         if let Ok(since) = Timestamp::from_second(log.since) {
             uri += "&sinceTime=";
@@ -92,7 +92,7 @@ impl Logs {
     /// # Errors
     /// The log has no line yet, the user may not read it, or the API server gives no usable answer.
     pub async fn open(self, log: Log) -> Result<Lines<Body>, Unread> {
-        let answer = tokio::time::timeout(QUIET, self.begin(self.of(&log))).await;
+        let answer = tokio::time::timeout(QUIET, self.begin(self.stream_uri(&log))).await;
         let answer = answer.map_err(|_elapsed| Unread::Quiet)??;
         let lines = Lines::new(answer.into_body()).cut_at(LINE);
         // One that is followed may break off in the midst of a line without a sign of it, and is read again.
@@ -134,12 +134,15 @@ mod tests {
         };
         let expected = "/api/v1/namespaces/team/pods/web-0/log?container=a&timestamps=true\
                         &sinceTime=2026-01-01T00%3A00%3A00Z";
-        assert_eq!(logs.of(&log), format!("{expected}&follow=true"));
+        assert_eq!(logs.stream_uri(&log), format!("{expected}&follow=true"));
         let before = Log {
             previous: true,
             follow: false,
             ..log
         };
-        assert_eq!(logs.of(&before), format!("{expected}&previous=true"));
+        assert_eq!(
+            logs.stream_uri(&before),
+            format!("{expected}&previous=true")
+        );
     }
 }

@@ -59,7 +59,7 @@ impl std::fmt::Debug for Objects {
 
 impl Which {
     /// Returns the API path of the group and version.
-    fn served(&self) -> String {
+    fn group_version_path(&self) -> String {
         if self.group.is_empty() {
             format!("/api/{}", self.version)
         } else {
@@ -68,7 +68,7 @@ impl Which {
     }
 
     fn path(&self) -> String {
-        let (served, resource) = (self.served(), &self.resource);
+        let (served, resource) = (self.group_version_path(), &self.resource);
         match &self.namespace {
             Some(namespace) => format!("{served}/namespaces/{namespace}/{resource}"),
             None => format!("{served}/{resource}"),
@@ -90,7 +90,7 @@ impl Which {
                 add("limit", "1");
                 return uri;
             }
-            Ask::Find => return self.served(),
+            Ask::Find => return self.group_version_path(),
             Ask::Page { limit, token } => {
                 add("limit", &limit.to_string());
                 if let Some(token) = token {
@@ -184,10 +184,10 @@ impl Objects {
             Ok((Response::from_parts(head, Body::empty()), body))
         });
         let answer = answer.await.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
-        let (response, body) = answer.map_err(|cause| lost(&cause))?;
+        let (response, body) = answer.map_err(|cause| to_lost(&cause))?;
         let body = body.ok_or(Failure::TooLong)?;
         if !response.status().is_success() {
-            return refused(ask, response.status(), response.headers(), &body);
+            return interpret_error(ask, response.status(), response.headers(), &body);
         }
         let garbled = |error: object::Unreadable| Failure::Refused(error.to_string());
         Ok(match ask {
@@ -197,12 +197,12 @@ impl Objects {
                 Answer::ListedBefore(object::page(&body).map_err(garbled)?, body.len())
             }
             Ask::Watch(_) => Answer::Watches(Lines::new(response.into_body())),
-            Ask::Find => Answer::Found(found(&body, &self.which.resource)),
+            Ask::Find => Answer::Found(find_resource(&body, &self.which.resource)),
         })
     }
 }
 
-fn lost(cause: &Cause) -> Failure {
+fn to_lost(cause: &Cause) -> Failure {
     Failure::Lost {
         message: cause.to_string(),
         wait: cause.retry_after(),
@@ -211,7 +211,7 @@ fn lost(cause: &Cause) -> Failure {
 
 /// Returns what an API server's error status means for the request `ask`. Some are useful answers, such as 404 to
 /// the question whether a kind exists.
-fn refused(
+fn interpret_error(
     ask: &Ask,
     status: StatusCode,
     headers: &HeaderMap,
@@ -238,11 +238,11 @@ fn refused(
         },
         403..=405 if *ask != Ask::Find => Failure::Denied { missing: verb },
         400 | 406 | 422 => Failure::Refused(cause.to_string()),
-        _ => lost(&cause),
+        _ => to_lost(&cause),
     })
 }
 
-fn found(body: &[u8], resource: &str) -> Found {
+fn find_resource(body: &[u8], resource: &str) -> Found {
     let served: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
     let found = served.resources.iter().find(|one| one.name == *resource);
     let Some(found) = found else {
@@ -323,9 +323,9 @@ mod tests {
 
     #[test]
     fn what_error_answers_mean() {
-        let of = |ask: &Ask, code: u16, body: &str| {
+        let interpret = |ask: &Ask, code: u16, body: &str| {
             let status = StatusCode::from_u16(code).unwrap();
-            refused(ask, status, &HeaderMap::new(), body.as_bytes())
+            interpret_error(ask, status, &HeaderMap::new(), body.as_bytes())
         };
         let token = r#"{"metadata":{"continue":"next"},"code":410}"#;
         let forgotten = |text: Option<&str>| Failure::Forgotten {
@@ -335,17 +335,35 @@ mod tests {
             limit: 1,
             token: None,
         };
-        assert_eq!(of(&page, 410, token).unwrap_err(), forgotten(Some("next")));
-        assert_eq!(of(&page, 410, "{}").unwrap_err(), forgotten(None));
+        assert_eq!(
+            interpret(&page, 410, token).unwrap_err(),
+            forgotten(Some("next"))
+        );
+        assert_eq!(interpret(&page, 410, "{}").unwrap_err(), forgotten(None));
         let denied = |missing| Failure::Denied { missing };
-        assert_eq!(of(&Ask::Watch(1), 403, "{}").unwrap_err(), denied("watch"));
-        assert_eq!(of(&Ask::Look, 404, "{}").unwrap_err(), denied("list"));
+        assert_eq!(
+            interpret(&Ask::Watch(1), 403, "{}").unwrap_err(),
+            denied("watch")
+        );
+        assert_eq!(
+            interpret(&Ask::Look, 404, "{}").unwrap_err(),
+            denied("list")
+        );
         let own = r#"{"message":"User \"core\" cannot impersonate resource \"serviceaccounts\""}"#;
-        assert_eq!(of(&Ask::Look, 403, own).unwrap_err(), denied("impersonate"));
-        assert!(matches!(of(&page, 400, "{}"), Err(Failure::Refused(_))));
-        assert!(matches!(of(&page, 503, "{}"), Err(Failure::Lost { .. })));
+        assert_eq!(
+            interpret(&Ask::Look, 403, own).unwrap_err(),
+            denied("impersonate")
+        );
         assert!(matches!(
-            of(&Ask::Find, 404, "{}"),
+            interpret(&page, 400, "{}"),
+            Err(Failure::Refused(_))
+        ));
+        assert!(matches!(
+            interpret(&page, 503, "{}"),
+            Err(Failure::Lost { .. })
+        ));
+        assert!(matches!(
+            interpret(&Ask::Find, 404, "{}"),
             Ok(Answer::Found(Found::Nothing))
         ));
     }
@@ -357,10 +375,10 @@ mod tests {
             {"name":"nodes","namespaced":false,"verbs":["list","watch"]},
             {"name":"bindings","namespaced":true,"verbs":["create"]}]}"#;
         let kind = |namespaced| Found::Kind { namespaced };
-        assert_eq!(found(body, "pods"), kind(true));
-        assert_eq!(found(body, "nodes"), kind(false));
-        assert_eq!(found(body, "bindings"), Found::Unwatchable);
-        assert_eq!(found(body, "pod"), Found::Nothing);
-        assert_eq!(found(b"nonsense", "pods"), Found::Nothing);
+        assert_eq!(find_resource(body, "pods"), kind(true));
+        assert_eq!(find_resource(body, "nodes"), kind(false));
+        assert_eq!(find_resource(body, "bindings"), Found::Unwatchable);
+        assert_eq!(find_resource(body, "pod"), Found::Nothing);
+        assert_eq!(find_resource(b"nonsense", "pods"), Found::Nothing);
     }
 }

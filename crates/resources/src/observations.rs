@@ -124,8 +124,8 @@ impl Observations {
         name: &str,
         body: Bytes,
     ) -> Result<Stored, Failure> {
-        let uri = collection(namespace);
-        let call = write(Verb::Create, namespace, name, uri, body);
+        let uri = create_uri(namespace);
+        let call = call_with_body(Verb::Create, namespace, name, uri, body);
         call::send_for(&self.client, call).await
     }
 
@@ -134,8 +134,8 @@ impl Observations {
     /// # Errors
     /// The API server would refuse the Observation, or gives no usable answer.
     pub async fn dry_run(&self, namespace: &str, name: &str, body: Bytes) -> Result<(), Failure> {
-        let uri = collection(namespace) + "&dryRun=All";
-        let call = write(Verb::DryRun, namespace, name, uri, body);
+        let uri = create_uri(namespace) + "&dryRun=All";
+        let call = call_with_body(Verb::DryRun, namespace, name, uri, body);
         call::send(&self.client, call).await.map(drop)
     }
 
@@ -144,7 +144,7 @@ impl Observations {
     /// # Errors
     /// The Observation doesn't exist (404), or the API server gives no usable answer.
     pub async fn get(&self, namespace: &str, name: &str) -> Result<Observation, Failure> {
-        call::send_for(&self.client, read(namespace, name)).await
+        call::send_for(&self.client, get_call(namespace, name)).await
     }
 
     /// Reads one Observation as [`Self::get`] does, but only the part that tells who made it.
@@ -152,7 +152,7 @@ impl Observations {
     /// # Errors
     /// The Observation can't be read, as in [`Self::get`].
     pub async fn look(&self, namespace: &str, name: &str) -> Result<Stored, Failure> {
-        call::send_for(&self.client, read(namespace, name)).await
+        call::send_for(&self.client, get_call(namespace, name)).await
     }
 
     /// Replaces the Observation if it still has the `resourceVersion` that `body` names.
@@ -162,8 +162,8 @@ impl Observations {
     /// gives no usable answer.
     pub async fn update(&self, namespace: &str, name: &str, body: Bytes) -> Result<(), Failure> {
         let query = format!("?fieldManager={FIELD_MANAGER}&fieldValidation=Strict");
-        let uri = one(namespace, name) + &query;
-        let call = write(Verb::Update, namespace, name, uri, body);
+        let uri = object_path(namespace, name) + &query;
+        let call = call_with_body(Verb::Update, namespace, name, uri, body);
         let stored: Result<Stored, Failure> = call::send_for(&self.client, call).await;
         stored.map(drop)
     }
@@ -177,7 +177,13 @@ impl Observations {
             "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": { "uid": uid },
         });
         let body = Bytes::from(options.to_string());
-        let call = write(Verb::Delete, namespace, name, one(namespace, name), body);
+        let call = call_with_body(
+            Verb::Delete,
+            namespace,
+            name,
+            object_path(namespace, name),
+            body,
+        );
         call::send(&self.client, call).await.map(drop)
     }
 
@@ -271,26 +277,30 @@ pub fn time(at: Millis) -> MetaTime {
     MetaTime(Timestamp::from_millisecond(at.0).unwrap_or(Timestamp::UNIX_EPOCH))
 }
 
-fn collection(namespace: &str) -> String {
+fn create_uri(namespace: &str) -> String {
     let path = Observation::url_path(&(), Some(namespace));
     format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict")
 }
 
-fn one(namespace: &str, name: &str) -> String {
+fn object_path(namespace: &str, name: &str) -> String {
     let path = Observation::url_path(&(), Some(namespace));
     format!("{path}/{name}")
 }
 
-fn object(namespace: &str, name: &str) -> String {
+fn object_title(namespace: &str, name: &str) -> String {
     format!("observation {namespace}/{name}")
 }
 
-fn read(namespace: &str, name: &str) -> Call {
-    Call::new(Verb::Get, object(namespace, name), one(namespace, name))
+fn get_call(namespace: &str, name: &str) -> Call {
+    Call::new(
+        Verb::Get,
+        object_title(namespace, name),
+        object_path(namespace, name),
+    )
 }
 
-fn write(verb: Verb, namespace: &str, name: &str, uri: String, body: Bytes) -> Call {
-    Call::new(verb, object(namespace, name), uri).with(body)
+fn call_with_body(verb: Verb, namespace: &str, name: &str, uri: String, body: Bytes) -> Call {
+    Call::new(verb, object_title(namespace, name), uri).with(body)
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ pub async fn abandon(
 ) -> Result<Ingestor, Failure> {
     let patch = json!({
         "metadata": { "uid": target.uid, "resourceVersion": target.resource_version },
-        "status": { "waiting": listed(waiting), "backlog": backlog },
+        "status": { "waiting": non_empty(waiting), "backlog": backlog },
     });
     send(client, target, &patch).await
 }
@@ -94,7 +94,7 @@ where
     S: Serialize,
 {
     let value = |status| serde_json::to_value(status).unwrap_or_default();
-    let mut status = instead(&value(before), value(Some(after)));
+    let mut status = merge_patch(&value(before), value(Some(after)));
     if let Some(fields) = status.as_object_mut() {
         fields.insert("owner".to_owned(), json!(owner));
     }
@@ -129,13 +129,13 @@ where
 
 /// Returns the merge patch that turns the status `before` into `after`. Fields that are absent from `after` are
 /// `null` in it, so that they are removed.
-fn instead(before: &Value, after: Value) -> Value {
+fn merge_patch(before: &Value, after: Value) -> Value {
     let (Some(before), Value::Object(mut fields)) = (before.as_object(), after.clone()) else {
         return after;
     };
     for (name, old) in before {
         let new = fields.remove(name);
-        let new = new.map_or(Value::Null, |new| instead(old, new));
+        let new = new.map_or(Value::Null, |new| merge_patch(old, new));
         fields.insert(name.clone(), new);
     }
     Value::Object(fields)
@@ -158,13 +158,13 @@ where
 }
 
 /// Returns a list for a merge patch. An empty list becomes `None`, so that the patch removes the field.
-fn listed<T>(items: &[T]) -> Option<&[T]> {
+fn non_empty<T>(items: &[T]) -> Option<&[T]> {
     (!items.is_empty()).then_some(items)
 }
 
 /// Returns an Ingestor's progress in following objects or logs, for a merge patch. Absent fields are `null`,
 /// because the patch would otherwise keep their old values.
-fn whole(source: &Followed) -> Value {
+fn source_patch(source: &Followed) -> Value {
     json!({
         "of": source.of,
         "version": source.version,
@@ -175,8 +175,8 @@ fn whole(source: &Followed) -> Value {
         })),
         "lines": source.lines.as_ref().map(|lines| json!({
             "since": lines.since,
-            "last": listed(&lines.last),
-            "ended": listed(&lines.ended),
+            "last": non_empty(&lines.last),
+            "ended": non_empty(&lines.ended),
         })),
         "log": source.log,
         "seen": source.seen,
@@ -195,10 +195,10 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
             "endpoint": status.endpoint,
             "counters": status.counters,
             "backlog": status.backlog,
-            "waiting": listed(&status.waiting),
+            "waiting": non_empty(&status.waiting),
             "lastEventTime": status.last_event_time,
-            "source": status.source.as_ref().map(whole),
-            "refusedRequests": listed(&status.refused_requests),
+            "source": status.source.as_ref().map(source_patch),
+            "refusedRequests": non_empty(&status.refused_requests),
             "conditions": status.conditions,
             "owner": owner,
         },
@@ -213,7 +213,7 @@ mod tests {
     fn one_value_takes_the_place_of_another() {
         let before = json!({ "a": 1, "b": { "c": 2, "d": 3 }, "e": [1] });
         let after = json!({ "b": { "c": 4 }, "e": [2], "f": 5 });
-        let patch = instead(&before, after.clone());
+        let patch = merge_patch(&before, after.clone());
         let mut patched = before;
         json_patch::merge(&mut patched, &patch);
         assert_eq!(patched, after);

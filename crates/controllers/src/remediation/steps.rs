@@ -18,7 +18,7 @@ use api::{
 use ops::kube::call;
 use remedy::{
     Refusal, hidden, plan,
-    rules::begins_alone,
+    rules::check_automatic_approval,
     steps::{BY_RULE, is_busy, reason_to_wait},
     verify,
 };
@@ -62,8 +62,8 @@ impl NamespaceRemediations {
             }
             status.phase = Some(phase);
             status.target = Some(format!("{}/{}", target.kind, target.name));
-            status.changes = hidden::shown(&plan.changes);
-            status.change = Some(plan::short(action, &status.changes));
+            status.changes = hidden::redact(&plan.changes);
+            status.change = Some(plan::summarize(action, &status.changes));
             status.plan = Some(plan.digest.clone());
             status.target_uid = Some(uid(&plan.object).to_owned());
             status.proposed_at = Some(now.clone());
@@ -100,7 +100,7 @@ impl NamespaceRemediations {
             Err(failure) if failure.cause.code() == Some(404) => None,
             Err(failure) => return Err(StepError::Later(failure)),
         };
-        let alone = begins_alone(one, rule.as_ref(), self.all.values(), self.now());
+        let alone = check_automatic_approval(one, rule.as_ref(), self.all.values(), self.now());
         if let Err((reason, why)) = alone {
             let condition = self.approval_required(one, reason, &why);
             return self.write_status(one, condition, |_| {}).await;
@@ -170,7 +170,7 @@ impl NamespaceRemediations {
     pub(super) async fn change(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
         let found = self.find_target(one).await?;
         let object = self.read_target(one, &found).await?;
-        if !plan::is_made(one, object.as_ref()) {
+        if !plan::is_applied(one, object.as_ref()) {
             let plan = self.plan(one).await?;
             let shown = one.status.as_ref().and_then(|it| it.plan.as_ref());
             if shown != Some(&plan.digest) {
@@ -178,7 +178,7 @@ impl NamespaceRemediations {
             }
             let made = if let Some(patch) = &plan.patch {
                 let mark = one.metadata.uid.as_deref().unwrap_or_default();
-                let mut patch = plan::marked(patch.clone(), &plan.object, mark);
+                let mut patch = plan::with_precondition_and_mark(patch.clone(), &plan.object, mark);
                 if let Some(text) = hidden::annotation(mark, &plan.changes) {
                     plan::annotate(&mut patch, FORMER_VALUES, text);
                 }
@@ -251,7 +251,7 @@ impl NamespaceRemediations {
                 .await;
         };
         let uid = one.metadata.uid.as_deref().unwrap_or_default();
-        let Some(changes) = hidden::real(uid, status.changes, &object) else {
+        let Some(changes) = hidden::restore(uid, status.changes, &object) else {
             let why = format!(
                 "the annotation {FORMER_VALUES} of {} has the former values of another remediation, or is gone",
                 found.title
@@ -260,18 +260,18 @@ impl NamespaceRemediations {
                 .record_failed_undo(one, Refusal::new("CannotUndo", why))
                 .await;
         };
-        let way = plan::back(&changes, &object);
+        let undo = plan::plan_undo(&changes, &object);
         let mark = format!("{uid}/undone");
         if plan::mark(&object) != Some(&mark) {
-            let patch = plan::marked(way.patch, &object, &mark);
+            let patch = plan::with_precondition_and_mark(undo.patch, &object, &mark);
             let patched = self.remediator.patch(&found, &patch, false).await;
             patched.map_err(|failure| self.classify_failure(failure, one, &found))?;
             info!(remediation = %self.title(one), target = found.title, "a remediation is undone");
         }
-        let why = if way.others.is_empty() {
+        let why = if undo.others.is_empty() {
             "every value is as it was before".to_owned()
         } else {
-            let others = way.others.join(", ");
+            let others = undo.others.join(", ");
             format!("somebody else has changed these values since, and they stay: {others}")
         };
         self.end(one, Phase::Undone, ConditionState::new(true, "Undone", why))

@@ -68,11 +68,11 @@ impl NamespaceRemediations {
             return Err(StepError::Never(Refusal::new("TargetGone", why)));
         };
         if one.spec.action.restart.is_some() {
-            plan::restarts(&object, &found.title).map_err(StepError::Never)?;
+            plan::check_restartable(&object, &found.title).map_err(StepError::Never)?;
         }
         let uid = uid(&object);
         let changes = if let Some(patch) = &patch {
-            let trial = plan::marked(patch.clone(), &object, "");
+            let trial = plan::with_precondition_and_mark(patch.clone(), &object, "");
             let after = self.remediator.patch(&found, &trial, true).await;
             let after = after.map_err(|failure| self.classify_failure(failure, one, &found))?;
             plan::changes(patch, &object, &after).map_err(StepError::Never)?

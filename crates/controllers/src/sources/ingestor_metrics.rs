@@ -201,16 +201,16 @@ mod tests {
         let text = TextEncoder::new()
             .encode_to_string(&registry.gather())
             .unwrap();
-        let says = |line: &str| text.lines().any(|one| one == line);
+        let has_line = |line: &str| text.lines().any(|one| one == line);
         let of = |number: u64| format!(r#"{{ingestor="source-{number}",namespace="team"}}"#);
         assert!(
-            says(&format!("source_behind_seconds{} 60", of(7))),
+            has_line(&format!("source_behind_seconds{} 60", of(7))),
             "{text}"
         );
-        assert!(says(&format!("source_behind_seconds{} 0", of(8))));
-        assert!(says(&format!("source_seen_total{} 298", of(298))));
+        assert!(has_line(&format!("source_behind_seconds{} 0", of(8))));
+        assert!(has_line(&format!("source_seen_total{} 298", of(298))));
         let lines = r#"{ingestor="source-8",missed="lines",namespace="team"} 9"#;
-        assert!(says(&format!("source_missed_timestamp_seconds{lines}")));
+        assert!(has_line(&format!("source_missed_timestamp_seconds{lines}")));
         assert!(!text.contains(r#""source-9""#) && !text.contains(r#""source-299""#));
         let seen = text
             .lines()

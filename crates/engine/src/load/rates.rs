@@ -14,7 +14,7 @@ const SMOOTH: Duration = Duration::from_secs(30);
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
 
-/// Load of each bucket (shard): its events a second, smoothed; never below the number of the bucket's Ingestors, so
+/// Load of each bucket: its events a second, smoothed; never below the number of the bucket's Ingestors, so
 /// that idle ones are spread as well.
 #[derive(Debug, Default)]
 pub(super) struct Load {

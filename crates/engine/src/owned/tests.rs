@@ -385,7 +385,7 @@ struct Executor {
     under_way: BTreeMap<LogId, Vec<Claim>>,
     /// Buckets on which the core works, by journal. `true`: the bucket is being released.
     claimed_buckets: BTreeMap<(LogId, Bucket), bool>,
-    /// Buckets that the core has to report as released, each with the epoch (fencing token) to name.
+    /// Buckets that the core has to report as released, each with the epoch to name.
     releases: BTreeMap<Bucket, Epoch>,
     epochs: BTreeMap<Bucket, Epoch>,
 }

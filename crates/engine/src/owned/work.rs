@@ -3,8 +3,8 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{Deref, DerefMut},
-    serial::Instant,
     sync::Arc,
+    time::Instant,
 };
 
 use base::{Bucket, Epoch, Holder, LogId};
@@ -65,7 +65,7 @@ pub(super) struct BucketState {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Releasing {
-    /// Epoch (fencing token) in the request to release the bucket. The report of the release repeats it.
+    /// Epoch in the request to release the bucket. The report of the release repeats it.
     pub(super) epoch: Epoch,
     pub(super) since: Instant,
 }
@@ -106,7 +106,7 @@ impl BucketState {
         }
     }
 
-    /// Raises the epoch (fencing token) under which this core owns the bucket, and ignores a lower one. Journals
+    /// Raises the epoch under which this core owns the bucket, and ignores a lower one. Journals
     /// that refused the bucket's events are asked again, and rival owners of the bucket are reported again.
     pub(super) fn raise_epoch(&mut self, epoch: Epoch) {
         if epoch > self.epoch {
@@ -122,7 +122,7 @@ impl BucketState {
             && self.reported_rivals.insert((epoch, holder.clone()))
     }
 
-    /// Returns the epoch (fencing token) under which this core may begin writes for the bucket. `None` while it is
+    /// Returns the epoch under which this core may begin writes for the bucket. `None` while it is
     /// giving the bucket up, or if a journal has accepted a newer owner.
     pub(super) fn write_epoch(&self) -> Option<Epoch> {
         let refused = self.claims.values().any(|it| *it == ClaimState::Refused);

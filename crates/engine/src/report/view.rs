@@ -157,7 +157,7 @@ impl View {
         self.holder.as_ref()
     }
 
-    /// Returns the epoch (fencing token) under which this core may write the statuses of the bucket's Ingestors.
+    /// Returns the epoch under which this core may write the statuses of the bucket's Ingestors.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
         self.tenures.get(&bucket).map(|tenure| tenure.epoch)
     }

@@ -95,7 +95,7 @@ pub(super) fn ready(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionS
         rights::resource(source),
         rights::scope_words(source, namespace),
     );
-    let summary = inputs.source.map(|state| &state.standing);
+    let standing = inputs.source.map(|state| &state.standing);
     let trouble = match standing {
         None | Some(FeedState::Begins) => {
             return condition_unknown(Reason::Pending, "the source begins");
@@ -183,7 +183,7 @@ pub(crate) fn gap_shown_for(
 /// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
 /// wait in the gateway, or if some of their changes were missed lately.
 pub(super) fn degraded(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    let summary = inputs.source.map(|state| &state.standing);
+    let standing = inputs.source.map(|state| &state.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
         let message = format!("{why}; the source continues when there is room");
         return Some(condition_true(Reason::BacklogFull, message));

@@ -498,7 +498,7 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
 fn a_source_that_waits_for_its_mapping_says_what_is_wrong_with_that() {
     let mut facts = serving();
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
-        let summary = FeedState::Stands(trouble("why".to_owned()));
+        let standing = FeedState::Stands(trouble("why".to_owned()));
         let (ingestor, reported) = following(standing, None);
         let inputs = StatusInputs {
             source: Some(&reported),

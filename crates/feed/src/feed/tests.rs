@@ -62,49 +62,49 @@ impl Bench {
         }
     }
 
-    fn asks(&mut self) -> Option<Ask> {
+    fn next_request(&mut self) -> Option<Ask> {
         self.feed.next_request(self.clock.instant())
     }
 
     /// Moves the clock to the time until which the tested `Feed` waits before its next request. Returns how long
     /// the wait was.
-    fn waits(&mut self) -> Duration {
+    fn skip_wait(&mut self) -> Duration {
         let until = self.feed.next_wakeup().unwrap();
         let wait = until.saturating_duration_since(self.clock.instant());
         self.clock.advance(wait);
         wait
     }
 
-    fn looks(&mut self, version: Version) {
-        assert_eq!(self.asks(), Some(Ask::Look));
+    fn answer_version(&mut self, version: Version) {
+        assert_eq!(self.next_request(), Some(Ask::Look));
         self.feed.on_current_version(self.now(), version);
     }
 
-    fn watches(&mut self, from: Version) {
-        assert_eq!(self.asks(), Some(Ask::Watch(from)));
+    fn open_watch(&mut self, from: Version) {
+        assert_eq!(self.next_request(), Some(Ask::Watch(from)));
         self.feed.on_watch_opened(self.now().instant);
         self.feed.on_tick(self.clock.instant() + GRANTED_AFTER);
         assert_eq!(self.feed.standing(), FeedState::Follows);
     }
 
-    fn sees(&mut self, change: WatchEvent) {
+    fn receive(&mut self, change: WatchEvent) {
         self.feed.on_watch_event(self.now(), change, 0.5);
     }
 
-    fn lists(&mut self, token: Option<&str>, answer: Page) {
-        let Some(Ask::Page { token: asked, .. }) = self.asks() else {
+    fn answer_page(&mut self, token: Option<&str>, answer: Page) {
+        let Some(Ask::Page { token: asked, .. }) = self.next_request() else {
             panic!("{:?}", self.feed)
         };
         assert_eq!(asked.as_deref(), token);
         self.feed.on_page(self.now(), answer, 100);
     }
 
-    fn fails(&mut self, failure: Failure) {
+    fn fail(&mut self, failure: Failure) {
         self.feed.on_failure(self.now(), failure, 0.5);
     }
 
     /// Lets the journal store the next batch of objects. Returns the versions of these objects.
-    fn tells(&mut self) -> Vec<Version> {
+    fn append_batch(&mut self) -> Vec<Version> {
         let batch = self.feed.take_batch().unwrap_or_default();
         self.feed.on_appended(self.now(), 0);
         batch.iter().map(|one| one.version).collect()
@@ -119,49 +119,53 @@ impl Bench {
 fn without_initial_objects_it_begins_with_what_changes_next() {
     let mut bench = Bench::new(Initial::Skip, Progress::default());
     assert_eq!(bench.feed.standing(), FeedState::Begins);
-    bench.looks(40);
+    bench.answer_version(40);
     assert_eq!(bench.place(), Some(&WatchPosition::After(40)));
-    bench.watches(40);
-    bench.sees(WatchEvent::Put(object("a", 41)));
-    bench.sees(WatchEvent::Put(object("b", 43)));
+    bench.open_watch(40);
+    bench.receive(WatchEvent::Put(object("a", 41)));
+    bench.receive(WatchEvent::Put(object("b", 43)));
     assert_eq!(
         bench.place(),
         Some(&WatchPosition::After(40)),
         "nothing is told yet"
     );
-    assert_eq!(bench.tells(), [41, 43]);
+    assert_eq!(bench.append_batch(), [41, 43]);
     assert_eq!(bench.place(), Some(&WatchPosition::After(43)));
     assert_eq!(bench.feed.progress().told, 2);
-    bench.sees(WatchEvent::Bookmark(60));
+    bench.receive(WatchEvent::Bookmark(60));
     assert_eq!(bench.place(), Some(&WatchPosition::After(60)));
 }
 
 #[test]
 fn with_initial_objects_it_lists_in_pages_and_watches_from_the_first() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
-    bench.looks(40);
-    bench.lists(
+    bench.answer_version(40);
+    bench.answer_page(
         None,
         page(vec![object("a", 7), object("b", 9)], 41, Some("t1")),
     );
-    assert_eq!(bench.asks(), None, "the page before waits for the journal");
+    assert_eq!(
+        bench.next_request(),
+        None,
+        "the page before waits for the journal"
+    );
     let batch = bench.feed.take_batch().unwrap();
     assert_eq!(batch.len(), 2);
-    bench.lists(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
+    bench.answer_page(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
     assert_eq!(bench.feed.take_batch(), None, "one batch at a time");
     bench.feed.on_appended(bench.now(), 0);
     let Some(WatchPosition::Within(list)) = bench.place() else {
         panic!("{:?}", bench.feed)
     };
     assert_eq!((list.first, list.token.as_deref()), (Some(41), Some("t1")));
-    assert_eq!(bench.tells(), [3]);
+    assert_eq!(bench.append_batch(), [3]);
     // The list has become too old: later pages are newer, and the watch begins where the first was.
-    assert!(matches!(bench.asks(), Some(Ask::Page { .. })));
+    assert!(matches!(bench.next_request(), Some(Ask::Page { .. })));
     let token = Some("t3".into());
-    bench.fails(Failure::Forgotten { token });
-    bench.lists(Some("t3"), page(vec![object("d", 50)], 52, None));
-    assert_eq!(bench.tells(), [50]);
-    bench.watches(41);
+    bench.fail(Failure::Forgotten { token });
+    bench.answer_page(Some("t3"), page(vec![object("d", 50)], 52, None));
+    assert_eq!(bench.append_batch(), [50]);
+    bench.open_watch(41);
     assert_eq!(bench.feed.progress().gaps, 0);
 }
 
@@ -169,24 +173,29 @@ fn with_initial_objects_it_lists_in_pages_and_watches_from_the_first() {
 fn pages_grow_with_small_objects_and_stay_small_with_large_ones() {
     for (bytes, limit) in [(16 * 2_048, 500), (16 * 4_096, 256), (16 * 1_500_000, 1)] {
         let mut bench = Bench::new(Initial::Emit, Progress::default());
-        bench.looks(40);
-        assert!(matches!(bench.asks(), Some(Ask::Page { limit: 16, .. })));
+        bench.answer_version(40);
+        assert!(matches!(
+            bench.next_request(),
+            Some(Ask::Page { limit: 16, .. })
+        ));
         let objects = (1..=16).map(|version| object("a", version)).collect();
         let now = bench.now();
         bench.feed.on_page(now, page(objects, 41, Some("t")), bytes);
-        bench.tells();
-        assert!(matches!(bench.asks(), Some(Ask::Page { limit: asked, .. }) if asked == limit));
+        bench.append_batch();
+        assert!(
+            matches!(bench.next_request(), Some(Ask::Page { limit: asked, .. }) if asked == limit)
+        );
     }
 }
 
 #[test]
 fn a_page_that_is_too_long_is_asked_for_in_smaller_ones() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
-    bench.looks(40);
+    bench.answer_version(40);
     let mut limits = Vec::new();
-    while let Some(Ask::Page { limit, token: None }) = bench.asks() {
+    while let Some(Ask::Page { limit, token: None }) = bench.next_request() {
         limits.push(limit);
-        bench.fails(Failure::TooLong);
+        bench.fail(Failure::TooLong);
     }
     assert_eq!(limits, [16, 4, 1]);
     let FeedState::Stands(Trouble::Refused(why)) = bench.feed.standing() else {
@@ -198,22 +207,22 @@ fn a_page_that_is_too_long_is_asked_for_in_smaller_ones() {
 #[test]
 fn another_core_goes_on_from_the_cursor() {
     let mut bench = Bench::new(Initial::Emit, after(40));
-    bench.looks(90);
-    bench.watches(40);
+    bench.answer_version(90);
+    bench.open_watch(40);
 }
 
 #[test]
 fn after_a_forgotten_version_what_is_newer_is_listed_and_a_gap_is_told_if_there_is_any() {
     for (newer, gaps) in [(vec![], 0), (vec![object("b", 55)], 1)] {
         let mut bench = Bench::new(Initial::Skip, after(40));
-        bench.looks(90);
-        assert_eq!(bench.asks(), Some(Ask::Watch(40)));
-        bench.fails(Failure::Forgotten { token: None });
+        bench.answer_version(90);
+        assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+        bench.fail(Failure::Forgotten { token: None });
         let objects = std::iter::once(object("a", 12)).chain(newer.clone());
-        bench.lists(None, page(objects.collect(), 91, None));
+        bench.answer_page(None, page(objects.collect(), 91, None));
         let versions: Vec<_> = newer.iter().map(|one| one.version).collect();
-        assert_eq!(bench.tells(), versions);
-        bench.watches(91);
+        assert_eq!(bench.append_batch(), versions);
+        bench.open_watch(91);
         assert_eq!(bench.feed.progress().gaps, gaps);
         let missed = bench.feed.progress().gap.map(|gap| gap.missed);
         assert_eq!(missed, (gaps > 0).then_some(Missed::Replaced));
@@ -223,8 +232,8 @@ fn after_a_forgotten_version_what_is_newer_is_listed_and_a_gap_is_told_if_there_
 #[test]
 fn a_server_that_went_back_is_noticed_before_a_watch_would_skip_what_it_has() {
     let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.looks(30);
-    bench.watches(30);
+    bench.answer_version(30);
+    bench.open_watch(30);
     let now = Millis(1_000);
     let gap = Gap {
         missed: Missed::Restored,
@@ -237,25 +246,25 @@ fn a_server_that_went_back_is_noticed_before_a_watch_would_skip_what_it_has() {
 #[test]
 fn a_watch_that_ends_in_time_goes_on_and_any_other_end_is_looked_into() {
     let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.looks(40);
-    bench.watches(40);
-    bench.sees(WatchEvent::Bookmark(44));
+    bench.answer_version(40);
+    bench.open_watch(40);
+    bench.receive(WatchEvent::Bookmark(44));
     bench.clock.advance(WATCH);
     bench.feed.on_watch_ended(bench.now(), 0.5);
-    bench.watches(44);
+    bench.open_watch(44);
     bench.clock.advance(WATCH / 2);
     bench.feed.on_watch_ended(bench.now(), 0.5);
     assert!(!bench.feed.needs_open_request());
-    bench.waits();
-    bench.looks(44);
+    bench.skip_wait();
+    bench.answer_version(44);
 }
 
 #[test]
 fn without_bookmarks_a_quiet_source_stays_at_a_version_that_the_server_remembers() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     for (current, from) in [(50, 40), (60, 50), (70, 60)] {
-        bench.looks(current);
-        bench.watches(from);
+        bench.answer_version(current);
+        bench.open_watch(from);
         bench.clock.advance(WATCH);
         bench.feed.on_watch_ended(bench.now(), 0.5);
         assert_eq!(bench.place(), Some(&WatchPosition::After(current)));
@@ -266,23 +275,23 @@ fn without_bookmarks_a_quiet_source_stays_at_a_version_that_the_server_remembers
 #[test]
 fn a_watch_that_ends_at_once_without_a_line_leads_to_a_list_and_follows_nothing() {
     let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.looks(90);
+    bench.answer_version(90);
     let mut waits = Vec::new();
     for version in [40, 91, 92, 93] {
-        assert_eq!(bench.asks(), Some(Ask::Watch(version)));
+        assert_eq!(bench.next_request(), Some(Ask::Watch(version)));
         bench.feed.on_watch_opened(bench.now().instant);
         assert_eq!(bench.feed.standing(), FeedState::CatchesUp);
         bench.feed.on_watch_ended(bench.now(), 0.5);
         if bench.feed.next_wakeup().is_some() {
-            waits.push(bench.waits());
-            bench.looks(version);
+            waits.push(bench.skip_wait());
+            bench.answer_version(version);
         }
         let newest = version.max(90) + 1;
-        bench.lists(None, page(vec![object("a", newest)], newest, None));
-        assert_eq!(bench.tells(), [newest]);
+        bench.answer_page(None, page(vec![object("a", newest)], newest, None));
+        assert_eq!(bench.append_batch(), [newest]);
     }
     assert!(waits.len() == 3 && waits.is_sorted(), "{waits:?}");
-    bench.watches(94);
+    bench.open_watch(94);
 }
 
 #[test]
@@ -290,12 +299,12 @@ fn waits_grow_and_a_server_that_stays_away_is_told() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     let mut waits = Vec::new();
     for _ in 0..8 {
-        assert_eq!(bench.asks(), Some(Ask::Look));
-        bench.fails(Failure::Lost {
+        assert_eq!(bench.next_request(), Some(Ask::Look));
+        bench.fail(Failure::Lost {
             message: "refused".to_owned(),
             wait: None,
         });
-        waits.push(bench.waits());
+        waits.push(bench.skip_wait());
     }
     assert!(
         waits.is_sorted() && waits[0] < Duration::from_millis(200),
@@ -304,13 +313,17 @@ fn waits_grow_and_a_server_that_stays_away_is_told() {
     assert_eq!(waits[7], API_WAITS.1.mul_f64(0.875));
     let lost = Trouble::Lost("refused".to_owned());
     assert_eq!(bench.feed.standing(), FeedState::Stands(lost));
-    bench.looks(40);
-    bench.watches(40);
-    bench.fails(Failure::Lost {
+    bench.answer_version(40);
+    bench.open_watch(40);
+    bench.fail(Failure::Lost {
         message: String::new(),
         wait: Some(Duration::from_secs(9)),
     });
-    assert_eq!(bench.waits(), Duration::from_secs(9), "as the server asks");
+    assert_eq!(
+        bench.skip_wait(),
+        Duration::from_secs(9),
+        "as the server asks"
+    );
 }
 
 #[test]
@@ -322,14 +335,14 @@ fn a_denial_is_explained_by_what_the_server_serves() {
         (Found::Kind { namespaced: true }, Trouble::Forbidden("list")),
     ] {
         let mut bench = Bench::new(Initial::Skip, Progress::default());
-        bench.asks();
-        bench.fails(Failure::Denied { missing: "list" });
-        assert_eq!(bench.asks(), Some(Ask::Find));
+        bench.next_request();
+        bench.fail(Failure::Denied { missing: "list" });
+        assert_eq!(bench.next_request(), Some(Ask::Find));
         bench.feed.on_discovery(bench.now(), found);
         assert_eq!(bench.feed.standing(), FeedState::Stands(trouble));
-        assert!(bench.waits() <= Duration::from_secs(20));
-        bench.looks(5);
-        bench.watches(5);
+        assert!(bench.skip_wait() <= Duration::from_secs(20));
+        bench.answer_version(5);
+        bench.open_watch(5);
     }
 }
 
@@ -338,34 +351,34 @@ fn a_journal_that_takes_nothing_closes_the_watch_and_costs_nothing() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     let full = Trouble::Full("full".to_owned());
     for round in 0..3 {
-        bench.looks(50);
-        assert_eq!(bench.asks(), Some(Ask::Watch(40)));
+        bench.answer_version(50);
+        assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
         bench.feed.on_watch_opened(bench.now().instant);
         // Once is no reason to tell; and then it is told until something is taken.
         let told = bench.feed.standing() == FeedState::Stands(full.clone());
         assert_eq!(told, round > 1);
-        bench.sees(WatchEvent::Put(object("a", 41)));
+        bench.receive(WatchEvent::Put(object("a", 41)));
         assert_eq!(bench.feed.take_batch().unwrap().len(), 1);
-        bench.sees(WatchEvent::Put(object("b", 42)));
+        bench.receive(WatchEvent::Put(object("b", 42)));
         bench.feed.on_append_failed(bench.now(), full.clone(), 0.5);
         assert!(!bench.feed.needs_open_request());
         assert_eq!(bench.feed.take_batch(), None, "nothing is kept in memory");
-        bench.waits();
+        bench.skip_wait();
     }
-    bench.looks(50);
-    assert_eq!(bench.asks(), Some(Ask::Watch(40)));
+    bench.answer_version(50);
+    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
     bench.feed.on_watch_opened(bench.now().instant);
-    bench.sees(WatchEvent::Put(object("a", 41)));
-    assert_eq!(bench.tells(), [41]);
+    bench.receive(WatchEvent::Put(object("a", 41)));
+    assert_eq!(bench.append_batch(), [41]);
     assert_eq!(bench.feed.standing(), FeedState::Follows);
 }
 
 #[test]
 fn what_no_event_can_hold_is_told_as_missed() {
     let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.looks(40);
-    bench.watches(40);
-    bench.sees(WatchEvent::Put(object("a", 41)));
+    bench.answer_version(40);
+    bench.open_watch(40);
+    bench.receive(WatchEvent::Put(object("a", 41)));
     bench.feed.take_batch();
     bench.feed.on_appended(bench.now(), 1);
     let progress = bench.feed.progress();
@@ -377,20 +390,20 @@ fn what_no_event_can_hold_is_told_as_missed() {
 #[test]
 fn what_is_read_ahead_is_bounded() {
     let mut bench = Bench::new(Initial::Skip, after(0));
-    bench.looks(0);
-    bench.watches(0);
+    bench.answer_version(0);
+    bench.open_watch(0);
     let mut read = 0;
     while bench.feed.has_room() {
         read += 1;
-        bench.sees(WatchEvent::Put(object("a", read)));
+        bench.receive(WatchEvent::Put(object("a", read)));
     }
     assert_eq!(read, 500);
-    bench.tells();
+    bench.append_batch();
     let large = Object {
         body: vec![0; MOST_BYTES].into(),
         ..object("a", 600)
     };
-    bench.sees(WatchEvent::Put(large));
+    bench.receive(WatchEvent::Put(large));
     assert!(!bench.feed.has_room());
 }
 
@@ -402,29 +415,29 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
     };
     let mut bench = Bench::new(Initial::Skip, Progress::default());
     bench.feed = Feed::new(deletions, Progress::default());
-    bench.looks(40);
-    bench.watches(40);
+    bench.answer_version(40);
+    bench.open_watch(40);
     let gone = |uid: &str, version| Object {
         gone: true,
         ..object(uid, version)
     };
-    bench.sees(WatchEvent::Gone(gone("a", 41)));
+    bench.receive(WatchEvent::Gone(gone("a", 41)));
     assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/a/deleted");
     bench.feed.on_appended(bench.now(), 0);
-    bench.fails(Failure::Forgotten { token: None });
+    bench.fail(Failure::Forgotten { token: None });
     let past = |asked: Option<Ask>, expected: Option<&str>| match asked {
         Some(Ask::Past { version, token, .. }) => {
             assert_eq!((version, token.as_deref()), (41, expected));
         }
         other => panic!("{other:?}"),
     };
-    past(bench.asks(), None);
+    past(bench.next_request(), None);
     let before = vec![object("b", 3), object("c", 4)];
     let now = bench.now();
     bench
         .feed
         .on_earlier_page(now, page(before, 41, Some("p")), 100);
-    bench.lists(
+    bench.answer_page(
         None,
         page(vec![object("c", 4), object("e", 50)], 60, Some("t")),
     );
@@ -437,7 +450,7 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
         .collect();
     assert_eq!(batch, ["object/b/deleted", "object/e/50"]);
     bench.feed.on_appended(bench.now(), 0);
-    past(bench.asks(), Some("p"));
+    past(bench.next_request(), Some("p"));
     let now = bench.now();
     bench
         .feed
@@ -445,17 +458,20 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
     assert!(matches!(bench.place(), Some(WatchPosition::Within(list)) if list.token.is_none()));
     assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/d/deleted");
     bench.feed.on_appended(bench.now(), 0);
-    bench.lists(Some("t"), page(Vec::new(), 60, None));
-    bench.watches(60);
+    bench.answer_page(Some("t"), page(Vec::new(), 60, None));
+    bench.open_watch(60);
     let gap = bench.feed.progress().gap.map(|gap| gap.missed);
     assert_eq!(gap, Some(Missed::Replaced));
-    bench.sees(WatchEvent::Bookmark(60));
+    bench.receive(WatchEvent::Bookmark(60));
     // The server has forgotten the objects, too.
-    bench.fails(Failure::Forgotten { token: None });
-    assert!(matches!(bench.asks(), Some(Ask::Past { version: 60, .. })));
-    bench.fails(Failure::Forgotten { token: None });
-    bench.lists(None, page(Vec::new(), 70, None));
-    bench.watches(70);
+    bench.fail(Failure::Forgotten { token: None });
+    assert!(matches!(
+        bench.next_request(),
+        Some(Ask::Past { version: 60, .. })
+    ));
+    bench.fail(Failure::Forgotten { token: None });
+    bench.answer_page(None, page(Vec::new(), 70, None));
+    bench.open_watch(70);
     let gap = bench.feed.progress().gap.map(|gap| gap.missed);
     assert_eq!(gap, Some(Missed::Deletions));
 }
@@ -465,22 +481,22 @@ fn a_gap_begins_when_the_source_was_last_there_and_is_one_however_often_it_is_re
     let mut progress = after(40);
     progress.time = Some(Millis(400));
     let mut bench = Bench::new(Initial::Skip, progress);
-    bench.looks(90);
-    assert_eq!(bench.asks(), Some(Ask::Watch(40)));
-    bench.fails(Failure::Forgotten { token: None });
+    bench.answer_version(90);
+    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+    bench.fail(Failure::Forgotten { token: None });
     for _ in 0..3 {
         let list = page(vec![object("a", 55)], 91, None);
-        bench.lists(None, list);
+        bench.answer_page(None, list);
         assert!(bench.feed.take_batch().is_some());
         let full = Trouble::Full(String::new());
         bench.feed.on_append_failed(bench.now(), full, 0.5);
         assert_eq!(bench.feed.progress().time, Some(Millis(400)));
-        bench.waits();
-        bench.looks(91);
+        bench.skip_wait();
+        bench.answer_version(91);
     }
     let now = bench.now();
-    bench.lists(None, page(vec![object("a", 55)], 91, None));
-    assert_eq!(bench.tells(), [55]);
+    bench.answer_page(None, page(vec![object("a", 55)], 91, None));
+    assert_eq!(bench.append_batch(), [55]);
     let progress = bench.feed.progress();
     let gap = Gap {
         missed: Missed::Replaced,
@@ -499,27 +515,30 @@ fn versions_that_were_replaced_do_not_hide_that_deletions_may_be_missing() {
     };
     let mut bench = Bench::new(Initial::Skip, Progress::default());
     bench.feed = Feed::new(deletions, after(40));
-    bench.looks(90);
-    assert_eq!(bench.asks(), Some(Ask::Watch(40)));
-    bench.fails(Failure::Forgotten { token: None });
-    assert!(matches!(bench.asks(), Some(Ask::Past { version: 40, .. })));
-    bench.fails(Failure::Forgotten { token: None });
-    bench.lists(None, page(vec![object("a", 55)], 91, None));
-    assert_eq!(bench.tells(), [55]);
+    bench.answer_version(90);
+    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+    bench.fail(Failure::Forgotten { token: None });
+    assert!(matches!(
+        bench.next_request(),
+        Some(Ask::Past { version: 40, .. })
+    ));
+    bench.fail(Failure::Forgotten { token: None });
+    bench.answer_page(None, page(vec![object("a", 55)], 91, None));
+    assert_eq!(bench.append_batch(), [55]);
     let missed = |bench: &Bench| bench.feed.progress().gap.map(|gap| gap.missed);
     assert_eq!(missed(&bench), Some(Missed::Deletions));
     assert_eq!(bench.feed.progress().gaps, 1);
     // Another time is another gap.
-    bench.watches(91);
+    bench.open_watch(91);
     bench.clock.advance(WATCH / 2);
-    bench.sees(WatchEvent::Bookmark(95));
-    bench.fails(Failure::Forgotten { token: None });
-    let past = bench.asks();
+    bench.receive(WatchEvent::Bookmark(95));
+    bench.fail(Failure::Forgotten { token: None });
+    let past = bench.next_request();
     assert!(matches!(past, Some(Ask::Past { version: 95, .. })));
     let now = bench.now();
     bench
         .feed
         .on_earlier_page(now, page(Vec::new(), 95, None), 9);
-    bench.lists(None, page(vec![object("a", 99)], 99, None));
+    bench.answer_page(None, page(vec![object("a", 99)], 99, None));
     assert_eq!(missed(&bench), Some(Missed::Replaced));
 }

@@ -85,13 +85,13 @@ impl Bench {
         self.tails.next_log(self.now())
     }
 
-    fn writes(&mut self, name: &str, nanos: i64, text: &str) {
+    fn write_line(&mut self, name: &str, nanos: i64, text: &str) {
         let line = format!("{} {text}", time(nanos));
         self.tails
             .on_line(self.now(), &container(name), &line.into(), false);
     }
 
-    fn ends(&mut self, name: &str) {
+    fn end_log(&mut self, name: &str) {
         self.tails.on_log_ended(self.now(), &container(name), 1.0);
     }
 
@@ -99,7 +99,7 @@ impl Bench {
         self.tails.progress().gap.map(|gap| gap.missed)
     }
 
-    fn tells(&mut self) -> Vec<String> {
+    fn append_batch(&mut self) -> Vec<String> {
         let batch = self.tails.take_batch().unwrap_or_default();
         self.tails.on_appended(self.now(), 0);
         batch.iter().map(Line::id).collect()
@@ -124,10 +124,10 @@ fn a_log_goes_on_after_the_last_line_that_was_told() {
     let log = bench.next().unwrap();
     assert_eq!((log.since, log.follow, log.previous), (1, true, false));
     assert_eq!(bench.next(), None, "it is read");
-    bench.writes("web", SECOND / 2, "too old");
-    bench.writes("web", 2 * SECOND + 7, "one");
-    bench.writes("web", 2 * SECOND + 7, "two");
-    let told = bench.tells();
+    bench.write_line("web", SECOND / 2, "too old");
+    bench.write_line("web", 2 * SECOND + 7, "one");
+    bench.write_line("web", 2 * SECOND + 7, "two");
+    let told = bench.append_batch();
     assert_eq!(told, ["line/web/a/2000000007/0", "line/web/a/2000000007/1"]);
 
     // Another core.
@@ -135,10 +135,10 @@ fn a_log_goes_on_after_the_last_line_that_was_told() {
     bench.pods(&[pod("web", 0, "running", false)]);
     assert_eq!(bench.next().unwrap().since, 2);
     for (nanos, text) in [(7, "one"), (7, "two"), (7, "three"), (8, "four")] {
-        bench.writes("web", 2 * SECOND + nanos, text);
+        bench.write_line("web", 2 * SECOND + nanos, text);
     }
     assert_eq!(
-        bench.tells(),
+        bench.append_batch(),
         ["line/web/a/2000000007/2", "line/web/a/2000000008/0"]
     );
     assert_eq!(bench.tails.progress().gaps, 0);
@@ -149,30 +149,30 @@ fn lines_of_two_outputs_may_have_changed_places() {
     let mut bench = Bench::reading();
     let lines = [(2 * SECOND + 9, "later"), (2 * SECOND + 5, "earlier")];
     for (nanos, text) in lines {
-        bench.writes("web", nanos, text);
+        bench.write_line("web", nanos, text);
     }
-    assert_eq!(bench.tells().len(), 2);
+    assert_eq!(bench.append_batch().len(), 2);
     let mut bench = Bench::new(bench.tails.progress().clone());
     bench.pods(&[pod("web", 0, "running", false)]);
     bench.next().unwrap();
     for (nanos, text) in lines {
-        bench.writes("web", nanos, text);
+        bench.write_line("web", nanos, text);
     }
-    bench.writes("web", 2 * SECOND + 8, "new");
-    assert_eq!(bench.tells(), ["line/web/a/2000000008/0"]);
+    bench.write_line("web", 2 * SECOND + 8, "new");
+    assert_eq!(bench.append_batch(), ["line/web/a/2000000008/0"]);
     assert_eq!(bench.tails.progress().gaps, 0);
 }
 
 #[test]
 fn a_line_that_was_rotated_away_is_a_gap() {
     let mut bench = Bench::reading();
-    bench.writes("web", 2 * SECOND, "one");
-    bench.tells();
-    bench.ends("web");
+    bench.write_line("web", 2 * SECOND, "one");
+    bench.append_batch();
+    bench.end_log("web");
     bench.clock.advance(Duration::from_secs(5));
     bench.next().unwrap();
-    bench.writes("web", 3 * SECOND, "much later");
-    assert_eq!(bench.tells(), ["line/web/a/3000000000/0"]);
+    bench.write_line("web", 3 * SECOND, "much later");
+    assert_eq!(bench.append_batch(), ["line/web/a/3000000000/0"]);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 
@@ -188,7 +188,7 @@ fn a_log_that_a_server_fails_to_read_is_no_empty_one() {
         assert!(!bench.next().unwrap().follow);
         bench.tails.on_log_opened(&web);
         bench.tails.on_line(bench.now(), &web, &why, false);
-        bench.ends("web");
+        bench.end_log("web");
         bench.clock.advance(Duration::from_secs(20));
     }
     assert_eq!(bench.next(), None);
@@ -208,9 +208,9 @@ fn a_node_that_has_just_begun_does_not_know_its_pods_yet() {
     assert_eq!(bench.next(), None, "it waits");
     bench.clock.advance(Duration::from_secs(1));
     bench.next().unwrap();
-    bench.writes("web", 2 * SECOND, "last words");
-    bench.ends("web");
-    assert_eq!(bench.tells().len(), 1);
+    bench.write_line("web", 2 * SECOND, "last words");
+    bench.end_log("web");
+    assert_eq!(bench.append_batch().len(), 1);
     assert_eq!(bench.missed(), None);
 }
 
@@ -221,11 +221,11 @@ fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["read", "asked", "broken"] {
-        bench.writes(name, 2 * SECOND, "last words");
+        bench.write_line(name, 2 * SECOND, "last words");
     }
-    assert_eq!(bench.tells().len(), 3);
-    bench.ends("read");
-    bench.ends("asked");
+    assert_eq!(bench.append_batch().len(), 3);
+    bench.end_log("read");
+    bench.end_log("asked");
     // The end shows before the Pod goes, and its log is asked for once more.
     bench.pods(&[pod("asked", 0, "terminated", false)]);
     assert_eq!(bench.next().unwrap().container, container("asked"));
@@ -256,15 +256,15 @@ fn a_pod_that_goes_before_its_last_start_was_read_leaves_a_gap() {
     bench.pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
-    bench.writes("web", 2 * SECOND, "last words");
-    bench.tells();
+    bench.write_line("web", 2 * SECOND, "last words");
+    bench.append_batch();
     let again = pod("web", 1, "terminated", true);
     bench.pods(std::slice::from_ref(&again));
-    bench.ends("web");
+    bench.end_log("web");
     bench.clock.advance(Duration::from_secs(5));
     assert!(bench.next().unwrap().previous);
-    bench.writes("web", 2 * SECOND, "last words");
-    bench.ends("web");
+    bench.write_line("web", 2 * SECOND, "last words");
+    bench.end_log("web");
     assert_eq!(bench.missed(), None);
     let gone = true;
     bench.pods(&[Object { gone, ..again }]);
@@ -285,7 +285,7 @@ fn lines_that_were_cut_are_told_as_such() {
 #[test]
 fn a_line_that_no_event_can_hold_is_a_gap_from_when_it_was_written() {
     let mut bench = Bench::reading();
-    bench.writes("web", 4 * SECOND, "too long");
+    bench.write_line("web", 4 * SECOND, "too long");
     bench.tails.take_batch();
     bench.tails.on_appended(bench.now(), 1);
     let gap = bench.tails.progress().gap.unwrap();
@@ -344,7 +344,7 @@ fn no_more_containers_are_followed_than_there_are_places() {
         ..pods[3].clone()
     };
     bench.pods(&[gone]);
-    bench.ends("0003");
+    bench.end_log("0003");
     assert_eq!(bench.next().unwrap().container, container("0500"));
 }
 
@@ -357,15 +357,15 @@ fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
     bench.pods(&pods);
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
-    bench.writes("0003", 2 * SECOND, "last words");
-    bench.ends("0003");
+    bench.write_line("0003", 2 * SECOND, "last words");
+    bench.end_log("0003");
     let over = pod("0003", 0, "terminated", false);
     bench.pods(&[with(&over, json!({ "phase": "Succeeded" }))]);
     assert_eq!(bench.next().unwrap().container, container("0003"));
-    bench.writes("0003", 2 * SECOND, "last words");
-    bench.ends("0003");
+    bench.write_line("0003", 2 * SECOND, "last words");
+    bench.end_log("0003");
     assert_eq!(bench.next(), None, "its last line isn't told yet");
-    assert_eq!(bench.tells().len(), 1);
+    assert_eq!(bench.append_batch().len(), 1);
     assert_eq!(bench.next().unwrap().container, container("0500"));
 
     // Another core leaves it alone, until it has gone.
@@ -383,8 +383,8 @@ fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
 #[test]
 fn a_log_that_is_opened_while_its_container_starts_again_is_that_of_the_new_start() {
     let mut bench = Bench::reading();
-    bench.writes("web", 2 * SECOND, "last words");
-    bench.ends("web");
+    bench.write_line("web", 2 * SECOND, "last words");
+    bench.end_log("web");
     // The Pod still shows the first start.
     bench.clock.advance(Duration::from_secs(5));
     assert!(bench.next().unwrap().follow);
@@ -395,9 +395,9 @@ fn a_log_that_is_opened_while_its_container_starts_again_is_that_of_the_new_star
     let again = with(&again, json!({ "containerStatuses": status }));
     bench.pods(std::slice::from_ref(&again));
     for second in 4..9 {
-        bench.writes("web", second * SECOND, "at work");
+        bench.write_line("web", second * SECOND, "at work");
     }
-    assert_eq!(bench.tells().len(), 6);
+    assert_eq!(bench.append_batch().len(), 6);
     assert_eq!(bench.missed(), None);
 
     // Another core goes on in the same log, and tells nothing twice.
@@ -413,9 +413,9 @@ fn an_evicted_pod_does_not_name_its_containers_any_more() {
     bench.pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
-    bench.writes("web", 2 * SECOND, "last words");
-    bench.tells();
-    bench.ends("web");
+    bench.write_line("web", 2 * SECOND, "last words");
+    bench.append_batch();
+    bench.end_log("web");
     let evicted = pod("web", 0, "running", false);
     let evicted = with(
         &evicted,
@@ -450,10 +450,10 @@ fn pods_that_do_not_come_again_have_gone() {
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["a", "b"] {
-        bench.writes(name, 2 * SECOND, "at work");
-        bench.ends(name);
+        bench.write_line(name, 2 * SECOND, "at work");
+        bench.end_log(name);
     }
-    bench.tells();
+    bench.append_batch();
     bench.tails.relist_pods();
     bench.pods(&pods[..1]);
     bench.tails.pod_list_complete(bench.now());
@@ -468,11 +468,11 @@ fn a_pod_whose_node_is_lost_still_shows_its_containers_as_running() {
     bench.pods(std::slice::from_ref(&running));
     bench.tails.pod_list_complete(bench.now());
     assert!(bench.next().unwrap().follow);
-    bench.ends("web");
+    bench.end_log("web");
     bench.pods(&[with(&running, json!({ "phase": "Failed" }))]);
     let log = bench.next().unwrap();
     assert!(!log.follow, "no more lines are waited for");
-    bench.ends("web");
+    bench.end_log("web");
     assert_eq!(bench.next(), None);
     assert_eq!(bench.tails.progress().ended, [(log.container, 0)].into());
 }
@@ -490,16 +490,16 @@ fn a_container_that_starts_again_after_its_end_for_good_is_not_told_twice() {
     // A log is read until nothing new comes.
     for _ in 0..2 {
         assert!(bench.next().is_some());
-        bench.writes("web", 2 * SECOND, "once");
-        bench.ends("web");
+        bench.write_line("web", 2 * SECOND, "once");
+        bench.end_log("web");
     }
     assert_eq!(bench.next(), None);
-    assert_eq!(bench.tells().len(), 1);
+    assert_eq!(bench.append_batch().len(), 1);
     let again = json!([{ "name": "a", "restartCount": 1, "state": { "running": {} },
         "lastState": { "terminated": {} } }]);
     bench.pods(&[with(&first, json!({ "initContainerStatuses": again }))]);
     assert!(!bench.next().unwrap().previous);
-    bench.writes("web", 3 * SECOND, "not taken");
+    bench.write_line("web", 3 * SECOND, "not taken");
     bench.tails.take_batch();
     let full = Trouble::Full(String::new());
     bench.tails.on_append_failed(bench.now(), full, 1.0);
@@ -553,7 +553,7 @@ fn a_journal_that_took_nothing_is_not_told_of_when_the_lines_have_gone() {
     let full = Trouble::Full("full".to_owned());
     for _ in 0..2 {
         bench.next().unwrap();
-        bench.writes("web", 2 * SECOND, "last words");
+        bench.write_line("web", 2 * SECOND, "last words");
         bench.tails.take_batch();
         let now = bench.now();
         bench.tails.on_append_failed(now, full.clone(), 1.0);
@@ -573,8 +573,8 @@ fn a_gap_begins_with_the_last_line_that_was_read() {
     let web = pod("web", 0, "running", false);
     bench.pods(std::slice::from_ref(&web));
     bench.next().unwrap();
-    bench.writes("web", 90 * SECOND, "at work");
-    bench.tells();
+    bench.write_line("web", 90 * SECOND, "at work");
+    bench.append_batch();
     let lost = Unread::Lost;
     bench
         .tails
@@ -594,13 +594,13 @@ fn an_answer_that_a_dying_node_cut_short_is_not_the_whole_log() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "terminated", false)]);
     assert!(!bench.next().unwrap().follow);
-    bench.writes("web", 2 * SECOND, "one");
-    bench.ends("web");
+    bench.write_line("web", 2 * SECOND, "one");
+    bench.end_log("web");
     assert_eq!(bench.next().unwrap().since, 2);
-    bench.writes("web", 2 * SECOND, "one");
-    bench.writes("web", 3 * SECOND, "two");
-    bench.ends("web");
-    assert_eq!(bench.tells().len(), 2);
+    bench.write_line("web", 2 * SECOND, "one");
+    bench.write_line("web", 3 * SECOND, "two");
+    bench.end_log("web");
+    assert_eq!(bench.append_batch().len(), 2);
     assert_eq!(bench.missed(), None);
 }
 
@@ -611,9 +611,9 @@ fn a_last_line_that_is_older_than_the_one_before_it_is_read_twice_at_most() {
     let mut reads = 0;
     while bench.next().is_some() {
         // The node's clock was set back in between.
-        bench.writes("web", 5 * SECOND, "before");
-        bench.writes("web", 3 * SECOND, "after");
-        bench.ends("web");
+        bench.write_line("web", 5 * SECOND, "before");
+        bench.write_line("web", 3 * SECOND, "after");
+        bench.end_log("web");
         reads += 1;
         assert!(reads < 3);
     }

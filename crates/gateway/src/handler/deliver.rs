@@ -25,7 +25,7 @@ use endpoint::{
     routes::{Route, Spec},
 };
 use journal::{AppendError, Appended, Seen, port::owned};
-use ops::{admin::events::replay_event, recent::Kept};
+use ops::{admin::events::replay_event, recent::RecentEvent};
 
 /// Maximum number of dead letters (parts of an event that could not be processed) that are processed again one by
 /// one. Each takes as much room in the journal as the whole event. With more of them, the whole event is processed
@@ -178,7 +178,7 @@ impl Shared {
             };
             if let (Some(copy), Some((id, is_repeat))) = (copy, record) {
                 let (event, has_payload) = *copy;
-                shared.recent.keep(Kept {
+                shared.recent.keep(RecentEvent {
                     record: Record { id, event },
                     ingestor,
                     client,

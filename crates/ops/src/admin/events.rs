@@ -80,10 +80,10 @@ pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
 // === answers ===
 
 /// An error answer of the admin port, with its status and what went wrong.
-pub(super) struct Refused(pub(super) StatusCode, pub(super) String);
+pub(super) struct ErrorResponse(pub(super) StatusCode, pub(super) String);
 
-impl Refused {
-    fn no_letter(name: &str) -> Self {
+impl ErrorResponse {
+    fn letter_not_found(name: &str) -> Self {
         Self(
             StatusCode::NOT_FOUND,
             format!(
@@ -93,13 +93,13 @@ impl Refused {
     }
 }
 
-impl From<wire::NoLetterName> for Refused {
+impl From<wire::NoLetterName> for ErrorResponse {
     fn from(error: wire::NoLetterName) -> Self {
         Self(StatusCode::BAD_REQUEST, error.to_string())
     }
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         let Self(status, detail) = self;
         let problem = wire::Problem {
@@ -112,7 +112,7 @@ impl IntoResponse for Refused {
 }
 
 impl Events {
-    fn whose(&self, uid: &IngestorUid) -> wire::Whose {
+    fn identify_ingestor(&self, uid: &IngestorUid) -> wire::Whose {
         let name = self.journal.spec_in_force(uid).and_then(|spec| {
             let spec: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
             Some(format!(
@@ -126,12 +126,12 @@ impl Events {
         }
     }
 
-    async fn letter(&self, name: &str) -> Result<DeadLetter, Refused> {
+    async fn letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
         let id = name.parse::<wire::LetterName>()?;
         self.journal
             .letter(id.0)
             .await
-            .ok_or_else(|| Refused::no_letter(name))
+            .ok_or_else(|| ErrorResponse::letter_not_found(name))
     }
 }
 
@@ -141,7 +141,11 @@ async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
     let items = tallies
         .into_iter()
         .map(|(uid, tally)| {
-            wire::IngestorTally::of(events.whose(&uid), tally, events.journal.share(&uid))
+            wire::IngestorTally::of(
+                events.identify_ingestor(&uid),
+                tally,
+                events.journal.share(&uid),
+            )
         })
         .collect();
     Json(wire::Tallies {
@@ -160,7 +164,7 @@ struct ListQuery {
 async fn list(
     State(events): State<Events>,
     Query(query): Query<ListQuery>,
-) -> Result<Json<wire::Page>, Refused> {
+) -> Result<Json<wire::Page>, ErrorResponse> {
     let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE_LIMIT);
     let after = query
         .after
@@ -176,7 +180,7 @@ async fn list(
         .map(|letter| {
             let whose = names
                 .entry(letter.ingestor.clone())
-                .or_insert_with_key(|uid| events.whose(uid));
+                .or_insert_with_key(|uid| events.identify_ingestor(uid));
             wire::Summary::of(letter, whose.clone())
         })
         .collect();
@@ -191,14 +195,14 @@ type Name = Path<(String, String, String)>;
 async fn show(
     State(events): State<Events>,
     Path((log, position, index)): Name,
-) -> Result<Json<wire::Detail>, Refused> {
+) -> Result<Json<wire::Detail>, ErrorResponse> {
     let letter = events.letter(&format!("{log}/{position}/{index}")).await?;
     let event = &letter.event;
     let text = std::str::from_utf8(&event.body).ok().map(str::to_owned);
     let body_base64 = text.is_none().then(|| BASE64_STANDARD.encode(&event.body));
     let headers = event.headers.iter();
     Ok(Json(wire::Detail {
-        summary: wire::Summary::of(letter.summary(), events.whose(&event.ingestor)),
+        summary: wire::Summary::of(letter.summary(), events.identify_ingestor(&event.ingestor)),
         headers: headers
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
@@ -212,12 +216,12 @@ async fn replay(
     State(events): State<Events>,
     Path((log, position, index)): Name,
     body: Bytes,
-) -> Result<(StatusCode, Json<wire::Replayed>), Refused> {
+) -> Result<(StatusCode, Json<wire::Replayed>), ErrorResponse> {
     let asked: wire::Replay = if body.is_empty() {
         wire::Replay::default()
     } else {
         serde_json::from_slice(&body).map_err(|error| {
-            Refused(
+            ErrorResponse(
                 StatusCode::BAD_REQUEST,
                 format!("read the request: {error}"),
             )
@@ -232,7 +236,7 @@ async fn replay(
         .is_some_and(|facts| facts.generation.is_some());
     let spec = events.journal.spec_in_force(uid).filter(|_| routed);
     let Some(spec) = spec else {
-        return Err(Refused(
+        return Err(ErrorResponse(
             StatusCode::NOT_FOUND,
             format!(
                 "the Ingestor of {name} is disabled, deleted or has no decision spec in force: enable it, or let the letter age"
@@ -245,7 +249,7 @@ async fn replay(
         .journal
         .replay(event, asked.force)
         .await
-        .map_err(|error| refused(&name, &error))?;
+        .map_err(|error| replay_error(&name, &error))?;
     let replayed = wire::Replayed {
         record: record.to_string(),
         event_id,
@@ -253,20 +257,22 @@ async fn replay(
     Ok((StatusCode::ACCEPTED, Json(replayed)))
 }
 
-fn refused(name: &str, error: &AppendError) -> Refused {
+fn replay_error(name: &str, error: &AppendError) -> ErrorResponse {
     match error {
-        AppendError::AlreadyReplayed => Refused(
+        AppendError::AlreadyReplayed => ErrorResponse(
             StatusCode::CONFLICT,
             format!("{name} was replayed before; force it to do so again"),
         ),
-        AppendError::ShareFull => Refused(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
-        AppendError::UnknownSpec(_) | AppendError::Conflict(_) => Refused(
+        AppendError::ShareFull => ErrorResponse(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+        AppendError::UnknownSpec(_) | AppendError::Conflict(_) => ErrorResponse(
             StatusCode::CONFLICT,
             format!("replay {name} again: {error}"),
         ),
-        AppendError::TooLarge { .. } => Refused(StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        AppendError::TooLarge { .. } => {
+            ErrorResponse(StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+        }
         AppendError::Full | AppendError::NoSpace | AppendError::Disk(_) | AppendError::Closing => {
-            Refused(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
         }
     }
 }

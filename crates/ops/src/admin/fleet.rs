@@ -39,9 +39,9 @@ pub struct Status {
     pub term: Option<u64>,
     /// Version of the `ShardMap` that the answering replica follows; 0: there is none yet.
     pub version: u64,
-    /// Number of buckets (shards) into which the work is divided.
+    /// Number of buckets into which the work is divided.
     pub buckets: u16,
-    /// Number of buckets (shards) that are moving from one replica to another.
+    /// Number of buckets that are moving from one replica to another.
     pub moving: usize,
     /// All replicas: those in the `ShardMap`, and those that aren't in it yet.
     pub members: Vec<Member>,
@@ -79,9 +79,9 @@ pub struct Member {
     pub zone: String,
     pub build: String,
     pub leads: bool,
-    /// Number of buckets (shards) that the replica owns.
+    /// Number of buckets that the replica owns.
     pub buckets: usize,
-    /// Buckets (shards) that the replica owns, by the version of the `ShardMap` that gave them to it, such as
+    /// Buckets that the replica owns, by the version of the `ShardMap` that gave them to it, such as
     /// `{"117": "0-3,9"}`.
     pub epochs: BTreeMap<u64, String>,
     /// Whether the replica that answers this request can connect to the one described here: `reached`, `refused`,
@@ -102,10 +102,10 @@ pub trait Fleet: Send + Sync + fmt::Debug + 'static {
     /// Returns the state of the fleet, as this replica sees it.
     fn status(&self) -> Status;
 
-    /// Tells the replica to give its buckets (shards) to others and to keep running.
+    /// Tells the replica to give its buckets to others and to keep running.
     fn drain(&self);
 
-    /// Tells a drained replica that it may get buckets (shards) again.
+    /// Tells a drained replica that it may get buckets again.
     fn undrain(&self);
 }
 
@@ -190,9 +190,9 @@ mod tests {
 
     /// A fake replica whose status names one Ingestor. The tests check which callers see this name.
     #[derive(Debug)]
-    struct Knows;
+    struct FleetWithSource;
 
-    impl Fleet for Knows {
+    impl Fleet for FleetWithSource {
         fn status(&self) -> Status {
             let follower = Follower {
                 ingestor: "warnings".to_owned(),
@@ -218,7 +218,7 @@ mod tests {
     async fn ingestors_are_named_to_those_alone_who_show_the_token() {
         let dir = tempfile::tempdir().unwrap();
         let token = Token::write(dir.path(), ([127, 0, 0, 1], 8081).into()).unwrap();
-        let routes = open(Arc::new(Knows), token.clone());
+        let routes = open(Arc::new(FleetWithSource), token.clone());
         let named = async |bearer: &str| {
             let request = Request::get("/fleet").header("authorization", bearer);
             let request = request.body(Body::empty()).unwrap();

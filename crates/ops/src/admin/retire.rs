@@ -20,7 +20,7 @@ use axum::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    events::Refused,
+    events::ErrorResponse,
     token::{self, Token},
 };
 
@@ -55,7 +55,7 @@ pub trait Retiring: Send + Sync + fmt::Debug + 'static {
 }
 
 #[derive(Debug, Default, Deserialize)]
-struct Asked {
+struct RetireQuery {
     #[serde(default)]
     end: bool,
     #[serde(default)]
@@ -75,21 +75,24 @@ async fn standing(State(gateway): State<Arc<dyn Retiring>>) -> Json<Retirement> 
     Json(gateway.standing())
 }
 
-async fn retire(State(gateway): State<Arc<dyn Retiring>>, Query(asked): Query<Asked>) -> Response {
-    let done = if asked.undo {
+async fn retire(
+    State(gateway): State<Arc<dyn Retiring>>,
+    Query(query): Query<RetireQuery>,
+) -> Response {
+    let done = if query.undo {
         // Says whether there was anything to take back.
         gateway.undo().map(|retired| Retirement {
             retired,
             ..gateway.standing()
         })
     } else {
-        gateway.retire(asked.end).map(|()| gateway.standing())
+        gateway.retire(query.end).map(|()| gateway.standing())
     };
     match done {
         Ok(standing) => Json(standing).into_response(),
         Err(error) => {
             let why = format!("change the retirement beside the journal: {error}; it is as it was");
-            Refused(StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
+            ErrorResponse(StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
         }
     }
 }

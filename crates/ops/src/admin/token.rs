@@ -54,7 +54,7 @@ impl Token {
     /// # Errors
     /// The random source or the disk fails. One of the two files may have been written then.
     pub fn write(data_dir: &Path, address: SocketAddr) -> Result<Self, FileError> {
-        let token = Self::make(&data_dir.join(TOKEN_FILE))?;
+        let token = Self::generate(&data_dir.join(TOKEN_FILE))?;
         replace(&data_dir.join(URL_FILE), &format!("http://{address}"))?;
         Ok(token)
     }
@@ -68,12 +68,12 @@ impl Token {
     pub fn write_page(data_dir: &Path, keeps: bool) -> Result<Self, FileError> {
         let path = data_dir.join(PAGE_FILE);
         match fs::read_to_string(&path) {
-            Ok(text) if keeps && text.len() == LENGTH => Ok(Self::of(text)),
-            Ok(_) | Err(_) => Self::make(&path),
+            Ok(text) if keeps && text.len() == LENGTH => Ok(Self::from_text(text)),
+            Ok(_) | Err(_) => Self::generate(&path),
         }
     }
 
-    fn make(path: &Path) -> Result<Self, FileError> {
+    fn generate(path: &Path) -> Result<Self, FileError> {
         let mut random = [0_u8; 32];
         SysRng
             .try_fill_bytes(&mut random)
@@ -84,10 +84,10 @@ impl Token {
             })?;
         let text = BASE64_URL_SAFE_NO_PAD.encode(random);
         replace(path, &text)?;
-        Ok(Self::of(text))
+        Ok(Self::from_text(text))
     }
 
-    fn of(text: String) -> Self {
+    fn from_text(text: String) -> Self {
         Self {
             text: SecretString::from(text),
             other: None,
@@ -135,7 +135,7 @@ impl Token {
                     source,
                 })
         };
-        Ok((Self::of(read(name)?), read(URL_FILE)?))
+        Ok((Self::from_text(read(name)?), read(URL_FILE)?))
     }
 
     /// Returns the value of an `Authorization` header that shows this token.
@@ -188,7 +188,7 @@ const LENGTH: usize = 43;
 
 /// Returns the answer 403 if a request doesn't come from this machine's loopback address. `None`: it does, and may
 /// go on.
-fn stranger(request: &Request) -> Option<Response> {
+fn refuse_unless_loopback(request: &Request) -> Option<Response> {
     let loopback = request
         .extensions()
         .get::<ConnectInfo<SocketAddr>>()
@@ -199,7 +199,7 @@ fn stranger(request: &Request) -> Option<Response> {
 
 /// Passes a request on to its route if it comes from this machine's loopback address, and refuses it otherwise.
 pub async fn from_here(request: Request, next: Next) -> Response {
-    match stranger(&request) {
+    match refuse_unless_loopback(&request) {
         Some(refusal) => refusal,
         None => next.run(request).await,
     }
@@ -209,7 +209,9 @@ pub async fn from_here(request: Request, next: Next) -> Response {
 /// such requests from the browser of somebody who forwards this port, once its name leads to that machine.
 pub async fn to_known_host(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST);
-    if stranger(&request).is_some() || host.is_none_or(|host| is_known(host.to_str().ok())) {
+    if refuse_unless_loopback(&request).is_some()
+        || host.is_none_or(|host| is_private_host(host.to_str().ok()))
+    {
         return next.run(request).await;
     }
     let why = "ask for localhost, an IP address, or a name within the cluster that ends in .svc\n";
@@ -217,7 +219,7 @@ pub async fn to_known_host(request: Request, next: Next) -> Response {
 }
 
 /// Returns whether a header `Host` has an address, or a name that nobody can have on the internet.
-fn is_known(host: Option<&str>) -> bool {
+fn is_private_host(host: Option<&str>) -> bool {
     let Some(Ok(host)) = host.map(str::parse::<Authority>) else {
         return false;
     };
@@ -232,7 +234,7 @@ fn is_known(host: Option<&str>) -> bool {
 /// Passes a request on to its route if it comes from this machine's loopback address and shows the token, and
 /// refuses it otherwise.
 pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> Response {
-    if let Some(refusal) = stranger(&request) {
+    if let Some(refusal) = refuse_unless_loopback(&request) {
         return refusal;
     }
     if !token.is_shown(&request) {
@@ -284,7 +286,7 @@ mod tests {
             "host.docker.internal",
         ];
         for host in known {
-            assert!(is_known(Some(host)), "{host}");
+            assert!(is_private_host(Some(host)), "{host}");
         }
         for host in [
             "evil.example:8081",
@@ -293,7 +295,7 @@ mod tests {
             "a b",
             "",
         ] {
-            assert!(!is_known(Some(host)), "{host}");
+            assert!(!is_private_host(Some(host)), "{host}");
         }
     }
 

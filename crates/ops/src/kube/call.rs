@@ -88,7 +88,9 @@ impl Call {
 /// # Errors
 /// The API server answers with another status than 2xx, or not within [`TIME_LIMIT`].
 pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
-    answer(client, call, &[]).await.map(|(_, body)| body)
+    exchange_in_time(client, call, &[])
+        .await
+        .map(|(_, body)| body)
 }
 
 /// Sends a request as [`send`] does, but impersonates the first of these users who may do it.
@@ -96,11 +98,11 @@ pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
 /// # Errors
 /// The request fails, as in [`send`].
 pub async fn send_as(client: &Client, call: Call, users: &[String]) -> Result<Bytes, Failure> {
-    let answer = answer(client, call, users).await;
+    let answer = exchange_in_time(client, call, users).await;
     answer.map(|(_, body)| body)
 }
 
-async fn answer(
+async fn exchange_in_time(
     client: &Client,
     call: Call,
     users: &[String],
@@ -169,7 +171,7 @@ pub async fn send_for_dated<T: DeserializeOwned>(
     call: Call,
 ) -> Result<(T, Option<Millis>), Failure> {
     let (verb, object) = (call.verb, call.object.clone());
-    let (headers, body) = answer(client, call, &[]).await?;
+    let (headers, body) = exchange_in_time(client, call, &[]).await?;
     let read = serde_json::from_slice(&body).map_err(|error| Failure {
         verb,
         object,
@@ -184,7 +186,7 @@ async fn exchange(
     users: &[String],
 ) -> Result<(HeaderMap, Bytes), Cause> {
     let (head, body) = begin(client, call, users).await?.into_parts();
-    let body = read(body).await?;
+    let body = read_body(body).await?;
     if head.status.is_success() {
         return Ok((head.headers, body));
     }
@@ -208,7 +210,7 @@ pub async fn begin(
             return Ok(answer);
         }
         let (head, body) = answer.into_parts();
-        let body = read(body).await?;
+        let body = read_body(body).await?;
         // An admission policy or a quota has other words, and would refuse the next user, too.
         if !String::from_utf8_lossy(&body).contains(" cannot ") {
             return Ok(Response::from_parts(head, Body::from(body)));
@@ -233,12 +235,12 @@ async fn begin_as(
     let request = request
         .body(Body::from(call.body.clone()))
         .map_err(|error| Cause::Garbled(error.to_string()))?;
-    client.send(request).await.map_err(unreachable)
+    client.send(request).await.map_err(cause_of)
 }
 
 /// Reads the rest of the body of an API server's answer.
-async fn read(body: Body) -> Result<Bytes, Cause> {
-    let body = body.collect().await.map_err(unreachable)?;
+async fn read_body(body: Body) -> Result<Bytes, Cause> {
+    let body = body.collect().await.map_err(cause_of)?;
     Ok(body.to_bytes())
 }
 
@@ -246,7 +248,7 @@ async fn read(body: Body) -> Result<Bytes, Cause> {
 pub async fn read_within(mut body: Body, most: usize) -> Result<Option<Bytes>, Cause> {
     let mut whole = BytesMut::new();
     while let Some(frame) = body.frame().await {
-        let Ok(data) = frame.map_err(unreachable)?.into_data() else {
+        let Ok(data) = frame.map_err(cause_of)?.into_data() else {
             continue;
         };
         if whole.len() + data.len() > most {
@@ -266,7 +268,7 @@ pub fn percent(byte: u8) -> String {
     }
 }
 
-fn unreachable(error: kube::Error) -> Cause {
+fn cause_of(error: kube::Error) -> Cause {
     match error {
         // A layer of the client, such as an authentication plugin, answered in the server's place.
         kube::Error::Api(status) => {

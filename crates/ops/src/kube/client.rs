@@ -15,12 +15,12 @@ use tower::timeout::TimeoutLayer;
 
 /// Time without any data after which a connection to the API server is given up, because the server, or something
 /// between, is gone. No healthy watch is silent for so long, since bookmarks come once a minute.
-const STILL: Duration = Duration::from_secs(100);
+const READ_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Time within which an API server's answer must begin. Without this limit, a watch that is opened anew could hang
 /// on another connection to the same dead server. It is longer than [`TIME_LIMIT`](super::call::TIME_LIMIT), so
 /// that other calls fail by that limit, whose error tells more.
-const ANSWER: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Seconds after which a watch ends and is opened anew. If it hasn't ended 5 s later, it counts as dead. A changed
 /// Secret must be known soon, and a request a minute costs little.
@@ -98,7 +98,7 @@ pub fn in_cluster() -> Result<(Client, String), Error> {
 pub fn from_config(mut config: Config) -> Result<Client, Error> {
     // A retry below the engine would hide 429 and 503 from its pacing, and answer late.
     config.default_retry = false;
-    config.read_timeout = Some(STILL);
+    config.read_timeout = Some(READ_TIMEOUT);
     // The time runs from the request, and not from when its connection became idle.
     config.reset_reader_on_write = true;
     let server = config.cluster_url.to_string();
@@ -106,7 +106,9 @@ pub fn from_config(mut config: Config) -> Result<Client, Error> {
         server,
         source: Box::new(source),
     })?;
-    Ok(builder.with_layer(&TimeoutLayer::new(ANSWER)).build())
+    Ok(builder
+        .with_layer(&TimeoutLayer::new(RESPONSE_TIMEOUT))
+        .build())
 }
 
 /// Returns the configuration of every watch. A dead connection is noticed within a minute, because the watch is
@@ -134,7 +136,8 @@ mod tests {
         let api: Api<Namespace> = Api::all(from_config(config).unwrap());
         let all = ListParams::default();
         let listing = api.list(&all);
-        let outcome = tokio::time::timeout(ANSWER + Duration::from_secs(1), listing).await;
+        let outcome =
+            tokio::time::timeout(RESPONSE_TIMEOUT + Duration::from_secs(1), listing).await;
         outcome.expect("it waits for ever").unwrap_err();
     }
 }

@@ -88,9 +88,11 @@ impl Cause {
         let seconds = header.into_iter().chain([in_body]).max().unwrap_or(0);
         Self::Refused {
             code,
-            reason: cut(&status.reason),
-            resource: details.map(|d| cut(&d.kind)).unwrap_or_default(),
-            message: cut(&without_values(&status.message)),
+            reason: truncate_message(&status.reason),
+            resource: details
+                .map(|d| truncate_message(&d.kind))
+                .unwrap_or_default(),
+            message: truncate_message(&without_values(&status.message)),
             retry_after: (seconds > 0).then(|| Duration::from_secs(seconds)),
         }
     }
@@ -114,7 +116,7 @@ impl Cause {
     }
 }
 
-fn cut(text: &str) -> String {
+fn truncate_message(text: &str) -> String {
     let end = text.floor_char_boundary(LONGEST_MESSAGE);
     text.get(..end).unwrap_or_default().to_owned()
 }

@@ -19,7 +19,7 @@ struct TooLong(usize);
 
 /// Treatment of a line that is longer than the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Longer {
+enum Overflow {
     /// Reading stops with an error, and the rest of the API server's answer isn't read.
     Fails,
     /// The line is cut to the limit.
@@ -32,9 +32,9 @@ pub struct Lines<B> {
     buffer: BytesMut,
     /// Number of bytes at the beginning of the buffer that are known to have no line end, and aren't searched
     /// again.
-    looked: usize,
+    scanned: usize,
     most: usize,
-    longer: Longer,
+    overflow: Overflow,
     /// Whether the last line that was returned is cut.
     is_cut: bool,
     /// Whether the rest of a line that was cut is still to come and must be skipped.
@@ -52,9 +52,9 @@ where
         Self {
             body,
             buffer: BytesMut::new(),
-            looked: 0,
+            scanned: 0,
             most: MOST,
-            longer: Longer::Fails,
+            overflow: Overflow::Fails,
             is_cut: false,
             skips: false,
             has_rest: false,
@@ -64,10 +64,10 @@ where
     /// Cuts lines that are longer than `most` bytes, instead of failing.
     #[must_use]
     pub fn cut_at(self, most: usize) -> Self {
-        let longer = Longer::IsCut;
+        let overflow = Overflow::IsCut;
         Self {
             most,
-            longer,
+            overflow,
             ..self
         }
     }
@@ -90,10 +90,10 @@ where
     /// dropped, unless [`with_rest`](Self::with_rest) was set.
     pub async fn next(&mut self) -> Result<Option<BytesMut>, Error> {
         loop {
-            let rest = self.buffer.get(self.looked..).unwrap_or_default();
+            let rest = self.buffer.get(self.scanned..).unwrap_or_default();
             if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-                let mut line = self.buffer.split_to(self.looked + end + 1);
-                self.looked = 0;
+                let mut line = self.buffer.split_to(self.scanned + end + 1);
+                self.scanned = 0;
                 if std::mem::take(&mut self.skips) {
                     continue;
                 }
@@ -101,20 +101,21 @@ where
                 if line.is_empty() {
                     continue;
                 }
-                self.is_cut = self.longer == Longer::IsCut && cut(&mut line, self.most);
+                self.is_cut =
+                    self.overflow == Overflow::IsCut && truncate_at_char(&mut line, self.most);
                 return Ok(Some(line));
             }
             if self.skips {
                 self.buffer.clear();
             }
-            self.looked = self.buffer.len();
-            if self.looked > self.most {
-                if self.longer == Longer::Fails {
+            self.scanned = self.buffer.len();
+            if self.scanned > self.most {
+                if self.overflow == Overflow::Fails {
                     return Err(TooLong(self.most).into());
                 }
                 let mut line = std::mem::take(&mut self.buffer);
-                self.looked = 0;
-                (self.is_cut, self.skips) = (cut(&mut line, self.most), true);
+                self.scanned = 0;
+                (self.is_cut, self.skips) = (truncate_at_char(&mut line, self.most), true);
                 return Ok(Some(line));
             }
             let Some(frame) = self.body.frame().await else {
@@ -134,7 +135,7 @@ where
 
 /// Cuts a line to `most` bytes, or to a little less so that no character is cut in two. Returns whether the line
 /// was longer.
-fn cut(line: &mut BytesMut, most: usize) -> bool {
+fn truncate_at_char(line: &mut BytesMut, most: usize) -> bool {
     if line.len() <= most {
         return false;
     }
@@ -189,10 +190,10 @@ mod tests {
                 .map(|part| Ok::<_, std::io::Error>(Frame::data(Bytes::copy_from_slice(part))));
             let body = StreamBody::new(stream::iter(frames));
             let mut lines = Lines::new(body).cut_at(8);
-            for told in expected {
+            for expected_line in expected {
                 let line = lines.next().await.unwrap().unwrap();
                 let line = std::str::from_utf8(&line).unwrap();
-                assert_eq!((line, lines.is_cut()), told, "in pieces of {size}");
+                assert_eq!((line, lines.is_cut()), expected_line, "in pieces of {size}");
             }
             assert!(lines.next().await.unwrap().is_none());
         }

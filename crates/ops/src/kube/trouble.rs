@@ -15,14 +15,14 @@ use tracing::warn;
 pub const INSTALL: &str = "zen-fabric crd | kubectl apply --server-side -f -";
 
 /// Time after which the same failure is logged again. It doubles each time.
-const AGAIN: Duration = Duration::from_mins(1);
+const LOG_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// The longest time after which the same failure is logged again.
-const AGAIN_MOST: Duration = Duration::from_mins(15);
+const LONGEST_LOG_PAUSE: Duration = Duration::from_mins(15);
 
 /// Time without a failure after which a watch counts as recovered. The pauses between two attempts are shorter, so
 /// that a watch doesn't count as recovered only because it waits for its next attempt.
-const OVER: Duration = Duration::from_secs(30);
+const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 
 /// How long a watch waits before it asks again for a kind whose CRD is missing. Somebody has to install the CRD
 /// first, and can wait a moment until that is noticed.
@@ -30,7 +30,7 @@ pub const MISSING_WAIT: Duration = Duration::from_secs(4);
 
 /// The last logged failure of something that is tried again and again, such as a watch.
 #[derive(Clone, Debug)]
-struct Told<K> {
+struct LoggedFailure<K> {
     what: K,
     at: Instant,
     /// When the same failure last happened, whether or not it was logged again.
@@ -42,7 +42,7 @@ struct Told<K> {
 /// logged each time. `K` is what distinguishes failures. For a watch, it is the HTTP status of the API server's
 /// answer, or `None` if there was no answer.
 #[derive(Clone, Debug)]
-pub struct Trouble<K = Option<u16>>(Option<Told<K>>);
+pub struct Trouble<K = Option<u16>>(Option<LoggedFailure<K>>);
 
 impl<K> Default for Trouble<K> {
     fn default() -> Self {
@@ -74,22 +74,22 @@ impl<K: PartialEq> Trouble<K> {
     /// again after a while if it goes on.
     pub fn is_news(&mut self, what: K, now: Instant) -> bool {
         let since = |then| now.saturating_duration_since(then);
-        if let Some(told) = &mut self.0
-            && told.what == what
-            && since(std::mem::replace(&mut told.failed, now)) < OVER
+        if let Some(logged) = &mut self.0
+            && logged.what == what
+            && since(std::mem::replace(&mut logged.failed, now)) < RECOVERED_AFTER
         {
-            let again = since(told.at) >= told.wait;
+            let again = since(logged.at) >= logged.wait;
             if again {
-                told.at = now;
-                told.wait = (told.wait * 2).min(AGAIN_MOST);
+                logged.at = now;
+                logged.wait = (logged.wait * 2).min(LONGEST_LOG_PAUSE);
             }
             return again;
         }
-        self.0 = Some(Told {
+        self.0 = Some(LoggedFailure {
             what,
             at: now,
             failed: now,
-            wait: AGAIN,
+            wait: LOG_AGAIN_AFTER,
         });
         true
     }
@@ -152,17 +152,17 @@ mod tests {
     fn a_trouble_is_told_once_and_then_ever_more_rarely() {
         let begun = SystemClock.instant();
         let mut trouble = Trouble::<Option<u16>>::default();
-        let mut told = Vec::new();
+        let mut logged = Vec::new();
         for second in 0..3_600_u64 {
             if trouble.is_news(Some(404), begun + Duration::from_secs(second)) {
-                told.push(second);
+                logged.push(second);
             }
         }
-        assert_eq!(told, [0, 60, 180, 420, 900, 1_800, 2_700]);
+        assert_eq!(logged, [0, 60, 180, 420, 900, 1_800, 2_700]);
         let later = begun + Duration::from_secs(3_600);
         assert!(trouble.is_news(None, later), "it is another trouble");
         assert!(!trouble.is_news(None, later + Duration::from_secs(1)));
-        let recovered = later + Duration::from_secs(1) + OVER;
+        let recovered = later + Duration::from_secs(1) + RECOVERED_AFTER;
         assert!(trouble.is_news(None, recovered), "it has worked meanwhile");
     }
 

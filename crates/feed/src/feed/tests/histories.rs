@@ -176,7 +176,7 @@ impl World {
                 && self.bench.feed.has_room()
                 && let Some(change) = self.server.next()
             {
-                self.bench.sees(change);
+                self.bench.receive(change);
             }
         }
         self.append(lost);
@@ -230,13 +230,13 @@ impl World {
         if self.server.watch.is_none() {
             self.bench.feed.on_watch_ended(now, 0.5);
         }
-        let Some(ask) = self.bench.asks() else {
+        let Some(ask) = self.bench.next_request() else {
             return;
         };
         self.server.watch = None;
         if lost {
             let (message, wait) = (String::new(), None);
-            return self.bench.fails(Failure::Lost { message, wait });
+            return self.bench.fail(Failure::Lost { message, wait });
         }
         let most = self.random.random_range(1..9);
         let newest = self.server.version;
@@ -245,7 +245,7 @@ impl World {
             Ask::Page { limit, token } => {
                 match self.server.page(newest, limit.min(most), token.as_deref()) {
                     Ok(page) => self.bench.feed.on_page(now, page, 100),
-                    Err(failure) => self.bench.fails(failure),
+                    Err(failure) => self.bench.fail(failure),
                 }
             }
             Ask::Past {
@@ -254,7 +254,7 @@ impl World {
                 token,
             } => match self.server.page(version, limit.min(most), token.as_deref()) {
                 Ok(page) => self.bench.feed.on_earlier_page(now, page, 100),
-                Err(failure) => self.bench.fails(failure),
+                Err(failure) => self.bench.fail(failure),
             },
             Ask::Watch(from) => {
                 self.bench.feed.on_watch_opened(now.instant);
@@ -287,7 +287,7 @@ impl World {
     }
 
     /// Lets the source catch up without failures. Returns the events that are missing in the journal.
-    fn untold(&mut self) -> BTreeSet<String> {
+    fn missing_in_journal(&mut self) -> BTreeSet<String> {
         for _ in 0..600 {
             self.step(true);
         }
@@ -318,7 +318,7 @@ fn every_newest_version_is_told_whatever_dies() {
         for _ in 0..400 {
             world.step(false);
         }
-        let untold = world.untold();
+        let untold = world.missing_in_journal();
         assert!(untold.is_empty(), "seed {seed}: {untold:?}");
         assert!(!world.journal.is_empty(), "seed {seed}");
         strict += u32::from(world.following.deletions && !world.excused);
@@ -333,11 +333,11 @@ fn after_a_restore_whatever_changes_is_told_again() {
         for _ in 0..100 {
             world.step(false);
         }
-        world.untold();
+        world.missing_in_journal();
         let behind = world.random.random_range(1..30);
         let version = world.server.version.saturating_sub(behind);
         world.server.restore(version);
-        world.untold();
+        world.missing_in_journal();
         let gap = world.bench.feed.progress().gap.map(|gap| gap.missed);
         assert_eq!(gap, Some(Missed::Restored), "seed {seed}");
         world.since = Some(version);
@@ -345,7 +345,7 @@ fn after_a_restore_whatever_changes_is_told_again() {
         for _ in 0..20 {
             world.server.change(&mut world.random);
         }
-        let untold = world.untold();
+        let untold = world.missing_in_journal();
         assert!(untold.is_empty(), "seed {seed}: {untold:?}");
     }
 }
