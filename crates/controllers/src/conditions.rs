@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_message_is_cut_since_the_api_server_would_refuse_the_status() {
+    fn long_message_is_truncated() {
         let state = ConditionState::new(false, "Refused", "ä".repeat(40_000));
         let condition = state.to_condition(ConditionType::Ready, &[], None, Millis(0));
         assert_eq!(condition.message.len(), LONGEST_MESSAGE);

@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_list_lacks_is_gone_and_not_before_it_is_complete() {
+    fn relist_drops_ingestors_when_complete() {
         let ingestors = Ingestors::default();
         assert!(!ingestors.is_complete());
         assert!(list(&ingestors, vec![good("a", "1"), good("b", "2")]).is_empty());
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_cannot_be_read_goes_on_as_it_was() {
+    fn unreadable_update_keeps_last_version() {
         let ingestors = Ingestors::default();
         list(&ingestors, vec![good("a", "1")]);
         let strange = || object("a", "1", &json!(7));
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn deleted_and_made_again_is_another() {
+    fn recreated_ingestor_replaces_the_old_one() {
         let ingestors = Ingestors::default();
         list(&ingestors, vec![good("a", "1")]);
         assert_eq!(ingestors.apply(Event::Apply(good("a", "2"))), uids(&["1"]));

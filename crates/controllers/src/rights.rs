@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_yaml_grants_what_the_source_asks_for_and_nothing_else() {
+    fn yaml_grants_least_rights() {
         let core = json!({ "version": "v1", "resource": "events" });
         let [role, binding] = &documents(core)[..] else {
             panic!()
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_in_other_namespaces_go_to_an_account_that_only_cores_impersonate() {
+    fn cluster_rights_go_to_core_namespace() {
         let core = CoreAccount {
             namespace: "zen-system".to_owned(),
             name: "zen-fabric-core".to_owned(),
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_may_look_like_a_number_or_a_truth() {
+    fn ambiguous_namespace_is_quoted() {
         let informer = json!({ "version": "v1", "resource": "events" });
         let informer: Informer = serde_json::from_value(informer).unwrap();
         for namespace in ["007", "1e3", "on", "true"] {

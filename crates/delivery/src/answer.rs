@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_receiver_may_ask_for_more_time_and_not_for_ever() {
+    fn retry_after_is_honoured_and_capped() {
         let seconds = |failures, asked: u64| {
             wait(failures, (asked > 0).then(|| Duration::from_secs(asked))).as_secs()
         };

@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_title_says_what_happened_to_what_and_whether_it_is_over() {
+    fn title_names_event_resource_and_end() {
         let of = |details: Value, ended: Option<bool>| {
             let mut item = item(&details);
             item.spec.ended = ended;
@@ -580,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_message_has_only_names_that_the_fabric_gives() {
+    fn plain_message_has_no_sender_text() {
         let digest = digest(
             &json!({ "summary": "sender's", "url": "https://a.test" }),
             1,
@@ -600,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incident_is_triggered_and_resolved_under_one_name() {
+    fn trigger_and_resolve_share_a_key() {
         let item = item(&json!({ "n": 1 }));
         let event = |resolves| pager_duty(&item, "R0", ("key", resolves));
         let (first, last) = (event(false), event(true));

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_key_an_alert_and_its_end_are_one_incident_too() {
+    fn default_key_joins_alert_and_end() {
         let are_one = |pager: &serde_json::Value, has_resource: bool| {
             let rules = rules(json!({ "pagerDuty": pager })).unwrap();
             let incident = |event_type| {
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_resolves_its_incident_and_has_the_severity_of_its_beginning() {
+    fn ended_observation_resolves_its_incident() {
         let rules = rules(json!({
             "pagerDuty": { "secretRef": { "name": "pagerduty" } }, "minSeverity": "critical",
         }));
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_sent_is_refused_and_says_why() {
+    fn unsendable_observation_is_refused() {
         let body = "{'text': event.details.alertname}";
         let rules = rules(json!({ "webhook": { "url": "https://a.test", "body": body } })).unwrap();
         let sent = observation("info", "x");

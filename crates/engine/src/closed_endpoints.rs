@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn closed_endpoints_are_named_and_those_without_a_gateway_are_not() {
+    fn missing_gateway_closes_no_endpoint() {
         let closed = |name: &str, reason: Reason| Endpoint {
             namespace: "team".into(),
             ingestor: name.into(),

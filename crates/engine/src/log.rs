@@ -342,7 +342,7 @@ mod tests {
     use base::{Millis, testing::clock::ManualClock, time::Clock as _};
 
     #[test]
-    fn a_log_that_is_not_attached_may_come_back_for_an_hour() {
+    fn detached_log_is_awaited_for_an_hour() {
         let began = ManualClock::at(Millis(0)).instant();
         let logs = Logs::new(began);
         let all = |now| logs.all_unless_missing(&[LogId(7)], now).is_some();

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_twin_has_the_same_key_and_payload_in_another_log_within_the_window() {
+    fn copy_in_another_log_is_recognised() {
         let mut twins = FinishedRequests::default();
         assert!(!twins.has_twin_of(&delivery(2, 1, 1, 0)));
         twins.note(&delivery(1, 1, 1, 0));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spec_is_compiled_once_and_the_least_used_leaves() {
+    fn cache_evicts_least_recently_used() {
         let specs = Specs::default();
         for name in 0..CAPACITY + 100 {
             let text = text(name);

@@ -48,7 +48,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn only_what_is_asked_and_not_answered_is_silence() {
+    fn only_pending_calls_count() {
         let start = base::testing::clock::ManualClock::at(base::Millis(0));
         let start = base::time::Clock::instant(&start);
         let at = |seconds| start + SECOND * seconds;

@@ -466,7 +466,7 @@ mod tests {
     use decide::pipeline::Item;
 
     #[test]
-    fn an_event_that_its_provider_repeats_with_another_payload_is_a_duplicate() {
+    fn rewritten_redelivery_is_a_duplicate() {
         let spec = json!({
             "source": "s", "category": "security", "severity": "low", "eventType": "x",
             "detectedAt": "2026-01-01T00:00:00Z",
@@ -509,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_calls_that_bring_items_in_tell_of_load() {
+    fn only_event_writes_signal_load() {
         let slow = Duration::from_secs(2);
         let has_signal = |verb| load_signal(verb, &Ok(()), slow).is_some();
         let with_signal: Vec<Verb> = Verb::ALL

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn items_get_the_kind_of_their_list_and_lose_the_managers_of_their_fields() {
+    fn items_gain_kind_and_lose_managed_fields() {
         let list = json!({
             "kind": "ConfigMapList", "apiVersion": "v1",
             "metadata": { "resourceVersion": "90", "continue": "abc" },
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_page_has_no_token_and_an_empty_list_may_have_no_items() {
+    fn empty_last_page_is_parsed() {
         let list = br#"{"metadata":{"resourceVersion":"5","continue":""},"items":null}"#;
         let empty = Page {
             version: 5,
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_told_apart_is_refused() {
+    fn missing_uid_or_version_is_refused() {
         let of = |metadata: Value| {
             let line = json!({ "type": "ADDED", "object": { "metadata": metadata } });
             change(line.to_string().as_bytes()).unwrap_err()

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_earlier_list_alone_has_gone_however_the_pages_lie() {
+    fn deletions_are_found_in_any_paging() {
         for seed in 0..2_000 {
             let mut random = StdRng::seed_from_u64(seed);
             let mut list = || -> BTreeMap<String, u32> {

@@ -117,7 +117,7 @@ mod tests {
     const HOUR: i64 = 3_600_000;
 
     #[test]
-    fn a_reading_tells_no_more_than_it_can() {
+    fn reading_bounds_the_offset() {
         let ahead = |asked, answered, server| {
             Reading {
                 asked: Millis(asked),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_clock_is_set_right_and_goes_on_when_somebody_sets_it() {
+    fn correction_survives_a_clock_step() {
         let own = ManualClock::at(Millis(10 * HOUR));
         let clock = FleetClock::new(Arc::new(own.clone()));
         assert_eq!(clock.now(), Millis(10 * HOUR), "nobody was asked yet");

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_obeys_no_text() {
+    fn terminal_controls_are_escaped() {
         let text = "a\u{1b}[2J\u{9b}1m\r\u{7f} \u{202e}gnp.exe\u{2069} é 日本 שלום\t\n";
         let mut written = Escaped(Vec::new());
         written.write_all(text.as_bytes()).unwrap();

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_ingestors_are_left_out_where_the_operator_wants_it() {
+    fn nameless_view_hides_ingestors() {
         let registry = registry().unwrap();
         let named = Opts::new("gateway_endpoint_rejected_total", "Rejected requests");
         let named = IntCounterVec::new(named, &["namespace", INGESTOR]).unwrap();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_registry_tells_version_and_memory() {
+    fn new_registry_has_version_and_memory() {
         let text = String::from_utf8(text(&registry().unwrap()).unwrap()).unwrap();
         assert!(text.contains("zen_fabric_build_info{version="));
         let resident = text

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn texts_are_written_in_order_and_told_when_they_are() {
+    async fn texts_are_written_in_order() {
         let (printer, mut reader) = piped();
         printer.line("one");
         printer.tell("two\n".to_owned()).await.unwrap();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_that_is_gone_is_an_error_and_lines_go_nowhere() {
+    async fn closed_pipe_is_an_error() {
         let (printer, reader) = piped();
         drop(reader);
         let error = printer.tell("text".to_owned()).await.unwrap_err();

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn of_few_the_largest_is_the_99th() {
+    fn p99_of_few_values_is_the_maximum() {
         let samples: Samples = [3.0, 1.0, f64::NAN, 2.0].into_iter().collect();
         let summary = samples.summary().unwrap();
         assert_eq!(summary.count, 3, "what is no number is not counted");

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn stages_that_take_all_that_they_may_leave_something_to_the_next() {
+    fn budget_leaves_time_for_later_stages() {
         let clock = ManualClock::at(Millis(0));
         let budget = |grace| Budget::of(grace, Arc::new(clock.clone()));
         let short = budget(Duration::from_secs(16));

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_computes_there_delays_nothing_here_and_is_left_when_they_go() {
+    async fn blocked_runtime_delays_no_other() {
         let threads = Threads::start("busy", 1).unwrap();
         let tasks = threads.tasks();
         let (began, begun) = tokio::sync::oneshot::channel();

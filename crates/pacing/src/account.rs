@@ -170,7 +170,7 @@ mod tests {
     use base::time::Clock as _;
 
     #[test]
-    fn only_what_waits_for_this_replica_counts_as_late() {
+    fn only_unblocked_ingestors_count_as_late() {
         let now = base::time::SystemClock.instant();
         let accounts = Accounts::default();
         let uids = ["busy", "paused", "slow", "held", "poisoned"];

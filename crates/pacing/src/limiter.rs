@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_shrinks_while_in_use_shrinks_when_it_comes_back() {
+    async fn surplus_permits_vanish_on_release() {
         let limiter = limiter();
         let mut held = Vec::new();
         for _ in 0..limiter.width() {

@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_most_waits_at_the_limit_and_others_go_on() {
+    fn largest_namespace_waits_at_the_limit() {
         let now = base::time::SystemClock.instant();
         let mut limit = full(2_000, now, &[("mad", 2_000), ("quiet", 0)]);
         assert_eq!(fill(&mut limit, "mad", 500), 0);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_come_seldom_far_from_the_limit_and_often_near_it() {
+    fn counting_speeds_up_near_the_limit() {
         let now = base::time::SystemClock.instant();
         let after = |secs| now + Duration::from_secs(secs);
         let mut limit = StorageLimit::new(1_000);
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_created_while_the_server_counts_is_not_forgotten() {
+    fn creations_during_a_count_are_added() {
         let now = base::time::SystemClock.instant();
         let mut limit = StorageLimit::new(100);
         limit.due_for_count(now);

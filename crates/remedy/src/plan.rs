@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_changes_the_values_that_it_sets_and_back_takes_them_back() {
+    fn undo_reverts_a_patch() {
         let text = "metadata: { labels: { a/b: d, e: f } }\nspec: { replicas: 5, args: [3], strategy: { type: new }, paused: null }";
         let patch = patch(&remediation(json!({ "patch": text })))
             .unwrap()
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_that_of_one_object_and_its_changes() {
+    fn digest_covers_target_and_changes() {
         let action = Action::default();
         let change = |after: &str| {
             vec![Change {
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_is_an_object_that_leaves_the_identity_alone() {
+    fn invalid_patches_are_refused() {
         let refused = |text: &str| read(text).unwrap_err().message;
         assert!(refused("replicas 5").contains("must be an object"));
         let unreadable = refused("env: hunter2\na: [");
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_whose_pods_would_stay_is_not_restarted() {
+    fn ineffective_restart_is_refused() {
         let reason = |spec: Value| {
             check_restartable(&json!({ "spec": spec }), "web").map_err(|it| it.reason)
         };

@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn the_namespace_of_an_event_about_a_node_does_not_count() {
+    fn cluster_wide_target_ignores_namespace() {
         let rule = rule(|spec| spec["target"]["kind"] = "Node".into());
         let node = observation(|spec| {
             spec["resource"] =
@@ -436,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_beyond_the_limits_waits_for_a_person() {
+    fn limits_end_automatic_approval() {
         let rule = rule(|spec| {
             spec["approval"] = "Automatic".into();
             spec["perHour"] = 2.into();
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remediation_repeats_the_event_but_for_large_details() {
+    fn large_details_are_not_copied() {
         let rule = rule(|_| {});
         let about = observation(|spec| spec["details"]["log"] = "x".repeat(20_000).into());
         let one = remediation("a", &rule, Target::default(), &about);

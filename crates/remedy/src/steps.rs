@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_planned_fails_if_a_rule_has_made_it() {
+    fn unplanned_remediation_of_a_rule_fails() {
         let mut one = remediation(json!({}), None);
         let made = serde_json::from_value(json!("2025-12-31T00:00:00Z")).unwrap();
         one.metadata.creation_timestamp = Some(made);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_decides_expires_and_what_has_ended_goes_after_a_week() {
+    fn each_phase_times_out() {
         let proposed = json!({ "phase": "Proposed", "proposedAt": "2025-12-31T00:00:00Z" });
         assert_eq!(step(proposed, None), Step::End(Phase::Expired));
         let stuck = json!({ "phase": "Running", "beganAt": "2025-12-31T00:00:00Z" });
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn an_approved_change_has_a_day_to_begin_even_after_a_late_approval() {
+    fn late_approval_leaves_a_day() {
         let proposed = |at: &str| json!({ "phase": "Proposed", "proposedAt": at });
         let late = proposed("2025-12-30T00:00:01Z");
         assert_eq!(step(late, Some("Approve")), Step::Begin);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_without_a_decision_says_what_was_missing() {
+    fn expiry_repeats_the_last_message() {
         let why = |status: Value| why_ended(&remediation(status, None), Phase::Expired);
         let forbidden = ready(
             "Forbidden",
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_is_changed_by_one_remediation_at_a_time() {
+    fn running_remediation_makes_target_busy() {
         let one = |phase: &str| remediation(json!({ "phase": phase, "targetUid": "u" }), None);
         assert!(is_busy("u", [one("Running")].iter()));
         assert!(!is_busy("v", [one("Running")].iter()));

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rollout_is_complete_when_only_new_pods_are_left_and_available() {
+    fn rollout_needs_all_pods_new_and_available() {
         let deployment = |observed: i64, replicas: i64, updated: i64, available: i64| {
             is_rolled_out(&json!({
                 "metadata": { "generation": 2 }, "spec": { "replicas": 3 },

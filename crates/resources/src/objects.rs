@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_name_what_they_ask_for() {
+    fn requests_have_the_right_uris() {
         let page = Ask::Page {
             limit: 16,
             token: Some("a=".into()),
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_error_answers_mean() {
+    fn error_statuses_are_classified() {
         let interpret = |ask: &Ask, code: u16, body: &str| {
             let status = StatusCode::from_u16(code).unwrap();
             interpret_error(ask, status, &HeaderMap::new(), body.as_bytes())

@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn as_many_connections_are_asked_for_at_once_as_are_to_be_open() {
+    async fn connections_open_concurrently() {
         let (asked, together) = (Arc::new(AtomicUsize::new(0)), Arc::new(Barrier::new(4)));
         let counting = Arc::clone(&asked);
         let service = tower::service_fn(move |request: Request<Body>| {

@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_value_takes_the_place_of_another() {
+    fn merge_patch_replaces_the_value() {
         let before = json!({ "a": 1, "b": { "c": 2, "d": 3 }, "e": [1] });
         let after = json!({ "b": { "c": 4 }, "e": [2], "f": 5 });
         let patch = merge_patch(&before, after.clone());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_absent_is_removed_and_version_and_owner_are_named() {
+    fn patch_has_nulls_version_and_owner() {
         let target = Target {
             namespace: "team".into(),
             name: "github".into(),

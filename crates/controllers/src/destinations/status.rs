@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_scope_goes_on_where_the_former_one_was() {
+    fn changed_scope_keeps_the_version() {
         let spec = json!({ "webhook": { "url": "https://a.test/" }, "allNamespaces": true });
         let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
         let mut destination = Destination::new("hook", spec);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_can_not_send_hides_no_dead_receiver() {
+    fn gateway_outage_keeps_receiver_failure() {
         let spec = json!({ "webhook": { "url": "https://a.test/" } });
         let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
         let mut state = SendingState::from_status(&Destination::new("hook", spec));

@@ -149,7 +149,7 @@ mod tests {
     /// After any changes, each index of the cached Ingestors finds the same as a search through all of them. A
     /// reader that gets only the changes has the same Ingestors, and the same owners of URL paths.
     #[test]
-    fn indexes_say_what_a_pass_over_all_says() {
+    fn indexes_match_a_linear_search() {
         let mut random = StdRng::seed_from_u64(11);
         let (mut known, mut cursor) = (IngestorIndex::default(), Cursor::default());
         let mut followed: BTreeMap<IngestorUid, (Arc<Ingestor>, Option<Owner>)> = BTreeMap::new();

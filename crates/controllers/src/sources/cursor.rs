@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_comes_back_as_it_was_kept_and_belongs_to_its_source() {
+    fn object_cursor_round_trips() {
         let places = [
             None,
             Some(WatchPosition::After(u64::MAX)),
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_lines_come_back_as_they_were_kept() {
+    fn line_cursor_round_trips() {
         let container = Container {
             pod: "u".into(),
             name: "a".into(),

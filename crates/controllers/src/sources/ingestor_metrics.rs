@@ -162,7 +162,7 @@ mod tests {
     use base::testing::clock::ManualClock;
 
     #[test]
-    fn of_many_sources_those_are_named_of_which_somebody_should_know() {
+    fn troubled_sources_are_labelled_first() {
         let clock = Arc::new(ManualClock::at(Millis(0)));
         let by_ingestor = IngestorMetrics::new(Arc::clone(&clock) as _).unwrap();
         let registry = Registry::new();

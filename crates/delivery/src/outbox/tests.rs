@@ -66,7 +66,7 @@ impl Bench {
 }
 
 #[test]
-fn the_place_moves_with_what_the_receiver_has() {
+fn position_follows_accepted_messages() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.outbox.mark_position(1);
     assert_eq!(bench.outbox.take_progress(), Some(1), "nothing waits");
@@ -89,7 +89,7 @@ fn the_place_moves_with_what_the_receiver_has() {
 }
 
 #[test]
-fn a_refused_observation_is_passed_over_if_the_next_one_is_taken() {
+fn refused_observation_is_skipped() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     bench.next();
@@ -103,7 +103,7 @@ fn a_refused_observation_is_passed_over_if_the_next_one_is_taken() {
 }
 
 #[test]
-fn a_receiver_that_refuses_two_in_a_row_gets_both_again() {
+fn two_refusals_resend_both() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.put([1, 2]);
     for _ in 0..5 {
@@ -123,7 +123,7 @@ fn a_receiver_that_refuses_two_in_a_row_gets_both_again() {
 }
 
 #[test]
-fn one_that_was_refused_alone_is_tried_again_and_still_leaves_room_for_the_next() {
+fn lone_refusal_is_retried_without_blocking() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     for _ in 0..5 {
@@ -211,7 +211,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
 }
 
 #[test]
-fn a_chat_gets_one_message_that_tells_of_all() {
+fn chat_gets_one_digest() {
     let every = Duration::from_secs(10);
     let mut bench = Bench::new(Batching::Digest(every));
     bench.put([0]);
@@ -238,7 +238,7 @@ fn a_chat_gets_one_message_that_tells_of_all() {
 }
 
 #[test]
-fn a_long_message_counts_ends_apart_and_shows_them_last() {
+fn long_digest_shows_ends_last() {
     let told = |name: &str, severity: &str, ended: bool| {
         let mut item = item(name, severity);
         item.spec.ended = Some(ended);

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_bucket_weighs_as_many_as_it_has_ingestors_and_is_told_every_half_minute() {
+    fn idle_load_is_the_ingestor_count() {
         let mut bench = Bench::new(3);
         let reported: Vec<_> = (0..61).map(|_| bench.second(0)).collect();
         let at: Vec<_> = (0..61).filter(|at| reported[*at].is_some()).collect();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_rate_is_reached_and_told_by_tenths() {
+    fn steady_rate_is_reported_in_steps() {
         let mut bench = Bench::new(1);
         let reported: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
         assert!(
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_a_second_is_a_thirtieth() {
+    fn burst_is_smoothed() {
         let mut bench = Bench::new(1);
         bench.second(0);
         let reported = bench.second(3_000).unwrap();

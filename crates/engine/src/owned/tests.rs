@@ -97,7 +97,7 @@ fn tenures_stay_the_same_map_until_a_bucket_changes() {
 }
 
 #[test]
-fn nobody_owns_without_a_name() {
+fn owning_needs_a_holder() {
     let mut owned = Owned::default();
     let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(5));
@@ -121,7 +121,7 @@ fn a_higher_epoch_rises_log_by_log_without_a_pause() {
 }
 
 #[test]
-fn an_epoch_that_rises_while_it_is_claimed_is_claimed_again() {
+fn epoch_raised_during_claim_is_reclaimed() {
     let mut owned = Owned::default();
     owned.set_holder(Some(holder("me#1")));
     let a = owned.open_session(A);
@@ -152,7 +152,7 @@ fn a_release_ends_with_the_last_queue_of_all_logs() {
 }
 
 #[test]
-fn what_was_never_begun_is_released_at_once() {
+fn unstarted_bucket_is_released_at_once() {
     let mut owned = Owned::default();
     owned.set_holder(Some(holder("me#1")));
     assert_eq!(owned.release(BUCKET, Epoch(5), now()), []);
@@ -167,7 +167,7 @@ fn what_was_never_begun_is_released_at_once() {
 }
 
 #[test]
-fn a_release_waits_a_second_for_a_log_that_cannot_be_reached() {
+fn release_gives_up_on_unreachable_log() {
     let (mut owned, ..) = working();
     let since = now();
     owned.release(BUCKET, Epoch(5), since);
@@ -195,7 +195,7 @@ fn a_release_waits_a_second_for_a_log_that_cannot_be_reached() {
 }
 
 #[test]
-fn a_released_that_was_not_sent_is_taken_back() {
+fn unsent_release_notice_is_withdrawn() {
     let release = || {
         let (mut owned, ..) = working();
         owned.release(BUCKET, Epoch(5), now());
@@ -216,7 +216,7 @@ fn a_released_that_was_not_sent_is_taken_back() {
 }
 
 #[test]
-fn one_that_is_owned_while_it_is_released_begins_anew() {
+fn owning_during_release_restarts_bucket() {
     let (mut owned, a, _) = working();
     owned.release(BUCKET, Epoch(5), now());
     let actions = owned.own(BUCKET, Epoch(5));
@@ -226,7 +226,7 @@ fn one_that_is_owned_while_it_is_released_begins_anew() {
 }
 
 #[test]
-fn a_log_that_refuses_ends_the_bucket_there_and_is_told_once() {
+fn fence_stops_bucket_and_notifies_once() {
     let (mut owned, a, b) = working();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
@@ -280,7 +280,7 @@ fn a_claim_that_a_release_overtakes_is_made_again() {
 }
 
 #[test]
-fn old_news_of_a_fence_changes_nothing_while_the_first_claim_is_under_way() {
+fn stale_fence_is_ignored_during_first_claim() {
     let mut owned = Owned::default();
     owned.set_holder(Some(holder("me#1")));
     let a = owned.open_session(A);
@@ -294,7 +294,7 @@ fn old_news_of_a_fence_changes_nothing_while_the_first_claim_is_under_way() {
 }
 
 #[test]
-fn a_log_that_does_not_serve_what_is_ours_is_asked_again() {
+fn unexplained_refusal_is_reclaimed() {
     let (mut owned, a, _) = working();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 5, "me#1"));
     assert!(refused.is_unexplained && !refused.is_superseded);
@@ -304,7 +304,7 @@ fn a_log_that_does_not_serve_what_is_ours_is_asked_again() {
 }
 
 #[test]
-fn a_status_above_us_is_told_once_for_each_stored_owner() {
+fn newer_status_owner_is_reported_once() {
     let (mut owned, ..) = working();
     let other = holder("other#1");
     assert!(!owned.note_stored_owner(BUCKET, Epoch(5), &holder("me#1")));
@@ -324,7 +324,7 @@ fn a_status_above_us_is_told_once_for_each_stored_owner() {
 }
 
 #[test]
-fn a_claim_of_an_earlier_life_is_given_back() {
+fn outdated_claim_is_given_back() {
     let (mut owned, a, _) = working();
     owned.own(BUCKET, Epoch(6));
     let claims = owned.take_pending_claims(A, a);
@@ -573,7 +573,7 @@ impl Executor {
 
 proptest! {
     #[test]
-    fn whatever_happens_what_is_ours_is_worked_on_and_each_release_is_told_once(
+    fn ownership_converges_after_random_steps(
         steps in prop::collection::vec(step(), 0..60),
     ) {
         let mut executor = Executor::default();

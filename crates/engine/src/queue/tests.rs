@@ -122,7 +122,7 @@ fn names_overlap_and_a_name_keeps_its_order() {
 }
 
 #[test]
-fn one_write_has_one_home() {
+fn batch_has_one_namespace() {
     let mut bench = Bench::new();
     bench.admit(1, vec![event(0, "a")]);
     // This home is equal to the one before, but from another compilation of the spec.
@@ -137,7 +137,7 @@ fn one_write_has_one_home() {
 }
 
 #[test]
-fn the_end_of_a_record_is_its_strongest_items() {
+fn record_takes_strongest_item_outcome() {
     let mut bench = Bench::new();
     let filtered = || Verdict::Filtered { filter: "f".into() };
     bench.admit(1, vec![]);
@@ -178,7 +178,7 @@ fn the_end_of_a_record_is_its_strongest_items() {
 }
 
 #[test]
-fn what_failed_comes_back_in_front_and_waits() {
+fn failed_batch_is_requeued_in_front() {
     let mut bench = Bench::new();
     bench.admit(1, vec![event(0, "a")]);
     bench.admit(2, vec![event(0, "a")]);
@@ -202,7 +202,7 @@ fn what_failed_comes_back_in_front_and_waits() {
 }
 
 #[test]
-fn behind_a_given_up_item_an_aggregate_waits_for_the_journal() {
+fn aggregate_waits_for_dead_letter_commit() {
     let mut bench = Bench::new();
     bench.admit(1, vec![counting(0, "a"), event(1, "other")]);
     bench.admit(2, vec![counting(0, "a")]);
@@ -273,7 +273,7 @@ proptest! {
     /// In whatever order writes are made, fail and wait, every event gets exactly one outcome, which includes all
     /// parts of a split event. The events for each Observation are written in order.
     #[test]
-    fn every_record_ends_once_and_names_keep_their_order(
+    fn records_end_once_and_in_order(
         records in prop::collection::vec(prop::collection::vec((0_u8..4, any::<bool>()), 0..4), 1..30),
         moves in prop::collection::vec((0_u8..5, 0_u8..4), 0..400),
     ) {
@@ -342,7 +342,7 @@ proptest! {
 /// If an Observation can't be written, only its oldest event stays in memory, and later ones wait in the journal.
 /// If one of these was split, later events for its other Observations wait there, too, to keep their order.
 #[test]
-fn a_held_name_makes_room_and_nothing_overtakes_within_a_name() {
+fn held_name_is_skipped_without_reordering() {
     let mut bench = Bench::new();
     let held = |name: &str| name == "held";
     for position in 1..=5 {
@@ -384,7 +384,7 @@ fn a_held_name_makes_room_and_nothing_overtakes_within_a_name() {
 }
 
 #[test]
-fn a_record_of_several_names_stays_with_what_came_before_it() {
+fn split_record_is_not_skipped() {
     let mut bench = Bench::new();
     bench.admit(1, vec![event(0, "held")]);
     bench.admit(2, vec![event(0, "held"), event(1, "other")]);

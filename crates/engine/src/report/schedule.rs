@@ -101,7 +101,7 @@ mod tests {
     /// However the schedule changes, it gives the Ingestor whose status has to be written next: the same one as a
     /// plain search through all scheduled Ingestors.
     #[test]
-    fn everyone_comes_in_turn() {
+    fn schedule_matches_a_linear_search() {
         let mut random = StdRng::seed_from_u64(19);
         let began = ManualClock::at(Millis(0)).instant();
         let (mut queue, mut now) = (WriteQueue::default(), began);

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_is_due_when_its_time_is_over_and_not_before() {
+    fn due_only_after_ttl() {
         let none = json!({});
         assert_eq!(due(&object(None, &none), Millis(i64::MAX)), Due::No);
         assert_eq!(due(&object(Some(60), &none), Millis(59_999)), Due::No);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_ours_asks_the_journal() {
+    fn own_observation_waits_for_its_record() {
         let annotations = json!({
             "zen.io/record": "00007f3a/4711/0", "zen.io/ingestor-uid": "i",
             "zen.io/window-end": "1970-01-01T00:10:00.500Z",

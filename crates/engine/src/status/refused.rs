@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_request_outlives_the_gateway_that_refused_it() {
+    fn last_refusal_outlives_its_gateway() {
         let now = Millis(200_000);
         let all = [reported("stale", 2, 100), reported("bad_signature", 3, 150)];
         let first = merge_refusals(&all, &[], true, now);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_tells_of_what_is_new() {
+    fn only_new_refusals_make_an_event() {
         let now = Millis(0);
         let status = |all: &[GatewayRefusals]| merge_refusals(all, &[], true, now);
         let first = status(&[reported("stale", 1, 100)]);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_gateway_says_fits_into_the_status() {
+    fn long_refusal_is_truncated() {
         let long = GatewayRefusals {
             detail: "ä".repeat(9_000),
             ..reported("stale", u64::MAX, 1)

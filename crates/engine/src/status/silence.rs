@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn people_are_told_of_a_silence_and_its_end() {
+    fn silence_and_its_end_are_notified() {
         let mut backup = Backup::new();
         assert_eq!(backup.watch(0, 60), 0, "a new one has the whole time");
         assert_eq!(backup.watch(61, 200), 1);
@@ -233,7 +233,7 @@ mod tests {
 
     /// Wherever cores end, a silence and its end are each told once, and in turn.
     #[test]
-    fn nothing_is_told_twice_if_cores_end_between_the_writes() {
+    fn crashes_cause_no_second_notification() {
         let mut random = StdRng::seed_from_u64(47);
         for _ in 0..20 {
             let (mut backup, mut silences) = (Backup::new(), 0);

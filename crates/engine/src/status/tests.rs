@@ -66,7 +66,7 @@ fn without_a_gateway_no_endpoint_is_ready() {
 }
 
 #[test]
-fn a_healthy_one_is_accepted_ready_and_not_degraded() {
+fn healthy_ingestor_is_ready() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
     let status = project(&inputs(&ingestor, Some(&facts)));
     assert_eq!(
@@ -207,7 +207,7 @@ fn a_refusal_says_what_the_endpoint_does_meanwhile() {
 }
 
 #[test]
-fn values_of_a_secret_that_are_not_used_are_told() {
+fn unused_secret_values_are_reported() {
     let plain = ingestor(&json!({}));
     let facts = Facts {
         unused: vec![Unused {
@@ -230,7 +230,7 @@ fn values_of_a_secret_that_are_not_used_are_told() {
 }
 
 #[test]
-fn an_entry_without_its_keys_is_named_while_the_others_serve() {
+fn unusable_auth_entry_is_named() {
     let plain = ingestor(&json!({}));
     let forbidden = SecretState::Forbidden { name: "one".into() };
     let missing = SecretState::Missing { name: "two".into() };
@@ -257,7 +257,7 @@ fn an_entry_without_its_keys_is_named_while_the_others_serve() {
 }
 
 #[test]
-fn holds_letters_and_errors_are_told_and_the_latter_fade() {
+fn degraded_ranks_causes_and_expires() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
     let reported = (Millis(1_700_000_000_000), "Refused: no".to_owned());
     let mut inputs = inputs(&ingestor, Some(&facts));
@@ -291,7 +291,7 @@ fn a_conflict_names_the_owner() {
 }
 
 #[test]
-fn a_transition_has_its_time_and_a_second_look_changes_nothing() {
+fn transition_time_changes_only_with_status() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
     let first = project(&inputs(&ingestor, Some(&facts)));
     assert_eq!(change(None, &first), StatusChange::Conditions);
@@ -440,7 +440,7 @@ fn counters_never_fall_while_a_log_is_not_reached() {
 }
 
 #[test]
-fn who_wants_two_copies_is_told_when_there_is_one() {
+fn single_copy_is_not_protected() {
     let plain = ingestor(&json!({ "placement": {} }));
     let two = ingestor(&json!({ "placement": { "copies": 2 } }));
     let single = Facts {
@@ -466,7 +466,7 @@ fn following(standing: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) 
 }
 
 #[test]
-fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
+fn source_gap_degrades_for_a_while() {
     let gap = Gap {
         missed: Missed::Deletions,
         since: "2023-11-14T22:00:00Z".to_owned(),
@@ -495,7 +495,7 @@ fn what_a_source_has_missed_is_told_for_a_while_whichever_core_runs_it() {
 }
 
 #[test]
-fn a_source_that_waits_for_its_mapping_says_what_is_wrong_with_that() {
+fn waiting_source_reports_invalid_mapping() {
     let mut facts = serving();
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
         let standing = FeedState::Stands(trouble("why".to_owned()));

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_that_goes_is_remembered_until_it_is_back_or_given_up() {
+    fn lost_gateway_is_remembered() {
         let there = waiting(
             &[backlog(1, 7, NONE), backlog(2, 0, NONE)],
             &[],
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_has_just_started_waits_for_gateways_before_it_misses_them() {
+    fn new_core_misses_no_gateway_yet() {
         let stored = waiting(&[backlog(1, 7, NONE)], &[], MISSING, NOW);
         assert_eq!(waiting(&[], &stored, MISSING / 2, NOW), stored);
         let missing = waiting(&[], &stored, MISSING, NOW);

@@ -185,7 +185,7 @@ fn every_kind_of_failure_has_its_verdict() {
 }
 
 #[test]
-fn an_object_is_dead_only_if_a_plain_one_passes() {
+fn dead_letter_needs_a_passing_probe() {
     assert_eq!(after_plain(Ok(())), Verdict::Dead(DeadReason::Refused));
     for code in [400, 413, 422] {
         let refused = answer(Verb::DryRun, code, "Invalid", "observations", "a policy");
@@ -204,7 +204,7 @@ proptest::proptest! {
     /// Only a missing namespace turns an event, or a part of it, into a dead letter, whatever a server, a proxy or
     /// an attacker answers. After any other answer, the write is tried again.
     #[test]
-    fn nothing_else_is_given_up(
+    fn nothing_else_is_dead_lettered(
         code in 0_u16..1_000, reason in "[A-Za-z]{0,20}", resource in "[a-z]{0,12}", message: String,
     ) {
         for verb in Verb::ALL {

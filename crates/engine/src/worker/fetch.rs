@@ -275,7 +275,7 @@ mod tests {
     use base::{Millis, testing::clock::ManualClock};
 
     #[test]
-    fn others_have_a_turn_once_a_millisecond_was_spent() {
+    fn time_slice_yields_when_spent() {
         let clock = ManualClock::at(Millis(0));
         let mut slice = TimeSlice(clock.instant());
         clock.advance(TIME_SLICE / 2);

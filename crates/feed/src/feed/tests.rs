@@ -116,7 +116,7 @@ impl Bench {
 }
 
 #[test]
-fn without_initial_objects_it_begins_with_what_changes_next() {
+fn initial_skip_watches_from_now() {
     let mut bench = Bench::new(Initial::Skip, Progress::default());
     assert_eq!(bench.feed.standing(), FeedState::Begins);
     bench.answer_version(40);
@@ -137,7 +137,7 @@ fn without_initial_objects_it_begins_with_what_changes_next() {
 }
 
 #[test]
-fn with_initial_objects_it_lists_in_pages_and_watches_from_the_first() {
+fn initial_emit_lists_then_watches() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
     bench.answer_version(40);
     bench.answer_page(
@@ -170,7 +170,7 @@ fn with_initial_objects_it_lists_in_pages_and_watches_from_the_first() {
 }
 
 #[test]
-fn pages_grow_with_small_objects_and_stay_small_with_large_ones() {
+fn page_size_follows_object_size() {
     for (bytes, limit) in [(16 * 2_048, 500), (16 * 4_096, 256), (16 * 1_500_000, 1)] {
         let mut bench = Bench::new(Initial::Emit, Progress::default());
         bench.answer_version(40);
@@ -189,7 +189,7 @@ fn pages_grow_with_small_objects_and_stay_small_with_large_ones() {
 }
 
 #[test]
-fn a_page_that_is_too_long_is_asked_for_in_smaller_ones() {
+fn oversized_page_is_retried_smaller() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
     bench.answer_version(40);
     let mut limits = Vec::new();
@@ -212,7 +212,7 @@ fn another_core_goes_on_from_the_cursor() {
 }
 
 #[test]
-fn after_a_forgotten_version_what_is_newer_is_listed_and_a_gap_is_told_if_there_is_any() {
+fn expired_version_relists_newer_objects() {
     for (newer, gaps) in [(vec![], 0), (vec![object("b", 55)], 1)] {
         let mut bench = Bench::new(Initial::Skip, after(40));
         bench.answer_version(90);
@@ -230,7 +230,7 @@ fn after_a_forgotten_version_what_is_newer_is_listed_and_a_gap_is_told_if_there_
 }
 
 #[test]
-fn a_server_that_went_back_is_noticed_before_a_watch_would_skip_what_it_has() {
+fn restored_server_is_noticed() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.answer_version(30);
     bench.open_watch(30);
@@ -244,7 +244,7 @@ fn a_server_that_went_back_is_noticed_before_a_watch_would_skip_what_it_has() {
 }
 
 #[test]
-fn a_watch_that_ends_in_time_goes_on_and_any_other_end_is_looked_into() {
+fn only_untimely_watch_end_is_a_failure() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.answer_version(40);
     bench.open_watch(40);
@@ -260,7 +260,7 @@ fn a_watch_that_ends_in_time_goes_on_and_any_other_end_is_looked_into() {
 }
 
 #[test]
-fn without_bookmarks_a_quiet_source_stays_at_a_version_that_the_server_remembers() {
+fn quiet_watch_advances_without_bookmarks() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     for (current, from) in [(50, 40), (60, 50), (70, 60)] {
         bench.answer_version(current);
@@ -273,7 +273,7 @@ fn without_bookmarks_a_quiet_source_stays_at_a_version_that_the_server_remembers
 }
 
 #[test]
-fn a_watch_that_ends_at_once_without_a_line_leads_to_a_list_and_follows_nothing() {
+fn watch_that_ends_at_once_relists() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.answer_version(90);
     let mut waits = Vec::new();
@@ -295,7 +295,7 @@ fn a_watch_that_ends_at_once_without_a_line_leads_to_a_list_and_follows_nothing(
 }
 
 #[test]
-fn waits_grow_and_a_server_that_stays_away_is_told() {
+fn lasting_outage_backs_off_and_is_reported() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     let mut waits = Vec::new();
     for _ in 0..8 {
@@ -347,7 +347,7 @@ fn a_denial_is_explained_by_what_the_server_serves() {
 }
 
 #[test]
-fn a_journal_that_takes_nothing_closes_the_watch_and_costs_nothing() {
+fn refusing_journal_closes_the_watch() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     let full = Trouble::Full("full".to_owned());
     for round in 0..3 {
@@ -374,7 +374,7 @@ fn a_journal_that_takes_nothing_closes_the_watch_and_costs_nothing() {
 }
 
 #[test]
-fn what_no_event_can_hold_is_told_as_missed() {
+fn oversized_object_is_a_gap() {
     let mut bench = Bench::new(Initial::Skip, after(40));
     bench.answer_version(40);
     bench.open_watch(40);
@@ -388,7 +388,7 @@ fn what_no_event_can_hold_is_told_as_missed() {
 }
 
 #[test]
-fn what_is_read_ahead_is_bounded() {
+fn read_ahead_is_bounded() {
     let mut bench = Bench::new(Initial::Skip, after(0));
     bench.answer_version(0);
     bench.open_watch(0);
@@ -408,7 +408,7 @@ fn what_is_read_ahead_is_bounded() {
 }
 
 #[test]
-fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
+fn deletions_survive_an_expired_version() {
     let deletions = Following {
         deletions: true,
         ..following(Initial::Skip)
@@ -477,7 +477,7 @@ fn deletions_are_told_where_they_count_also_of_a_time_that_is_forgotten() {
 }
 
 #[test]
-fn a_gap_begins_when_the_source_was_last_there_and_is_one_however_often_it_is_read() {
+fn repeated_list_counts_one_gap() {
     let mut progress = after(40);
     progress.time = Some(Millis(400));
     let mut bench = Bench::new(Initial::Skip, progress);
@@ -508,7 +508,7 @@ fn a_gap_begins_when_the_source_was_last_there_and_is_one_however_often_it_is_re
 }
 
 #[test]
-fn versions_that_were_replaced_do_not_hide_that_deletions_may_be_missing() {
+fn deletion_gap_outranks_replaced_versions() {
     let deletions = Following {
         deletions: true,
         ..following(Initial::Skip)

@@ -118,7 +118,7 @@ fn since(seconds: i64) -> Lines {
 }
 
 #[test]
-fn a_log_goes_on_after_the_last_line_that_was_told() {
+fn log_resumes_after_last_stored_line() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "running", false)]);
     let log = bench.next().unwrap();
@@ -145,7 +145,7 @@ fn a_log_goes_on_after_the_last_line_that_was_told() {
 }
 
 #[test]
-fn lines_of_two_outputs_may_have_changed_places() {
+fn stdout_and_stderr_may_be_reordered() {
     let mut bench = Bench::reading();
     let lines = [(2 * SECOND + 9, "later"), (2 * SECOND + 5, "earlier")];
     for (nanos, text) in lines {
@@ -177,7 +177,7 @@ fn a_line_that_was_rotated_away_is_a_gap() {
 }
 
 #[test]
-fn a_log_that_a_server_fails_to_read_is_no_empty_one() {
+fn failed_log_is_not_taken_as_empty() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "terminated", false)]);
     // The answer began well, so that its text has to say it.
@@ -197,7 +197,7 @@ fn a_log_that_a_server_fails_to_read_is_no_empty_one() {
 }
 
 #[test]
-fn a_node_that_has_just_begun_does_not_know_its_pods_yet() {
+fn log_of_restarted_kubelet_is_retried() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "terminated", false)]);
     bench.next().unwrap();
@@ -215,7 +215,7 @@ fn a_node_that_has_just_begun_does_not_know_its_pods_yet() {
 }
 
 #[test]
-fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
+fn finished_pod_is_deleted_without_gap() {
     let mut bench = Bench::new(since(1));
     bench.pods(&["read", "asked", "broken"].map(|name| pod(name, 0, "running", false)));
     bench.tails.pod_list_complete(bench.now());
@@ -251,7 +251,7 @@ fn a_pod_that_goes_after_its_end_leaves_no_gap_and_no_place() {
 }
 
 #[test]
-fn a_pod_that_goes_before_its_last_start_was_read_leaves_a_gap() {
+fn deleted_unread_run_is_a_gap() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
@@ -272,7 +272,7 @@ fn a_pod_that_goes_before_its_last_start_was_read_leaves_a_gap() {
 }
 
 #[test]
-fn lines_that_were_cut_are_told_as_such() {
+fn truncated_lines_are_marked() {
     let mut bench = Bench::reading();
     let line = format!("{} a long", time(2 * SECOND)).into();
     bench
@@ -283,7 +283,7 @@ fn lines_that_were_cut_are_told_as_such() {
 }
 
 #[test]
-fn a_line_that_no_event_can_hold_is_a_gap_from_when_it_was_written() {
+fn oversized_line_is_a_gap() {
     let mut bench = Bench::reading();
     bench.write_line("web", 4 * SECOND, "too long");
     bench.tails.take_batch();
@@ -293,7 +293,7 @@ fn a_line_that_no_event_can_hold_is_a_gap_from_when_it_was_written() {
 }
 
 #[test]
-fn where_the_right_is_missing_one_log_asks_for_all() {
+fn one_log_probes_after_a_denial() {
     let mut bench = Bench::new(since(1));
     bench.pods(&["a", "b", "c"].map(|name| pod(name, 0, "running", false)));
     let log = bench.next().unwrap();
@@ -314,7 +314,7 @@ fn where_the_right_is_missing_one_log_asks_for_all() {
 }
 
 #[test]
-fn no_more_containers_are_followed_than_there_are_places() {
+fn followed_containers_are_limited() {
     let mut bench = Bench::new(since(1));
     let pods: Vec<Object> = (0..=MOST_CONTAINERS)
         .map(|n| pod(&format!("{n:04}"), 0, "running", false))
@@ -349,7 +349,7 @@ fn no_more_containers_are_followed_than_there_are_places() {
 }
 
 #[test]
-fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
+fn finished_container_frees_its_slot() {
     let mut bench = Bench::new(since(1));
     let pods: Vec<Object> = (0..=MOST_CONTAINERS)
         .map(|n| pod(&format!("{n:04}"), 0, "running", false))
@@ -381,7 +381,7 @@ fn who_has_ended_for_good_leaves_its_place_when_the_last_line_is_told() {
 }
 
 #[test]
-fn a_log_that_is_opened_while_its_container_starts_again_is_that_of_the_new_start() {
+fn log_opened_during_restart_is_the_new_run() {
     let mut bench = Bench::reading();
     bench.write_line("web", 2 * SECOND, "last words");
     bench.end_log("web");
@@ -408,7 +408,7 @@ fn a_log_that_is_opened_while_its_container_starts_again_is_that_of_the_new_star
 }
 
 #[test]
-fn an_evicted_pod_does_not_name_its_containers_any_more() {
+fn evicted_pod_ends_its_containers() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
@@ -462,7 +462,7 @@ fn pods_that_do_not_come_again_have_gone() {
 }
 
 #[test]
-fn a_pod_whose_node_is_lost_still_shows_its_containers_as_running() {
+fn pod_on_lost_node_ends_its_containers() {
     let mut bench = Bench::new(since(1));
     let running = pod("web", 0, "running", false);
     bench.pods(std::slice::from_ref(&running));
@@ -478,7 +478,7 @@ fn a_pod_whose_node_is_lost_still_shows_its_containers_as_running() {
 }
 
 #[test]
-fn a_container_that_starts_again_after_its_end_for_good_is_not_told_twice() {
+fn revived_container_repeats_no_lines() {
     let mut bench = Bench::new(since(1));
     // One that others wait for, such as a helper beside them, counts as ended when it has succeeded.
     let ended = json!([{ "name": "a", "restartCount": 0, "state": { "terminated": {} } }]);
@@ -508,7 +508,7 @@ fn a_container_that_starts_again_after_its_end_for_good_is_not_told_twice() {
 }
 
 #[test]
-fn while_one_log_is_asked_for_the_right_nothing_else_wakes_the_source() {
+fn probe_after_denial_suspends_wakeups() {
     let mut bench = Bench::new(since(1));
     bench.pods(&["a", "b"].map(|name| pod(name, 0, "running", false)));
     let log = bench.next().unwrap();
@@ -546,7 +546,7 @@ fn without_a_log_to_read_no_right_is_missing() {
 }
 
 #[test]
-fn a_journal_that_took_nothing_is_not_told_of_when_the_lines_have_gone() {
+fn journal_refusal_clears_with_its_lines() {
     let mut bench = Bench::new(since(1));
     let web = pod("web", 0, "running", false);
     bench.pods(std::slice::from_ref(&web));
@@ -590,7 +590,7 @@ fn a_gap_begins_with_the_last_line_that_was_read() {
 }
 
 #[test]
-fn an_answer_that_a_dying_node_cut_short_is_not_the_whole_log() {
+fn truncated_answer_is_read_again() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "terminated", false)]);
     assert!(!bench.next().unwrap().follow);
@@ -605,7 +605,7 @@ fn an_answer_that_a_dying_node_cut_short_is_not_the_whole_log() {
 }
 
 #[test]
-fn a_last_line_that_is_older_than_the_one_before_it_is_read_twice_at_most() {
+fn reordered_last_line_is_reread_once() {
     let mut bench = Bench::new(since(1));
     bench.pods(&[pod("web", 0, "terminated", false)]);
     let mut reads = 0;

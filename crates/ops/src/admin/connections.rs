@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_idle_connection_makes_way_for_a_new_one() {
+    fn oldest_idle_connection_is_evicted() {
         let mut connections = Connections::new(3);
         let [busy, idle, newer] = [(); 3].map(|()| connections.open());
         let answering = busy.busy();

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ingestors_are_named_to_those_alone_who_show_the_token() {
+    async fn ingestor_names_need_the_token() {
         let dir = tempfile::tempdir().unwrap();
         let token = Token::write(dir.path(), ([127, 0, 0, 1], 8081).into()).unwrap();
         let routes = open(Arc::new(FleetWithSource), token.clone());
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_map_and_what_each_knows_of_itself() {
+    fn merge_takes_newest_map_and_own_fields() {
         let merged = Status::merged(vec![answer("a#1", 7), answer("b#2", 8)]).unwrap();
         assert_eq!(merged.version, 8);
         let backlogs: Vec<_> = merged.members.iter().map(|member| member.backlog).collect();

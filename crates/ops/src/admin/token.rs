@@ -254,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_is_for_its_owner_alone_and_every_start_has_another_token() {
+    fn token_is_private_and_new_per_start() {
         let dir = tempfile::tempdir().unwrap();
         let address = SocketAddr::from(([127, 0, 0, 1], 8081));
         let first = Token::write(dir.path(), address).unwrap();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_without_a_server_says_which_file_is_missing() {
+    fn missing_token_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let error = Token::read(dir.path()).unwrap_err();
         assert!(error.to_string().ends_with(TOKEN_FILE));

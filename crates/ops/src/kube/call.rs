@@ -305,7 +305,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_next_user_is_asked_only_if_a_right_is_missing() {
+    async fn next_user_is_tried_only_after_rbac_denial() {
         let service = tower::service_fn(|request: Request<Body>| async move {
             let user = request.headers().get("impersonate-user").unwrap();
             let (status, text) = match user.to_str().unwrap() {

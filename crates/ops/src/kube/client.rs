@@ -129,7 +129,7 @@ mod tests {
     /// A client gives up a request that the server never answers. Tokio's paused time runs ahead as soon as all
     /// tasks wait.
     #[tokio::test(start_paused = true)]
-    async fn a_server_that_says_nothing_is_given_up() {
+    async fn silent_server_times_out() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let config = Config::new(format!("http://{address}").parse().unwrap());

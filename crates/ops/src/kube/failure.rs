@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_text_is_the_message_and_a_long_one_is_cut_at_a_character() {
+    fn plain_text_becomes_a_bounded_message() {
         let cause = Cause::from_answer(429, Some(1), b"Too many requests\n");
         assert_eq!(cause.retry_after(), Some(Duration::from_secs(1)));
         assert_eq!(cause.to_string(), "429 : Too many requests");

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_policy_is_in_force_with_its_binding_alone() {
+    async fn policy_needs_its_binding() {
         assert!(is_there(&server(POLICY, 404)).await.unwrap());
         assert!(!is_there(&server("policies/", 404)).await.unwrap());
         let unknown = is_there(&server("nothing", 403)).await.unwrap_err();

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_a_line_that_is_too_long_the_beginning_is_given_however_it_comes() {
+    async fn long_line_is_truncated_in_any_chunking() {
         let text = "short\n1234567\u{e4}bcdef\n12345678\nlast\n";
         let expected = [
             ("short", false),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_last_line_without_an_end_is_given_where_it_counts() {
+    async fn unterminated_line_is_returned_on_request() {
         let body = http_body_util::Full::new(Bytes::from_static(b"one\nlast words"));
         let mut lines = Lines::new(body).cut_at(8).with_rest(true);
         for (text, is_cut) in [("one", false), ("last wor", true)] {

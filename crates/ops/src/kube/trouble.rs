@@ -149,7 +149,7 @@ mod tests {
     use base::time::{Clock as _, SystemClock};
 
     #[test]
-    fn a_trouble_is_told_once_and_then_ever_more_rarely() {
+    fn repeated_failure_is_logged_with_backoff() {
         let begun = SystemClock.instant();
         let mut trouble = Trouble::<Option<u16>>::default();
         let mut logged = Vec::new();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_can_mend_says_how() {
+    fn fixable_failures_are_explained() {
         let missing = explained("Ingestors", Some(404)).unwrap();
         assert!(missing.contains("definition of Ingestors") && missing.contains("zen-fabric crd"));
         for code in [401, 403] {

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_is_read_behind_a_command_with_spaces_and_parentheses() {
+    fn cpu_time_parses_with_odd_command_name() {
         let stat = "1 (a) b) S 0 1 1 0 -1 4194560 100 0 0 0 250 150 0 0 20 0 1 0 1 2 3";
         assert_eq!(cpu_seconds(stat), Some(4.0));
         assert_eq!(cpu_seconds(""), None);

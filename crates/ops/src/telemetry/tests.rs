@@ -112,7 +112,7 @@ fn a_filter_names_modules_of_the_library() {
 }
 
 #[test]
-fn without_an_endpoint_a_request_span_is_disabled_and_the_context_is_passed_on() {
+fn context_propagates_without_a_collector() {
     let mut everything = config(config::LogFormat::Human);
     everything.log_filter = "trace".to_owned();
     let (subscriber, _telemetry) = Telemetry::build(&everything, Lines::default).unwrap();
@@ -174,7 +174,7 @@ fn only_a_well_formed_traceparent_is_read() {
 }
 
 #[test]
-fn a_wrong_header_for_the_collector_is_named_by_its_place_only() {
+fn bad_otlp_header_is_not_quoted() {
     let error = metadata("a=b, secret token").unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -228,7 +228,7 @@ async fn collector() -> (String, Calls) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn spans_reach_the_collector_before_the_process_ends() {
+async fn flush_exports_spans() {
     let (endpoint, calls) = collector().await;
     let mut traced = config(config::LogFormat::Human);
     traced.otlp_endpoint = Some(endpoint);

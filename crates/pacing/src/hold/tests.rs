@@ -28,7 +28,7 @@ fn one_poisoned_name_waits_alone() {
 }
 
 #[test]
-fn several_names_with_no_success_between_hold_the_ingestor() {
+fn several_failed_names_hold_the_ingestor() {
     let (mut holds, now) = (Holds::default(), now());
     let reason = HoldReason::TimedOut;
     assert_eq!(holds.name_failed(now, "a", failed(reason), 1.0), None);
@@ -40,7 +40,7 @@ fn several_names_with_no_success_between_hold_the_ingestor() {
 }
 
 #[test]
-fn a_probe_can_tell_healthy_names_from_poisoned_ones() {
+fn probe_prefers_healthy_names() {
     let (mut holds, now) = (Holds::default(), now());
     for name in ["a", "b", "c"] {
         holds.name_failed(now, name, failed(HoldReason::ServerError), 1.0);
@@ -76,7 +76,7 @@ fn writes_that_fail_together_count_as_one_attempt() {
 }
 
 #[test]
-fn a_refusal_behind_an_outage_is_a_first_one() {
+fn backoff_restarts_after_an_outage() {
     let (mut holds, mut now) = (Holds::default(), now());
     for _ in 0..20 {
         holds.ingestor_failed(now, failed(HoldReason::Unreachable), 1.0);

@@ -25,7 +25,7 @@ fn run(pace: &mut Pace, from: Instant, span: Duration) -> u32 {
 }
 
 #[test]
-fn a_minute_takes_what_the_spec_says_and_one_second_more() {
+fn rate_allows_one_second_of_burst() {
     for per_minute in [1, 2, 59, 60, 61, 6_000, 100_000] {
         let mut pace = Pace::default();
         pace.set(Some(per_minute));
@@ -106,7 +106,7 @@ proptest! {
 }
 
 #[test]
-fn the_width_grows_while_it_is_used_and_answers_are_quick() {
+fn width_grows_under_quick_answers() {
     let (mut width, now) = (Width::new(), start());
     for _ in 0..5_000 {
         width.learn(now, 0, Signal::Answered(Duration::from_millis(10)));

@@ -311,7 +311,7 @@ impl World {
 }
 
 #[test]
-fn every_newest_version_is_told_whatever_dies() {
+fn newest_versions_survive_crashes() {
     let mut strict = 0;
     for seed in 0..600 {
         let mut world = World::new(seed);
@@ -327,7 +327,7 @@ fn every_newest_version_is_told_whatever_dies() {
 }
 
 #[test]
-fn after_a_restore_whatever_changes_is_told_again() {
+fn changes_after_a_restore_are_sent() {
     for seed in 0..200 {
         let mut world = World::new(seed);
         for _ in 0..100 {

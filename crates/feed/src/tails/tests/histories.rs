@@ -227,7 +227,7 @@ impl World {
 }
 
 #[test]
-fn every_line_is_told_unless_it_is_said_that_some_are_missing() {
+fn every_line_is_sent_or_in_a_gap() {
     let mut whole = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);
