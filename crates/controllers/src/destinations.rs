@@ -6,8 +6,8 @@
 //!      └──────────────────────────┘
 //! ```
 //!
-//! What is sent when is decided by the pure `delivery`. A core that takes over goes on from the place in the
-//! status.
+//! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in
+//! the status.
 
 mod memory;
 mod metrics;

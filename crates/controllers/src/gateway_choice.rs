@@ -46,7 +46,7 @@ pub(crate) struct GatewayChoice {
     unreachable_since: Option<Instant>,
     /// Gateways that accept no objects or log lines at present, and until when not to ask them.
     avoided: HashMap<LogId, Instant>,
-    /// Whether the last gateway that refused objects or log lines is of a release that is too old for them.
+    /// True if the last gateway that refused objects or log lines is of a release that is too old for them.
     is_too_old: bool,
 }
 

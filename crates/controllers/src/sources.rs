@@ -7,7 +7,7 @@
 //!                                    API server ────────┘
 //! ```
 //!
-//! What a source does next is decided by the pure `feed`. A source needs no word from the one that ran it
+//! The pure `feed` decides a source's next step. A source needs no word from the one that ran it
 //! before, on another core: it goes on from the cursor in the status, and the journal knows what was
 //! appended since.
 

@@ -93,7 +93,7 @@ struct Subscriber<'a> {
     /// Ingestors with new events whose bucket is still being claimed. Their queues start when the journal has
     /// answered.
     early: HashSet<IngestorUid>,
-    /// Whether this core has taken over buckets, or may have, that it still has to claim in the journal.
+    /// True if this core has taken over buckets, or may have, that it still has to claim in the journal.
     due: bool,
     /// Time until which more buckets are collected before the next claim; see [`GATHER_CLAIMS`].
     gather_until: Option<Instant>,

@@ -90,9 +90,9 @@ pub(super) struct Tenure {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ClaimRejection {
     pub(super) actions: Vec<Action>,
-    /// Whether the journal has accepted another core as a newer owner of the bucket.
+    /// True if the journal has accepted another core as a newer owner of the bucket.
     pub(super) is_superseded: bool,
-    /// Whether the journal refuses to give this core the bucket's events, although it knows no newer owner than
+    /// True if the journal refuses to give this core the bucket's events, although it knows no newer owner than
     /// this core. The core asks again after a while.
     pub(super) is_unexplained: bool,
 }

@@ -44,7 +44,7 @@ pub struct Work {
     pub accepted_at: Millis,
     /// SHA-256 of the event's body.
     pub payload: PayloadDigest,
-    /// Whether a repetition of the event may have another body: see [`names::is_rewritten`].
+    /// True if a repetition of the event may have another body: see [`names::is_rewritten`].
     pub is_rewritten: bool,
     pub home: Arc<Home>,
     pub item: Arc<Item>,
@@ -96,9 +96,9 @@ pub struct Window {
 struct Lane {
     waiting: VecDeque<Work>,
     state: LaneState,
-    /// Whether events are written one by one, since the API server refused several at once, and any may be why.
+    /// True if events are written one by one, since the API server refused several at once, and any may be why.
     singly: bool,
-    /// Whether the next write waits only so that it can include more events. It may then begin early.
+    /// True if the next write waits only so that it can include more events. It may then begin early.
     gathers: bool,
     /// Position of an event that the API server refused, so that it became a dead letter. Later events for the same
     /// Observation wait until the journal has stored this. The Observation names only the last event that it

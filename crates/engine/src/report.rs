@@ -102,7 +102,7 @@ struct Reporter {
     stuck: BTreeSet<IngestorUid>,
     /// Last time at which this core wasn't allowed to write statuses; `None`: it always was.
     gate_shut_at: Option<Instant>,
-    /// Whether the API server drops the fields about missing gateways and refused requests, since its CRDs are of
+    /// True if the API server drops the fields about missing gateways and refused requests, since its CRDs are of
     /// an earlier release.
     server_prunes_fields: bool,
     /// Names of the gateways that the metric of missing gateways shows, and when it was last updated.

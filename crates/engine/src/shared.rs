@@ -35,7 +35,7 @@ pub(super) struct Shared {
     pub(super) notices: Notify,
     /// Notified when buckets are to be released.
     pub(super) releasing: Notify,
-    /// Whether this core may begin writes to the API, claims of buckets and commits to journals.
+    /// True if this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) gate: watch::Sender<bool>,
     pub(super) standby: Standby,
     /// Number of finished events, by bucket.

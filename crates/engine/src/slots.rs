@@ -27,7 +27,7 @@ struct Running {
 struct Slot {
     log: LogId,
     claimed: Arc<ClaimedBucket>,
-    /// Whether new events were announced since the Ingestor's queue last began to fetch.
+    /// True if new events were announced since the Ingestor's queue last began to fetch.
     more: bool,
     notify: Arc<Notify>,
     /// Permission to go on with the Ingestor's events. Set if this core has lost the bucket and got it back while

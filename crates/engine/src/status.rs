@@ -41,13 +41,13 @@ pub struct StatusInputs<'a> {
     pub ingestor: &'a Ingestor,
     /// Counts of the Ingestor's events, as far as the gateways' journals can be asked.
     pub tally: Tally,
-    /// Whether all gateways' journals could be asked for the counts, so that `tally` is complete.
+    /// True if all gateways' journals could be asked for the counts, so that `tally` is complete.
     pub whole: bool,
     /// Gateways in which unfinished events of the Ingestor wait.
     pub waiting: &'a [Waiting],
     /// State of the Ingestor at the gateways; `None` if none has reported it yet.
     pub facts: Option<&'a Facts>,
-    /// Whether no gateway answers this core.
+    /// True if no gateway answers this core.
     pub unserved: bool,
     /// How long gateways have accepted events without a break, as far as this core knows. `None`: one of them can't
     /// be asked for the last events.

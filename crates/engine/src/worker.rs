@@ -82,7 +82,7 @@ struct Queue {
     /// Position of the last event that was taken into memory.
     cursor: Option<Position>,
     exhausted: bool,
-    /// Whether this task reads no more events, since it has left so many in the journal after failed writes. Until
+    /// True if this task reads no more events, since it has left so many in the journal after failed writes. Until
     /// that changes, the Ingestor's other Observations can't be written either.
     crowded: bool,
     /// Last seen value of [`Ledger::freed`](pacing::account::Ledger), which counts how often the Ingestor's writes

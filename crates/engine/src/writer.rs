@@ -35,7 +35,7 @@ pub struct Writer {
     metrics: Metrics,
     clock: Arc<dyn Clock>,
     storage: Arc<Storage>,
-    /// Whether the result of each call may change how many writes this core makes at once.
+    /// True if the result of each call may change how many writes this core makes at once.
     adapts_limiter: bool,
 }
 
@@ -46,7 +46,7 @@ pub struct Written {
     pub ends: Vec<ItemEnd>,
     /// Why the batch's other events, those without a result in `ends`, were not written.
     pub trouble: Option<Trouble>,
-    /// Whether the batch was refused as a whole, so that its items are to be tried one by one.
+    /// True if the batch was refused as a whole, so that its items are to be tried one by one.
     pub singly: bool,
 }
 

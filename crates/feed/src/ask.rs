@@ -52,7 +52,7 @@ pub enum Failure {
     },
 }
 
-/// Whether and how an API server serves the kind of the followed objects.
+/// Result of looking up the followed kind in the API server's discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     /// The API server has no such kind.
@@ -60,7 +60,7 @@ pub enum Found {
     /// The API server serves the kind, but can't list or watch it.
     Unwatchable,
     Kind {
-        /// Whether the kind's objects are in namespaces.
+        /// True if the kind's objects are in namespaces.
         namespaced: bool,
     },
 }

@@ -88,7 +88,7 @@ enum Step {
     AwaitsAnswer,
     Watches {
         since: Instant,
-        /// Whether the API server has sent anything through this watch yet.
+        /// True if the API server has sent anything through this watch yet.
         has_events: bool,
     },
     /// The source waits until this time. Then it begins again, by asking for the API server's current
@@ -130,7 +130,7 @@ pub struct Feed {
     in_flight: Option<(u64, Option<Checkpoint>)>,
     /// How many objects the next page of a list may have.
     limit: usize,
-    /// Whether it was already recorded for the current list that changes before it were missed. So they count as a
+    /// True if it was already recorded for the current list that changes before it were missed. So they count as a
     /// single gap, a period in which events may be missing, and not as one for each page.
     gap: bool,
     /// Finds deleted objects: those in an earlier list that aren't in the list that is being read. Until that is
@@ -142,11 +142,11 @@ pub struct Feed {
     /// Position from which to follow further changes, once the current list has been read to its end. Set only
     /// while it is still being compared with an earlier list to find deleted objects.
     after: Option<WatchPosition>,
-    /// Whether the API server has answered anything since this core began to follow the Ingestor's objects.
+    /// True if the API server has answered anything since this core began to follow the Ingestor's objects.
     begun: bool,
     /// `resourceVersion` that the API server last named as the current one of the followed objects.
     current: Version,
-    /// Whether the API server has allowed this source to watch its objects, as far as is known.
+    /// True if the API server has allowed this source to watch its objects, as far as is known.
     granted: bool,
     /// Why the Ingestor's objects can't be followed, such as a missing right or an API server that doesn't answer.
     /// `None`: nothing is in the way.

@@ -21,7 +21,7 @@ pub struct Object {
     pub version: Version,
     /// The object as JSON.
     pub body: Bytes,
-    /// Whether the object was deleted; `body` is then its last state before that.
+    /// True if the object was deleted; `body` is then its last state before that.
     pub gone: bool,
 }
 

@@ -9,14 +9,14 @@ pub(crate) struct ContainerLog {
     /// How often the container was restarted. Each run of the container has a log of its own, and the logs of the
     /// last two runs can be read.
     pub(crate) restarts: u32,
-    /// Whether the container runs, so that its log may get more lines.
+    /// True if the container runs, so that its log may get more lines.
     pub(crate) runs: bool,
-    /// Whether the log of the container's previous run can be read, and may have lines that are new enough to
+    /// True if the log of the container's previous run can be read, and may have lines that are new enough to
     /// become events.
     pub(crate) has_previous: bool,
     /// When the container's present run began, in seconds since 1970; `None`: the Pod's status doesn't say so.
     pub(crate) began: Option<i64>,
-    /// Whether the container has ended, and won't be started again.
+    /// True if the container has ended, and won't be started again.
     pub(crate) is_over: bool,
 }
 
@@ -88,7 +88,7 @@ struct Run {
 #[derive(Debug)]
 pub(crate) struct PodLogs {
     pub(crate) name: Box<str>,
-    /// Whether none of the Pod's containers runs or will be started again. Their states may be missing then.
+    /// True if none of the Pod's containers runs or will be started again. Their states may be missing then.
     pub(crate) is_over: bool,
     pub(crate) logged: Vec<ContainerLog>,
 }

@@ -33,7 +33,7 @@ pub enum Scope {
 pub struct Following {
     pub initial: Initial,
     pub scope: Scope,
-    /// Whether the deletion of an object becomes an event, too.
+    /// True if the deletion of an object becomes an event, too.
     pub deletions: bool,
 }
 

@@ -121,7 +121,7 @@ pub struct Line {
     pub restarts: u32,
     pub mark: Mark,
     pub text: Bytes,
-    /// Whether `text` is only the beginning of a longer log line.
+    /// True if `text` is only the beginning of a longer log line.
     pub is_cut: bool,
 }
 
@@ -131,9 +131,9 @@ pub struct Log {
     pub container: Container,
     /// The Pod's name.
     pub pod: Box<str>,
-    /// Whether to read the log of the container's previous start, as `kubectl logs --previous` does.
+    /// Reads the log of the container's previous start, as `kubectl logs --previous` does.
     pub previous: bool,
-    /// Whether to wait for more lines at the end of the log, as `kubectl logs --follow` does.
+    /// Waits for more lines at the end of the log, as `kubectl logs --follow` does.
     pub follow: bool,
     /// Only log lines from this second on, since 1970, are read.
     pub since: i64,
@@ -165,7 +165,7 @@ enum Step {
         skip_until: Option<Mark>,
         /// Last line that the API server has sent of this log.
         last: Option<Mark>,
-        /// Whether the API server's answer ended with an error text instead of a log line, which would begin with a
+        /// True if the API server's answer ended with an error text instead of a log line, which would begin with a
         /// time. API servers send such a text if something fails in the middle of an answer.
         breaks_off: bool,
         /// Last line of the container that had been read when this log was opened; `None`: none had been read.
@@ -181,11 +181,11 @@ enum Step {
 struct Tail {
     pod: Box<str>,
     logged: ContainerLog,
-    /// Whether the container's log is followed. At most [`MOST_CONTAINERS`] are at once; other containers wait.
+    /// True if the container's log is followed. At most [`MOST_CONTAINERS`] are at once; other containers wait.
     followed: bool,
-    /// Whether the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
+    /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
     seen: bool,
-    /// Whether the Pod has gone.
+    /// True if the Pod has gone.
     gone: bool,
     stored: Option<Last>,
     read: Option<Last>,
@@ -194,7 +194,7 @@ struct Tail {
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
     followed_to_end: Option<u32>,
-    /// Whether the log of the container's present run has ended after the last line that was read. If the container
+    /// True if the log of the container's present run has ended after the last line that was read. If the container
     /// still runs, more lines may follow.
     ended: bool,
     step: Step,
@@ -223,13 +223,13 @@ pub struct Tails {
     /// the first was written.
     in_flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
     denied: bool,
-    /// Whether the list of Pods is read to its end.
+    /// True if the list of Pods is read to its end.
     is_pod_list_complete: bool,
     /// Time since when there are more containers than the source can follow.
     crowded: Option<Millis>,
-    /// Whether reading a log fails repeatedly.
+    /// True if reading a log fails repeatedly.
     failing: bool,
-    /// Whether to check now which log can be read next. While this is false, the next check is at the time `wakeup`.
+    /// If true, it is checked now which log can be read next. While this is false, the next check is at the time `wakeup`.
     needs_scan: bool,
     wakeup: Option<Instant>,
     /// When the right to read logs was last checked.

@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Printer {
     queue: SyncSender<Text>,
-    /// Whether the last text for the process's output was dropped, because too many texts waited to be written.
+    /// True if the last text for the process's output was dropped, because too many texts waited to be written.
     /// Only the first of several drops in a row is logged.
     full: AtomicBool,
 }

@@ -58,9 +58,9 @@ pub struct RecentEvent {
     pub ingestor: Arc<str>,
     /// Address of the client. `None`: another region has verified the request.
     pub client: Option<IpAddr>,
-    /// Whether the payload was small enough to be kept.
+    /// True if the payload was small enough to be kept.
     pub has_payload: bool,
-    /// Whether the sender had delivered the same event before. If so, `record` has the journal position of the
+    /// True if the sender had delivered the same event before. If so, `record` has the journal position of the
     /// first delivery.
     pub is_repeat: bool,
 }

@@ -36,7 +36,7 @@ pub struct Signals {
     signals: BoxStream<'static, Signal>,
     /// How often [`Signal::Interrupt`] has come.
     interrupts: usize,
-    /// Whether [`Signal::Terminate`] has come.
+    /// True if [`Signal::Terminate`] has come.
     terminated: bool,
 }
 

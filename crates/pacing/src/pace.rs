@@ -14,7 +14,7 @@ pub struct Pace {
     full_at: Option<Instant>,
 }
 
-/// Whether the Ingestor's `maxPerMinute` allows another write of an Observation now.
+/// Answer of the Ingestor's `maxPerMinute` to another write of an Observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
     Now,

@@ -54,7 +54,7 @@ pub(super) struct SendingState {
     pub(super) behind: Option<Millis>,
     pub(super) accepted: ConditionState,
     pub(super) ready: ConditionState,
-    /// Whether the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
+    /// True if the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
     /// if no gateway is able to send, it reports that instead.
     receiver_fails: bool,
 }

@@ -62,7 +62,7 @@ struct RuleLoop {
     rule: Result<Rule, String>,
     status: RemediationRuleStatus,
     informer: Informer,
-    /// Whether objects of the target's kind have no namespace; `None` until the API server has said it.
+    /// True if objects of the target's kind have no namespace; `None` until the API server has said it.
     is_cluster_wide: Option<bool>,
     /// Number of unfinished Jobs of the rule; `None`: they have to be counted.
     unfinished: Option<usize>,

@@ -37,7 +37,7 @@ pub(super) struct Reporter {
     at: Instant,
     /// Last check of the source's progress: when, how many events it had sent by then, and to which journal.
     last_check: Option<(Instant, u64, Option<LogId>)>,
-    /// Whether events were sent to a journal since the reading position for the status was last updated.
+    /// True if events were sent to a journal since the reading position for the status was last updated.
     is_late: bool,
     /// Since when the source hasn't followed every change; `None`: it follows all.
     behind: Option<(Instant, Millis)>,

@@ -47,7 +47,7 @@ pub(super) struct Source {
     informer: Informer,
     logs: Option<Logs>,
     choice: GatewayChoice,
-    /// Whether the Ingestor's status says how far objects or logs were read under the present settings. If it
+    /// True if the Ingestor's status says how far objects or logs were read under the present settings. If it
     /// doesn't yet, these are new, and events go only to a gateway that already has the new rules for them.
     has_stored_cursor: bool,
     appending: Option<Appending>,

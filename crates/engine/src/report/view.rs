@@ -20,7 +20,7 @@ pub(super) struct View {
     tenures: Arc<BTreeMap<Bucket, Tenure>>,
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
     logs: Vec<(Arc<Log>, Heard)>,
-    /// Whether this core has the event counts of every gateway, but for those unreachable for two minutes or more.
+    /// True if this core has the event counts of every gateway, but for those unreachable for two minutes or more.
     whole: bool,
     /// Since when gateways accept events without a break, as far as this core knows; `None`: none does.
     served_since: Option<Instant>,

@@ -14,7 +14,7 @@ use resources::observations::Aging;
 /// a little later, and its clock may be late. Each of these delays is shorter than this.
 const SETTLING_MS: i64 = 60_000;
 
-/// Whether an Observation may be removed.
+/// Decision on the removal of an Observation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Due {
     /// The Observation stays: it has no TTL, its TTL hasn't expired, or it is being removed already. Or its

@@ -33,7 +33,7 @@ pub struct GatewayBacklog {
     pub events: u64,
     /// How long the gateway can't be reached; zero if it can.
     pub lost_for: Duration,
-    /// Whether the Ingestor's status has the number of waiting events by now; it is then used instead of `events`.
+    /// True if the Ingestor's status has the number of waiting events by now; it is then used instead of `events`.
     pub written: bool,
 }
 

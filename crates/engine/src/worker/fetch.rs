@@ -48,7 +48,7 @@ impl TimeSlice {
 #[derive(Debug)]
 pub(super) struct Fetched {
     pub(super) decided: Vec<Decided>,
-    /// Whether the journal has no more events of the Ingestor.
+    /// True if the journal has no more events of the Ingestor.
     pub(super) exhausted: bool,
     /// Why the next event can't be processed yet, such as missing settings. `None`: nothing is in the way.
     pub(super) trouble: Option<Trouble>,

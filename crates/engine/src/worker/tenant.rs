@@ -10,7 +10,7 @@ use crate::{
 use ops::kube::failure::Verb;
 use pacing::hold::HoldReason;
 
-/// Whether the namespace for which an event was accepted is still there, or gone, or replaced by another.
+/// State of the namespace for which an event was accepted: still there, gone, or replaced by another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Tenant {
     Same,

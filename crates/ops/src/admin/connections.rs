@@ -18,7 +18,7 @@ pub(super) struct Connections {
 /// An open connection to the admin port. The value is dropped when the connection ends.
 #[derive(Debug, Default)]
 pub(super) struct Connection {
-    /// Whether a request is being answered.
+    /// True if a request is being answered.
     busy: AtomicBool,
     evicted: CancellationToken,
 }

@@ -84,11 +84,11 @@ pub struct Member {
     /// Buckets that the replica owns, by the version of the `ShardMap` that gave them to it, such as
     /// `{"117": "0-3,9"}`.
     pub epochs: BTreeMap<u64, String>,
-    /// Whether the replica that answers this request can connect to the one described here: `reached`, `refused`,
+    /// State of the connection from the answering replica to the one described here: `reached`, `refused`,
     /// or `silent` if it gets no answer.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub link: Option<String>,
-    /// Whether the replica may write Observations and statuses at the moment: `open` or `shut`. A replica knows
+    /// The replica's permission to write Observations and statuses at the moment: `open` or `shut`. A replica knows
     /// this only of itself, so the field is missing for all replicas but the one that answers.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gate: Option<String>,

@@ -12,7 +12,7 @@ use super::token;
 pub struct Status {
     /// Base URL of the webhook endpoints: the part before `/hooks`.
     pub gateway: String,
-    /// Whether the gateway is retired: it accepts no more events.
+    /// True if the gateway is retired: it accepts no more events.
     pub retired: bool,
     /// Why the gateway is not ready, one reason in each text. Empty if it accepts events.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct Region {
     pub name: String,
-    /// Whether this region is the one of the gateway that answers.
+    /// True if this region is the one of the gateway that answers.
     pub own: bool,
-    /// Whether the region gets new events.
+    /// True if the region gets new events.
     pub takes: bool,
     /// Why the region gets no new events.
     #[serde(skip_serializing_if = "Option::is_none", default)]

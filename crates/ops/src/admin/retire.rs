@@ -27,7 +27,7 @@ use super::{
 /// Progress of a gateway's retirement, after which the gateway can be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retirement {
-    /// Whether the gateway gets no more events: new requests are refused, and those that were open are done.
+    /// True if the gateway gets no more events: new requests are refused, and those that were open are done.
     pub retired: bool,
     /// Accepted events that no core has finished yet.
     pub waiting: u64,

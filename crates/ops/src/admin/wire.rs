@@ -110,7 +110,7 @@ pub struct Detail {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Replay {
-    /// Whether to replay the dead letter even if it was replayed before.
+    /// Replays the dead letter even if it was replayed before.
     #[serde(default)]
     pub force: bool,
 }

@@ -45,7 +45,7 @@ pub fn missing() -> String {
     )
 }
 
-/// Whether the API server checks who approves a remediation.
+/// State of the admission policy that checks who approves a remediation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Approvals {
     /// Approvals aren't checked, because the admission policy that lets only authorized users approve a remediation

@@ -35,11 +35,11 @@ pub struct Lines<B> {
     scanned: usize,
     most: usize,
     overflow: Overflow,
-    /// Whether the last line that was returned is cut.
+    /// True if the last line that was returned is cut.
     is_cut: bool,
-    /// Whether the rest of a line that was cut is still to come and must be skipped.
+    /// True if the rest of a line that was cut is still to come and must be skipped.
     skips: bool,
-    /// Whether to return a last line that has no line end.
+    /// Returns a last line that has no line end.
     has_rest: bool,
 }
 

@@ -25,7 +25,7 @@ struct Server {
     watch: Option<Version>,
     /// When the open watch is to end.
     ends: Option<Instant>,
-    /// Whether a watch from a forgotten version ends without an error, as on GKE.
+    /// True if a watch from a forgotten version ends without an error, as on GKE.
     is_silent: bool,
 }
 
@@ -126,7 +126,7 @@ struct World {
     journal: BTreeSet<String>,
     /// `resourceVersion` after which every change of the objects must be in the journal; `None`: there is none yet.
     since: Option<Version>,
-    /// Whether the source has reported that deletions may be missing, so that missing ones are no error.
+    /// True if the source has reported that deletions may be missing, so that missing ones are no error.
     excused: bool,
 }
 

@@ -18,9 +18,9 @@ struct Written {
     runs: bool,
     /// Number of the container's starts that the Pod's status has shown to the source.
     shown: usize,
-    /// Whether the container won't start again.
+    /// True if the container won't start again.
     over: bool,
-    /// Whether the Pod was deleted. `shown_gone`: the source knows that.
+    /// True if the Pod was deleted. `shown_gone`: the source knows that.
     gone: bool,
     shown_gone: bool,
 }
