@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use axum::{Router, middleware};
 use kube::Client;
-use tokio::net::TcpListener;
+use tokio::{net::TcpListener, sync::watch};
 use tonic::service::Routes;
 
 use super::{
@@ -17,7 +17,7 @@ use super::{
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config};
 use gateway::{Gateway, Surroundings};
-use journal::{Journal as _, Local, wal::Wal};
+use journal::{Journal as _, Local, outgoing::StoredObservations, wal::Wal};
 use ops::{
     admin::{
         self,
@@ -37,6 +37,8 @@ pub(super) struct Ingress {
     pub(super) gateway: gateway::Handle,
     /// Owner of each bucket (shard), which the web page shows.
     pub(super) fleet: Arc<page::Fleet>,
+    /// Number of Observations that a core has last reported, which the web page shows.
+    stored: watch::Sender<StoredObservations>,
     pub(super) tasks: Tasks,
 }
 
@@ -128,6 +130,7 @@ impl Ingress {
             journal,
             gateway,
             fleet: Arc::default(),
+            stored: watch::Sender::default(),
             tasks,
         })
     }
@@ -177,6 +180,7 @@ impl Ingress {
         Local::new(journal, self.gateway.facts())
             .until(self.gateway.draining())
             .sending(self.gateway.sender())
+            .reporting_to(self.stored.clone())
     }
 
     /// Returns the admin port's routes for the dead letters and for the web page that shows events. `token` gives
@@ -191,6 +195,7 @@ impl Ingress {
             facts: self.gateway.facts(),
             recent: self.gateway.recent(),
             fleet: Arc::clone(&self.fleet),
+            stored: self.stored.subscribe(),
             clock: Arc::clone(&base.clock),
             gateway: super::pod(config),
             letter_age: config.journal.letter_age,

@@ -173,6 +173,8 @@ fn spawn(
     spawn_until_stopped("engine: load", load, shared, tasks);
     let storage = storage::run(Arc::clone(shared));
     spawn_until_stopped("engine: storage", storage, shared, tasks);
+    let reporting = storage::report(Arc::clone(shared));
+    spawn_until_stopped("engine: storage report", reporting, shared, tasks);
     let releases = expedite_releases(Arc::clone(shared));
     spawn_until_stopped("engine: releases", releases, shared, tasks);
     let standby = standby::run(Arc::clone(shared));

@@ -5,6 +5,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::Bucket;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;
@@ -18,6 +20,9 @@ use pacing::{hold::HoldReason, storage::StorageLimit};
 
 /// Interval at which it is checked whether Observations are to be counted.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Interval at which gateways are told the number.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Storage {
@@ -61,6 +66,20 @@ impl Storage {
             scope: Scope::Ingestor,
             retry_after: None,
         })
+    }
+}
+
+/// Tells the gateways the number for their page: they may read no Observation. Only the owner of the first bucket does
+/// so, since the cores' numbers differ between two counts.
+pub(super) async fn report(shared: Arc<Shared>) -> ! {
+    loop {
+        tokio::time::sleep(REPORT_EVERY).await;
+        if shared.epoch(Bucket(0)).is_some() {
+            let (logs, stored) = (shared.logs.all(), shared.storage.observations());
+            let reports = join_all(logs.iter().map(|log| log.intake.report_stored(stored)));
+            // A gateway that hangs must not keep the next number from the others.
+            tokio::time::timeout(REPORT_EVERY, reports).await.ok();
+        }
     }
 }
 

@@ -1,12 +1,22 @@
-//! Defines the calls by which a core lets a gateway send Observations to a Destination.
+//! Defines the calls by which a core lets a gateway send Observations to a Destination, and tells it how many are
+//! stored.
 
 use std::{fmt, time::Duration};
 
 use base::{Epoch, Holder, IngestorUid};
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
 
 use crate::Fenced;
+
+/// Number of Observations in the cluster, and from which number on some namespaces' events wait. Both are 0 if no
+/// core has told them, as those of older releases don't.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredObservations {
+    pub count: u64,
+    pub limit: u64,
+}
 
 /// Request of a core to a gateway to send Observations to a Destination. The gateway reads the Destination's
 /// address by itself.

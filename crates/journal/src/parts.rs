@@ -12,7 +12,7 @@ use crate::{
     batch::{Batch, NotTaken, Taken},
     changes::{Cursor, Since},
     facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    outgoing::{Answer, NotSent, Sending, StoredObservations},
     port::{Endpoints, Intake, Letters, Log, Queues, Standing},
 };
 
@@ -102,5 +102,9 @@ impl Intake for Parts<dyn Source> {
 
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         self.0.send(sending)
+    }
+
+    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
+        self.0.report_stored(stored)
     }
 }

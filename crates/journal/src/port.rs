@@ -25,7 +25,7 @@ use crate::{
     batch::{Batch, NotTaken, Taken},
     changes::{Cursor, Since},
     facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    outgoing::{Answer, NotSent, Sending, StoredObservations},
 };
 
 /// Copies borrowed headers into the form in which an [`Event`] contains them.
@@ -130,6 +130,11 @@ pub trait Intake: Send + Sync + fmt::Debug + 'static {
     /// default implementation is for a journal without a gateway, and sends nothing.
     fn send(&self, _sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async { Err(NotSent::Unsupported) }.boxed()
+    }
+
+    /// Tells the gateway how many Observations are stored, for its page. A report that gets lost isn't repeated.
+    fn report_stored(&self, _stored: StoredObservations) -> BoxFuture<'_, ()> {
+        async {}.boxed()
     }
 }
 

@@ -20,7 +20,7 @@ use super::{
     batch::{Batch, NotTaken, Taken},
     changes::{Cursor, Since},
     facts::{FactSource, Facts},
-    outgoing::{Answer, NotSent, Sender, Sending},
+    outgoing::{Answer, NotSent, Sender, Sending, StoredObservations},
     port::{Intake, Queues, Standing},
 };
 use base::SpecDigest;
@@ -131,6 +131,7 @@ pub struct Local {
     /// Cancelled when the gateway accepts no more events.
     draining: CancellationToken,
     sender: Option<Arc<dyn Sender>>,
+    stored: watch::Sender<StoredObservations>,
 }
 
 impl Local {
@@ -142,6 +143,7 @@ impl Local {
             gateway: None,
             draining: CancellationToken::new(),
             sender: None,
+            stored: watch::Sender::default(),
         }
     }
 
@@ -150,6 +152,12 @@ impl Local {
     pub fn sending(self, sender: Arc<dyn Sender>) -> Self {
         let sender = Some(sender);
         Self { sender, ..self }
+    }
+
+    /// Sets the channel that gets the cores' reports of how many Observations are stored.
+    #[must_use]
+    pub fn reporting_to(self, stored: watch::Sender<StoredObservations>) -> Self {
+        Self { stored, ..self }
     }
 
     /// Sets the token that is cancelled when the gateway prepares to stop. Cores can then no longer store events
@@ -239,6 +247,11 @@ impl Intake for Local {
             return async { Err(NotTaken::Closing) }.boxed();
         }
         self.journal.append_all(batch)
+    }
+
+    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
+        self.stored.send_replace(stored);
+        async {}.boxed()
     }
 
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {

@@ -15,7 +15,7 @@ use crate::{
     batch::{Batch, NotTaken, Taken},
     changes::{Cursor, Since},
     facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    outgoing::{Answer, NotSent, Sending, StoredObservations},
     port::{Endpoints, Intake, Letters, Log, Queues, Standing, owned},
 };
 
@@ -184,6 +184,11 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
         async { Err(NotSent::Unsupported) }.boxed()
     }
 
+    /// Tells the gateway how many Observations are stored, as [`Intake::report_stored`] does.
+    fn report_stored(&self, _stored: StoredObservations) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
 
     fn gateway(&self) -> Option<Arc<str>> {
@@ -207,6 +212,7 @@ impl<T: Queues + Standing + Intake> Source for T {
         Standing: fn changes(&self) -> watch::Receiver<u64>;
         Standing: fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
         Intake: fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
+        Intake: fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()>;
         Queues: fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
         Standing: fn gateway(&self) -> Option<Arc<str>>;
         Queues: fn is_local(&self) -> bool;

@@ -4,7 +4,7 @@
  * @typedef {{ id: string, at: number, ingestor: string, event: string, kind: string, word: string, rest: string, facts: [string, string][] }} Row
  * @typedef {{ urgency: string, label: string, ingestor: string, title: string, detail: string }} Need
  * @typedef {{ gateway: string, since: number, isRecording: boolean, isNew: boolean, headline: string, needs: Need[],
- *   endpoints: [string, string | null][], rows: Row[], opened: Row | null }} Events
+ *   endpoints: [string, string | null][], rows: Row[], opened: Row | null, stored: { count: number, limit: number } }} Events
  * @typedef {{ client: string, eventId: string, headers: [string, string][], query: string, payload: string }} Detail
  * @typedef {{ inForce: string, letters: string[], isInForce: boolean, leftOut: number, observation: string, hasObservation: boolean,
  *   mistakes: { line: number | null, message: string }[], values: { line: number, text: string, isError: boolean }[],
@@ -182,6 +182,8 @@ const drawState = now => {
   the('where', HTMLElement).textContent = now.gateway;
   the('headline', HTMLElement).textContent = now.headline;
   the('since', HTMLElement).textContent = `As ${now.gateway} sees it.`;
+  const [count, limit] = [now.stored.count, now.stored.limit].map(number => number.toLocaleString('en'));
+  the('stored', HTMLElement).textContent = now.stored.limit ? `The cluster has ${count} of at most ${limit} Observations.` : '';
   the('foot', HTMLElement).textContent = now.isRecording
     ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor. Observations stay in the cluster: kubectl get observations -A`
     : 'This gateway keeps no processed events, only what is refused or not processed. The flag --recent-bytes changes that.';

@@ -21,7 +21,7 @@ use axum::{
 use base::{IngestorUid, Millis, Record, SpecDigest, time::Clock};
 use decide::pipeline::{Compiled, Decision};
 use futures::FutureExt as _;
-use journal::{Journal, LetterSummary, Tally, facts::FactSource};
+use journal::{Journal, LetterSummary, Tally, facts::FactSource, outgoing::StoredObservations};
 use ops::{
     admin::wire::LetterName,
     recent::{Entry, Kind, Recent, Row},
@@ -29,6 +29,7 @@ use ops::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
@@ -62,6 +63,7 @@ pub struct Page {
     pub facts: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
     pub fleet: Arc<Fleet>,
+    pub stored: watch::Receiver<StoredObservations>,
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway: String,
@@ -220,6 +222,7 @@ impl Page {
             "isNew": endpoints.iter().all(|one| one.tally.last_accepted_at.is_none() && one.refused.is_empty()),
             "headline": headline,
             "needs": needs,
+            "stored": *self.stored.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
             "opened": self.opened(&asked.event),

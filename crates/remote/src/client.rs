@@ -26,7 +26,7 @@ use journal::{
     Heard, News, SpecText, Subscription, SubscriptionError, Tally,
     batch::{Batch, NotTaken, Taken},
     facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    outgoing::{Answer, NotSent, Sending, StoredObservations},
     port::{Intake, Queues, Standing},
 };
 
@@ -378,6 +378,17 @@ impl Intake for Remote {
                     status.message()
                 ))),
             }
+        }
+        .boxed()
+    }
+
+    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
+        let (mut client, StoredObservations { count, limit }) =
+            (self.shared.client.clone(), stored);
+        async move {
+            let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
+            // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
+            drop(tokio::time::timeout(PATIENCE, reporting).await);
         }
         .boxed()
     }

@@ -27,7 +27,7 @@ use super::{
     view::{self, MapView},
 };
 use base::{Bucket, Holder, tasks::Tasks};
-use journal::{Source, SubscriptionError};
+use journal::{Source, SubscriptionError, outgoing::StoredObservations};
 use peer::PeerIdentity;
 
 /// Maximum number of messages to a core that wait to be sent on one connection. With the usual maximum of 256 KiB
@@ -214,6 +214,17 @@ impl pb::journal_server::Journal for Served {
         let peer = peer(&request)?;
         let taken = append::run(&self.shared, &peer, request.into_inner()).await?;
         Ok(Response::new(taken))
+    }
+
+    async fn report_stored(
+        &self,
+        request: Request<pb::ReportStoredRequest>,
+    ) -> Result<Response<pb::ReportStoredResponse>, Status> {
+        peer(&request)?;
+        let pb::ReportStoredRequest { count, limit } = request.into_inner();
+        let stored = StoredObservations { count, limit };
+        self.shared.source.report_stored(stored).await;
+        Ok(Response::new(pb::ReportStoredResponse {}))
     }
 
     async fn send(

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::token::{self, Token};
 use api::ingestor::{Followers, Missing};
+pub use journal::outgoing::StoredObservations;
 
 /// State of the fleet (all gateways and cores of one installation), as one of its replicas sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,14 +58,6 @@ pub struct Status {
     /// Reasons why the answering replica is not ready, one in each text. Empty if it is ready.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub waits: Vec<String>,
-}
-
-/// Number of Observations in the cluster, and from which number on some namespaces' events wait. Both are 0 if the
-/// answering replica is of an older release.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredObservations {
-    pub count: u64,
-    pub limit: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
