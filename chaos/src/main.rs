@@ -1,12 +1,13 @@
 //! `chaos` injects faults into gateways and cores that run as real processes on a real kube-apiserver, and writes a
 //! report about their reactions.
 
-use std::{io::Write as _, path::PathBuf, process::ExitCode};
+use std::{path::PathBuf, process::ExitCode};
 
 use chaos::scenario::{ALL, Options, Scenario};
 use clap::{Parser, Subcommand};
 use harness::{
-    error::{Attempt as _, Error, Result},
+    error::{Error, Result},
+    program,
     report::Report,
 };
 
@@ -46,22 +47,7 @@ const INTRODUCTION: &str = include_str!("report/introduction.md");
 const MORE: &str = include_str!("report/more.md");
 
 fn main() -> ExitCode {
-    let installed = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .attempt("start a runtime");
-    let done = runtime.and_then(|runtime| runtime.block_on(run(&Cli::parse())));
-    match done {
-        Ok(true) if installed.is_ok() => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(error) => {
-            // Where this can't be written, the exit code is all that is left.
-            drop(writeln!(std::io::stderr(), "error: {}", error.chain()));
-            ExitCode::FAILURE
-        }
-    }
+    program::main(run(&Cli::parse()))
 }
 
 /// Runs the command; returns whether all rules hold and all goals are met.
@@ -79,31 +65,23 @@ async fn run(cli: &Cli) -> Result<bool> {
     match &cli.command {
         Command::List => {
             for scenario in ALL {
-                say(&format!("{:<16} {}", scenario.name, scenario.expects))?;
+                program::print(&format!("{:<16} {}", scenario.name, scenario.expects))?;
             }
             Ok(true)
         }
         Command::Render => report.write().map(|()| true),
-        Command::Run { names } => scenarios(cli, &report, names).await,
+        Command::Run { names } => run_scenarios(cli, &report, names).await,
     }
 }
 
-async fn scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<bool> {
+async fn run_scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<bool> {
     let known = |name: &String| ALL.iter().any(|scenario| scenario.name == name);
     if let Some(name) = names.iter().find(|name| !known(name)) {
         let text = format!("find the scenario `{name}`: `chaos list` tells which there are");
         return Err(Error::new(text));
     }
-    for binary in [Some(&cli.binary), cli.older.as_ref()]
-        .into_iter()
-        .flatten()
-    {
-        if !binary.is_file() {
-            return Err(Error::new(format!(
-                "find {}: build it with `cargo build --release --bin zen-fabric`, or name it with --binary or --older",
-                binary.display()
-            )));
-        }
+    for binary in std::iter::once(&cli.binary).chain(&cli.older) {
+        program::require_binary(binary, "--binary or --older")?;
     }
     let options = Options {
         binary: cli.binary.clone(),
@@ -112,30 +90,18 @@ async fn scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<bool>
         short: cli.short,
     };
     let is_chosen = |it: &&Scenario| names.is_empty() || names.iter().any(|name| name == it.name);
-    let mut fine = true;
+    let mut met = true;
     for scenario in ALL.iter().filter(is_chosen) {
         // Removes what an earlier run has left.
         drop(std::fs::remove_dir_all(cli.scratch.join(scenario.name)));
         match (scenario.run)(&options).await {
-            Ok(figures) => {
-                let results = figures.results();
-                for measured in &results {
-                    fine &= measured.met != Some(false);
-                    say(&measured.lines())?;
-                }
-                report.keep(&results)?;
-                report.write()?;
-            }
+            Ok(figures) => met &= report.publish(&figures.results())?,
             // The other scenarios may still have results.
             Err(error) => {
-                fine = false;
-                say(&format!("{}: no result: {}", scenario.name, error.chain()))?;
+                met = false;
+                program::print(&format!("{}: no result: {}", scenario.name, error.chain()))?;
             }
         }
     }
-    Ok(fine)
-}
-
-fn say(text: &str) -> Result<()> {
-    writeln!(std::io::stdout(), "{text}").attempt("print what was measured")
+    Ok(met)
 }

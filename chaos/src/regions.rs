@@ -1,7 +1,11 @@
 //! Starts two regions on this machine, each a `zen-fabric dev --replicas 1` with its own API and disk. The other
 //! region reaches a region through a proxy, which can delay or interrupt the connections.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use harness::{
     clock::{At, millis},
@@ -14,6 +18,7 @@ use harness::{
     sender::{Load, Post},
 };
 use serde_json::{Value, json};
+use tokio::process::Command;
 use zen_fabric::{kube::client::from_kubeconfig, ops::tasks::Tasks};
 
 use crate::{
@@ -29,6 +34,12 @@ const NAMES: [&str; 2] = ["eu", "us"];
 
 /// Simulated network delay between the regions in each direction, as between two continents.
 pub const FAR: Mode = Mode::Delay(Duration::from_millis(40));
+
+/// Time for which a region is lost. It is longer than the 2 s for which an event waits for another region.
+pub const FAULT: Duration = Duration::from_secs(3);
+
+/// Pause after a fault of a region. The other one sends it events again only after it has answered for 10 s.
+pub const CALM: Duration = Duration::from_secs(12);
 
 /// Longest wait until a region serves its Ingestor, and knows of the other one.
 const SERVED_WITHIN: Duration = Duration::from_mins(1);
@@ -106,7 +117,7 @@ impl Regions {
         for place in [HOME, OTHER] {
             regions.apply(place, copies).await?;
         }
-        regions.whole().await?;
+        regions.until_connected().await?;
         Ok(regions)
     }
 
@@ -169,7 +180,7 @@ impl Regions {
     }
 
     /// Waits until every region knows that all regions accept events.
-    pub async fn whole(&self) -> Result<()> {
+    pub async fn until_connected(&self) -> Result<()> {
         for region in &self.all {
             let url = format!("{}/regions", region.node.says("admin")?);
             let what = "a region knows that all take events";
@@ -193,9 +204,18 @@ impl Regions {
         Ok(Load::start(hooks, &self.ledger, per_second))
     }
 
-    /// Returns the path of a region's kubeconfig.
-    pub fn kubeconfig(&mut self, place: usize) -> Result<PathBuf> {
-        Ok(self.region(place)?.node.kubeconfig())
+    /// Runs an operator's command for a region, such as `zen-fabric region drain`.
+    pub async fn operate(&mut self, place: usize, binary: &Path, command: &str) -> Result<()> {
+        self.figures.note(command);
+        let mut operator = Command::new(binary);
+        operator.args(["region", command, "--kubeconfig"]);
+        operator.arg(self.region(place)?.node.kubeconfig());
+        let output = operator.output().await;
+        let output = output.attempt("run an operator's command")?;
+        if !output.status.success() {
+            return Err(Error::new(String::from_utf8_lossy(&output.stderr)));
+        }
+        Ok(())
     }
 
     /// Adds how long senders waited for the answers to the events from `number` on.
@@ -243,7 +263,7 @@ impl Regions {
     }
 
     /// Checks that no event was refused. The region to which senders sent events was available all the time.
-    pub fn none_refused(&mut self) {
+    pub fn check_none_refused(&mut self) {
         let refused = self.ledger.lock().refused.clone();
         let wrong = (!refused.is_empty()).then(|| format!("{refused:?}"));
         self.figures

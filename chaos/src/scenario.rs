@@ -9,7 +9,9 @@ mod kill;
 mod outage;
 mod pause;
 mod quiet;
-mod regions;
+mod region_copies;
+mod region_drain;
+mod region_loss;
 mod rolling;
 mod scale;
 
@@ -91,10 +93,10 @@ pub const ALL: &[Scenario] = scenarios! {
         "Work is shared and not done twice, and heartbeats, gossip and watches are small beside it"
     "quiet" quiet::quiet:
         "A busy machine delays everybody, and nobody who works is declared dead"
-    "regions" regions::lost:
+    "regions" region_loss::lose_home:
         "When a region is lost, the others notice within 1.5 s and store events themselves; few are stored twice"
-    "regions-drain" regions::drained:
+    "regions-drain" region_drain::drain_home:
         "A drained region finishes what it has and hands new events over, and no sender notices it"
-    "regions-copies" regions::copied:
+    "regions-copies" region_copies::wipe_home:
         "A sender gets its answer when two regions have stored the event, so one of them can be lost with its disk"
 };

@@ -50,7 +50,7 @@ fn drill(account: &Identity, args: &[&str]) -> Command {
 }
 
 /// Returns the exit code, standard output and standard error of a program.
-fn ended(output: &Output) -> (Option<i32>, String, String) {
+fn exit_and_output(output: &Output) -> (Option<i32>, String, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (
         output.status.code(),
@@ -61,7 +61,7 @@ fn ended(output: &Output) -> (Option<i32>, String, String) {
 
 /// Waits until the drill evicts a core's Pod, ends the core and adds a new one, as a Deployment would; returns the
 /// old Pod's name.
-async fn replace(bed: &Bed, fleet: &mut Fleet) -> Result<String> {
+async fn replace_evicted_core(bed: &Bed, fleet: &mut Fleet) -> Result<String> {
     loop {
         for place in 0..fleet.cores.len() {
             let name = fleet.core(place)?.name().to_owned();
@@ -81,20 +81,20 @@ async fn replace(bed: &Bed, fleet: &mut Fleet) -> Result<String> {
 }
 
 /// Returns the Ingestors, Secrets and Observations that `zen-fabric drill` has left in the cluster.
-async fn left(objects: &Objects) -> Result<Vec<Value>> {
-    let mut left = Vec::new();
+async fn leftovers(objects: &Objects) -> Result<Vec<Value>> {
+    let mut leftovers = Vec::new();
     for (kind, name) in [
         (INGESTORS, "zen-fabric-drill"),
         (SECRETS, "zen-fabric-drill"),
     ] {
-        left.extend(objects.get(kind, name).await?);
+        leftovers.extend(objects.get(kind, name).await?);
     }
-    left.extend(objects.list(OBSERVATIONS).await?);
-    Ok(left)
+    leftovers.extend(objects.list(OBSERVATIONS).await?);
+    Ok(leftovers)
 }
 
 /// Creates the Ingestor that a killed `zen-fabric drill` leaves in the cluster.
-async fn plant(objects: &Objects) -> Result<()> {
+async fn create_leftover(objects: &Objects) -> Result<()> {
     let ingestor = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
         "metadata": {
@@ -116,9 +116,7 @@ async fn plant(objects: &Objects) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn drill_replaces_the_leader() {
-    rustls::crypto::aws_lc_rs::default_provider()
-        .install_default()
-        .expect("no other crypto provider is installed");
+    harness::program::install_crypto();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     if let Err(error) = drills(scratch.path()).await {
         panic!("{}", error.chain());
@@ -134,16 +132,16 @@ async fn drills(scratch: &Path) -> Result<()> {
         .apply(include_str!("../../deploy/rbac/secrets.yaml"))
         .await?;
 
-    guards(&bed, &account).await?;
-    stopped(&bed, &account).await?;
+    check_guards(&bed, &account).await?;
+    check_interruption(&bed, &account).await?;
 
-    plant(&bed.system).await?;
+    create_leftover(&bed.system).await?;
     let mut holding = drill(&account, &["--kind=leader", "--calm=1s", "--output=json"]);
     let (output, gone) = tokio::join!(holding.output(), async {
-        let gone = tokio::time::timeout(2 * PATIENCE, replace(&bed, &mut fleet)).await;
+        let gone = tokio::time::timeout(2 * PATIENCE, replace_evicted_core(&bed, &mut fleet)).await;
         gone.unwrap_or_else(|_late| Ok("nobody in time".to_owned()))
     });
-    let (code, report, progress) = ended(&output.expect("the drill runs"));
+    let (code, report, progress) = exit_and_output(&output.expect("the drill runs"));
     assert_eq!(code, Some(0), "{report}\n{progress}");
     assert!(progress.contains("it was killed: removing"), "{progress}");
     let gone = gone?;
@@ -158,14 +156,14 @@ async fn drills(scratch: &Path) -> Result<()> {
         assert!(sent > Some(0), "{part}: {report:#}");
         assert_eq!(report[part]["accepted"].as_u64(), sent, "{part}");
     }
-    assert_eq!(left(&bed.system).await?, Vec::<Value>::new());
+    assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
     Ok(())
 }
 
 /// Checks that a dry run of `zen-fabric drill` changes nothing, and that it refuses to evict the only gateway.
-async fn guards(bed: &Bed, account: &Identity) -> Result<()> {
+async fn check_guards(bed: &Bed, account: &Identity) -> Result<()> {
     let output = drill(account, &["--kind=core", "--dry-run"]).output().await;
-    let (code, out, errors) = ended(&output.expect("the drill runs"));
+    let (code, out, errors) = exit_and_output(&output.expect("the drill runs"));
     assert_eq!(code, Some(0), "{out}{errors}");
     assert!(out.contains("cores that can take over is 1"), "{out}");
 
@@ -175,18 +173,18 @@ async fn guards(bed: &Bed, account: &Identity) -> Result<()> {
     let patched = bed.system.send(http::Method::PATCH, &path, merge).await;
     patched.done("say that the gateway is Ready")?;
     let output = drill(account, &["--kind=gateway"]).output().await;
-    let (code, out, errors) = ended(&output.expect("the drill runs"));
+    let (code, out, errors) = exit_and_output(&output.expect("the drill runs"));
     assert_eq!(code, Some(2), "{out}{errors}");
     assert!(
         errors.contains("gateway-0 is the only gateway") && errors.contains("--accept-outage"),
         "{errors}"
     );
-    assert_eq!(left(&bed.system).await?, Vec::<Value>::new());
+    assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
     Ok(())
 }
 
 /// Checks that a `zen-fabric drill` which is stopped by a signal removes its objects and evicts no Pod.
-async fn stopped(bed: &Bed, account: &Identity) -> Result<()> {
+async fn check_interruption(bed: &Bed, account: &Identity) -> Result<()> {
     let holding = drill(account, &["--kind=core", "--calm=10m"]).spawn();
     let mut holding = holding.expect("the drill runs");
     let sends = eventually("the drill sends events", PATIENCE, async || {
@@ -196,15 +194,19 @@ async fn stopped(bed: &Bed, account: &Identity) -> Result<()> {
     if let Err(error) = sends.await {
         drop(holding.start_kill());
         let output = holding.wait_with_output().await;
-        panic!("{}: {:?}", error.chain(), ended(&output.expect("it ends")));
+        panic!(
+            "{}: {:?}",
+            error.chain(),
+            exit_and_output(&output.expect("it ends"))
+        );
     }
     let pid = holding.id().and_then(|pid| i32::try_from(pid).ok());
     let pid = pid.and_then(rustix::process::Pid::from_raw);
     rustix::process::kill_process(pid.expect("it runs"), rustix::process::Signal::INT)
         .expect("it is ours");
-    let (code, out, errors) = ended(&holding.wait_with_output().await.expect("it ends"));
+    let (code, out, errors) = exit_and_output(&holding.wait_with_output().await.expect("it ends"));
     assert_eq!(code, Some(2), "{out}{errors}");
     assert!(errors.contains("stopped by a signal"), "{errors}");
-    assert_eq!(left(&bed.system).await?, Vec::<Value>::new());
+    assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
     Ok(())
 }

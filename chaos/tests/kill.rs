@@ -9,11 +9,10 @@
 )]
 
 use chaos::scenario::{ALL, Options};
-use harness::process::binary_of_tests;
+use harness::{process::binary_of_tests, program::install_crypto};
 
 async fn run(name: &str) {
-    // Only the first test of a process installs it.
-    drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
+    install_crypto();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let options = Options {
         binary: binary_of_tests().unwrap_or_else(|error| panic!("{}", error.chain())),

@@ -13,5 +13,6 @@ pub mod judge;
 pub mod ledger;
 pub mod objects;
 pub mod process;
+pub mod program;
 pub mod report;
 pub mod sender;

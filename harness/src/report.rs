@@ -261,7 +261,7 @@ pub fn number(value: f64) -> String {
 
 /// Result that is kept, with the commit and the machine of the measurement.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct StoredResult {
     commit: String,
     machine: String,
     measured: Measured,
@@ -277,13 +277,23 @@ pub struct Report {
 }
 
 impl Report {
+    /// Prints new results, stores them and writes the page; returns whether none of them misses its goal.
+    pub fn publish(&self, results: &[Measured]) -> Result<bool> {
+        for measured in results {
+            crate::program::print(&measured.lines())?;
+        }
+        self.keep(results)?;
+        self.write()?;
+        Ok(results.iter().all(|measured| measured.met != Some(false)))
+    }
     /// Keeps results. They replace all earlier ones of the same rows.
     pub fn keep(&self, results: &[Measured]) -> Result<()> {
         let mut all = self.load()?;
-        let is_replaced = |kept: &Kept| results.iter().any(|new| new.row == kept.measured.row);
+        let is_replaced =
+            |kept: &StoredResult| results.iter().any(|new| new.row == kept.measured.row);
         let place = all.iter().position(is_replaced).unwrap_or(all.len());
         all.retain(|kept| !is_replaced(kept));
-        let new = results.iter().map(|measured| Kept {
+        let new = results.iter().map(|measured| StoredResult {
             commit: machine::commit(),
             machine: [machine::processor(), machine::memory(), machine::kernel()].join(", "),
             measured: measured.clone(),
@@ -322,7 +332,7 @@ impl Report {
         put(&self.page, text + "\n" + after)
     }
 
-    fn load(&self) -> Result<Vec<Kept>> {
+    fn load(&self) -> Result<Vec<StoredResult>> {
         if !self.data.is_file() {
             return Ok(Vec::new());
         }

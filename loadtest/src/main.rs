@@ -12,13 +12,10 @@ mod generator;
 mod rig;
 mod rows;
 
-use std::{io::Write as _, path::PathBuf, process::ExitCode};
+use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Parser, ValueEnum as _};
-use harness::{
-    error::{Attempt as _, Error, Result},
-    report::Report,
-};
+use harness::{error::Result, program, report::Report};
 
 use rig::Bench;
 use rows::Row;
@@ -46,22 +43,7 @@ const INTRODUCTION: &str = include_str!("report/introduction.md");
 const MORE: &str = include_str!("report/more.md");
 
 fn main() -> ExitCode {
-    let installed = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .attempt("start a runtime");
-    let done = runtime.and_then(|runtime| runtime.block_on(run(&Cli::parse())));
-    match done {
-        Ok(true) if installed.is_ok() => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(error) => {
-            // Where this can't be written, the exit code is all that is left.
-            drop(writeln!(std::io::stderr(), "error: {}", error.chain()));
-            ExitCode::FAILURE
-        }
-    }
+    program::main(run(&Cli::parse()))
 }
 
 /// Measures the chosen rows; returns whether all goals are met.
@@ -74,12 +56,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     if cli.render {
         return report.write().map(|()| true);
     }
-    if !cli.binary.is_file() {
-        return Err(Error::new(format!(
-            "find {}: build it with `cargo build --release --bin zen-fabric`, or name it with --binary",
-            cli.binary.display()
-        )));
-    }
+    program::require_binary(&cli.binary, "--binary")?;
     let bench = Bench {
         binary: cli.binary.clone(),
         scratch: cli.scratch.clone(),
@@ -87,13 +64,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     let chosen = |row: &&Row| cli.rows.is_empty() || cli.rows.contains(row);
     let mut met = true;
     for row in Row::value_variants().iter().filter(chosen) {
-        let results = row.measure(&bench).await?;
-        for measured in &results {
-            met &= measured.met != Some(false);
-            writeln!(std::io::stdout(), "{}", measured.lines()).attempt("print a result")?;
-        }
-        report.keep(&results)?;
-        report.write()?;
+        met &= report.publish(&row.measure(&bench).await?)?;
     }
     Ok(met)
 }

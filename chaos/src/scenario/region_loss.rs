@@ -1,0 +1,67 @@
+//! Loses one of two distant regions in three ways, while senders know only the address of the other.
+
+use harness::{error::Result, report::Bar};
+use tokio::time::sleep;
+
+use super::Options;
+use crate::{
+    figures::{Figures, float},
+    proxy::Mode,
+    regions::{CALM, FAR, FAULT, HOME, OTHER, Regions},
+};
+
+const USUAL_ANSWERS: &str = "answers when the home is 80 ms away and back";
+const ANSWERS_IN_A_FAULT: &str = "answers when the home is lost";
+
+/// Faults, each with the number of events that it may store twice, and with what it does to the links.
+const FAULTS: [(&str, f64, Mode); 3] = [
+    ("the home is killed", 10.0, Mode::Reject),
+    ("the link is cut", 10.0, Mode::Drop),
+    ("only the home's answers are lost", 120.0, Mode::OnlyThere),
+];
+
+pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
+    let mut regions = Regions::start(options, "regions", 1).await?;
+    regions.treat_links(FAR);
+    let load = regions.send(OTHER, options.pick(60, 10))?;
+    sleep(CALM).await;
+    regions.add_answers(USUAL_ANSWERS, 0);
+
+    let mut faults = Vec::new();
+    for (what, most, mode) in FAULTS.repeat(options.pick(10, 1)) {
+        let first = regions.ledger.lock().sent();
+        regions.figures.note(what);
+        lose_and_recover(&mut regions, mode).await?;
+        regions.add_answers(ANSWERS_IN_A_FAULT, first);
+        faults.push((what, most, first..regions.ledger.lock().sent()));
+    }
+    load.stop().await;
+    regions.check_none_refused();
+    let stored = regions.finish().await?;
+
+    let figures = &mut regions.figures;
+    for (what, most, events) in faults {
+        let copies = stored.by_number.range(events);
+        let twice = copies.filter(|(_, count)| **count > 1).count();
+        let what = format!("events stored twice when {what}");
+        figures.add(&what, [float(twice)]);
+        figures.goal(&what, "events", Bar::most(most));
+    }
+    figures.goal(USUAL_ANSWERS, "ms", Bar::NONE);
+    figures.goal(ANSWERS_IN_A_FAULT, "ms", Bar::most(2_500.0));
+    Ok(figures.clone())
+}
+
+async fn lose_and_recover(regions: &mut Regions, mode: Mode) -> Result<()> {
+    regions.treat_links(mode);
+    if mode == Mode::Reject {
+        regions.kill(HOME)?;
+    }
+    sleep(FAULT).await;
+    regions.treat_links(FAR);
+    if mode == Mode::Reject {
+        regions.begin(HOME).await?;
+    }
+    sleep(CALM).await;
+    regions.until_connected().await
+}
