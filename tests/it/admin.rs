@@ -4,9 +4,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use axum::{body::Body, extract::ConnectInfo, http::Request};
-use bytes::Bytes;
 use http::StatusCode;
-use http_body_util::BodyExt as _;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -15,9 +13,8 @@ use tower::ServiceExt as _;
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        Appended, Bucket, End, Ended, Event, FetchLimit, IngestorUid, Items, Journal, Letter,
-        LetterId, Millis, Origin, PayloadDigest, RecordId, Subscription,
-        facts::Facts,
+        Event, IngestorUid, Journal, LetterId, Millis, Origin, PayloadDigest, RecordId,
+        Subscription,
         wal::{self, Wal},
     },
     ops::{
@@ -32,12 +29,15 @@ use zen_fabric::{
         tasks::Tasks,
         time::SystemClock,
     },
-    testing::subscriber,
 };
 
 use crate::{
-    command::zen_fabric,
-    common::{Known, event, observed},
+    command::{Output, zen_fabric},
+    common::{
+        assert_contains,
+        journal::{FakeFacts, accepted, dead_letter, event, fetch_all, serving, subscribe_all},
+        web::Sender,
+    },
 };
 
 /// Text of an error message with characters that change a terminal: its colour, in two encodings, and the direction
@@ -45,15 +45,15 @@ use crate::{
 const SENT: &str = "normalize.severity stayed absent\u{1b}[31m \u{9b}31m \u{202e}gnp.exe";
 
 /// A simulated process with a journal, a gateway and an admin port.
-struct Process {
+struct AdminPort {
     data: tempfile::TempDir,
     journal: Arc<Wal>,
-    known: Arc<Known>,
+    facts: Arc<FakeFacts>,
     readiness: Readiness,
     tasks: Tasks,
 }
 
-impl Process {
+impl AdminPort {
     async fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
         let options = wal::Options {
@@ -65,7 +65,7 @@ impl Process {
         };
         let journal =
             Wal::open(&data.path().join("journal"), options, Arc::new(SystemClock)).unwrap();
-        let known = Arc::<Known>::default();
+        let facts = Arc::<FakeFacts>::default();
         let readiness = Readiness::new();
         let registry = metrics::registry().unwrap();
         let collector = JournalMetrics::new(journal.clone()).unwrap();
@@ -79,14 +79,14 @@ impl Process {
         };
         let letters = Events {
             journal: journal.clone(),
-            facts: known.clone(),
+            facts: facts.clone(),
         };
         let router = admin::probes(probes).merge(events::routes(letters, token));
         server.serve(router, &tasks);
         Self {
             data,
             journal,
-            known,
+            facts,
             readiness,
             tasks,
         }
@@ -100,12 +100,7 @@ impl Process {
     async fn ingestor(&self, name: &str) -> (IngestorUid, SpecDigest) {
         let uid = IngestorUid(format!("uid-of-{name}").into());
         let digest = self.put_spec(&uid, name, "low").await;
-        let facts = Facts {
-            generation: Some(1),
-            serving: true,
-            ..Facts::default()
-        };
-        self.known.set(&uid, Some(facts));
+        self.facts.set(&uid, Some(serving(1)));
         (uid, digest)
     }
 
@@ -140,86 +135,74 @@ impl Process {
             query: "a=b".into(),
             ..event(uid, spec, body)
         };
-        match self.journal.append(event).await.unwrap() {
-            Appended::Accepted(record) => record,
-            Appended::Replayed(seen) => panic!("{seen:?}"),
-        }
+        accepted(self.journal.append(event).await)
     }
 
     /// Moves an event in the journal to the dead letters, the events that could not be processed. Returns the
     /// subscription of the core that did it.
-    async fn bury(
+    async fn make_dead_letter(
         &self,
         uid: &IngestorUid,
         record: RecordId,
         reason: &str,
     ) -> Arc<dyn Subscription> {
-        let claims = subscriber::claims([Bucket::of(uid)]);
-        let core = subscriber::subscribe(self.journal.as_ref(), "core#1", claims);
-        let core = core.await.unwrap();
-        let ended = Ended {
-            end: End::DeadLettered,
-            items: Items {
-                dead_lettered: 1,
-                ..Items::default()
-            },
-            letters: vec![Letter {
-                index: 0,
-                reason: reason.into(),
-                message: SENT.to_owned(),
-            }],
-            ..observed(record.position)
-        };
+        let core = subscribe_all(&*self.journal).await;
+        let ended = dead_letter(record, reason, SENT);
         core.commit(uid, vec![ended]).await.unwrap();
         core
     }
 
-    /// Runs `zen-fabric events …` on this process's data directory; returns the exit code, the output and the error
-    /// output.
-    async fn events(&self, args: &[&str]) -> (i32, String, String) {
-        let mut all = vec!["events", "--data-dir", self.dir().to_str().unwrap()];
-        all.extend(args);
-        zen_fabric(&all, &[], "").await
+    /// Runs `zen-fabric events …` on this process's data directory.
+    async fn events(&self, line: &str) -> Output {
+        let dir = self.dir().display();
+        zen_fabric(&format!("events --data-dir {dir} {line}")).await
     }
 
-    async fn get(&self, path: &str, authorization: Option<&str>) -> (StatusCode, String) {
-        let url = std::fs::read_to_string(self.dir().join("admin-url")).unwrap();
-        let mut request = Request::get(format!("{url}{path}"));
+    fn url(&self) -> String {
+        std::fs::read_to_string(self.dir().join(URL_FILE)).unwrap()
+    }
+
+    async fn connect(&self) -> TcpStream {
+        let address = self.url().replace("http://", "");
+        TcpStream::connect(address.trim()).await.unwrap()
+    }
+
+    async fn stop(self) {
+        self.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    }
+
+    async fn get(&self, path: &str, authorization: Option<&str>) -> (u16, String) {
+        let mut request = Request::get(format!("{}{path}", self.url()));
         if let Some(value) = authorization {
             request = request.header("authorization", value);
         }
-        let client =
-            hyper_util::client::legacy::Client::builder(hyper_util::rt::TokioExecutor::new())
-                .build_http::<http_body_util::Empty<Bytes>>();
-        let request = request.body(http_body_util::Empty::new()).unwrap();
-        let answer = client.request(request).await.unwrap();
-        let status = answer.status();
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
-        (status, String::from_utf8(body.to_vec()).unwrap())
+        let request = request.body(Default::default()).unwrap();
+        let answer = Sender::new().send(request).await.unwrap();
+        (answer.status, answer.text())
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readiness_says_what_it_waits_for() {
-    let process = Process::start().await;
-    let gate = process.readiness.gate("routes");
-    assert_eq!(process.get("/livez", None).await.0, StatusCode::OK);
-    let (status, text) = process.get("/readyz", None).await;
+    let port = AdminPort::start().await;
+    let gate = port.readiness.gate("routes");
+    assert_eq!(port.get("/livez", None).await.0, StatusCode::OK);
+    let (status, text) = port.get("/readyz", None).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(text, "waiting for routes: starting\n");
     gate.open();
-    assert_eq!(process.get("/readyz", None).await.0, StatusCode::OK);
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    assert_eq!(port.get("/readyz", None).await.0, StatusCode::OK);
+    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_and_tallies_add_up() {
-    let process = Process::start().await;
-    let (uid, spec) = process.ingestor("github").await;
-    let record = process.accept(&uid, spec, "one", "{}").await;
-    process.accept(&uid, spec, "two", "{}").await;
-    process.bury(&uid, record, "FieldMissing").await;
-    let (_, text) = process.get("/metrics", None).await;
+    let port = AdminPort::start().await;
+    let (uid, spec) = port.ingestor("github").await;
+    let record = port.accept(&uid, spec, "one", "{}").await;
+    port.accept(&uid, spec, "two", "{}").await;
+    port.make_dead_letter(&uid, record, "FieldMissing").await;
+    let (_, text) = port.get("/metrics", None).await;
     for line in [
         "zen_fabric_events_accepted{origin=\"request\"} 2",
         "zen_fabric_events_ended{end=\"dead_lettered\"} 1",
@@ -228,19 +211,19 @@ async fn metrics_and_tallies_add_up() {
     ] {
         assert!(text.contains(line), "{line}\n{text}");
     }
-    let (token, _) = Token::read(process.dir()).unwrap();
-    let (status, text) = process.get("/tallies", Some(&token.bearer())).await;
+    let (token, _) = Token::read(port.dir()).unwrap();
+    let (status, text) = port.get("/tallies", Some(&token.bearer())).await;
     assert_eq!(status, StatusCode::OK);
     let tallies: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(tallies["total"]["requests"], 2);
     assert_eq!(tallies["items"][0]["ingestor"]["name"], "team-a/github");
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_letters_need_the_token_and_this_machine() {
-    let process = Process::start().await;
-    let (token, _) = Token::read(process.dir()).unwrap();
+    let port = AdminPort::start().await;
+    let (token, _) = Token::read(port.dir()).unwrap();
     let bearer = token.bearer();
     for wrong in [
         None,
@@ -249,15 +232,15 @@ async fn dead_letters_need_the_token_and_this_machine() {
         Some(bearer.strip_prefix("Bearer ").unwrap()),
     ] {
         for path in ["/events", "/tallies", "/events/00000001/1/0"] {
-            let (status, text) = process.get(path, wrong).await;
+            let (status, text) = port.get(path, wrong).await;
             assert_eq!(status, StatusCode::UNAUTHORIZED, "{path} {wrong:?}");
             assert!(!text.contains(bearer.strip_prefix("Bearer ").unwrap()));
         }
     }
     // From another machine the right token is of no use: it would have traveled in the open.
     let letters = Events {
-        journal: process.journal.clone(),
-        facts: process.known.clone(),
+        journal: port.journal.clone(),
+        facts: port.facts.clone(),
     };
     let router = events::routes(letters, token);
     for (peer, want) in [
@@ -269,108 +252,80 @@ async fn dead_letters_need_the_token_and_this_machine() {
         let peer: std::net::SocketAddr = peer.parse().unwrap();
         let mut request = Request::get("/events").header("authorization", &bearer);
         request.extensions_mut().unwrap().insert(ConnectInfo(peer));
-        let answer = router
-            .clone()
-            .oneshot(request.body(Body::empty()).unwrap())
-            .await
-            .unwrap();
+        let request = request.body(Body::empty()).unwrap();
+        let answer = router.clone().oneshot(request).await.unwrap();
         assert_eq!(answer.status(), want, "{peer}");
     }
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_letter_is_listed_shown_and_replayed_once() {
-    let process = Process::start().await;
-    let (exit, out, _) = process.events(&["list"]).await;
-    assert_eq!((exit, out.as_str()), (0, "No dead letters.\n"));
+    let port = AdminPort::start().await;
+    assert_eq!(port.events("list").await.ok(), "No dead letters.\n");
 
-    let (uid, spec) = process.ingestor("github").await;
-    let record = process.accept(&uid, spec, "delivery-1", r#"{"n":1}"#).await;
-    let core = process.bury(&uid, record, "FieldMissing").await;
-    let today = process.put_spec(&uid, "github", "high").await;
+    let (uid, spec) = port.ingestor("github").await;
+    let record = port.accept(&uid, spec, "delivery-1", r#"{"n":1}"#).await;
+    let core = port.make_dead_letter(&uid, record, "FieldMissing").await;
+    let today = port.put_spec(&uid, "github", "high").await;
 
     let id = format!("{record}/0");
-    let (exit, out, _) = process.events(&["list"]).await;
-    assert_eq!(exit, 0);
-    assert!(
-        out.contains(&id) && out.contains("team-a/github") && out.contains("FieldMissing"),
-        "{out}"
-    );
+    let out = port.events("list").await.ok();
+    for part in [&id, "team-a/github", "FieldMissing"] {
+        assert_contains(&out, part);
+    }
     let why = "a message can't write to the terminal";
     assert!(!out.contains(is_obeyed), "{why}");
-    let (exit, out, _) = process.events(&["show", &id]).await;
-    assert_eq!(exit, 0);
+    let out = port.events(&format!("show {id}")).await.ok();
     assert!(!out.contains(is_obeyed), "{why}");
     let shown: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(shown["message"], SENT);
     assert_eq!(shown["body"], r#"{"n":1}"#);
     assert_eq!(shown["eventId"], "delivery-1");
 
-    let (exit, out, err) = process.events(&["replay", &id]).await;
-    assert_eq!(exit, 0, "{err}");
-    assert!(out.contains("with event id delivery-1"), "{out}");
-    let limit = FetchLimit {
-        records: 10.try_into().unwrap(),
-        bytes: 1 << 20,
-    };
-    let records = core
-        .fetch(&uid, Some(record.position), limit)
-        .await
-        .unwrap()
-        .records;
+    let replay = async |flags: &str| port.events(&format!("replay {flags} {id}")).await;
+    replay("").await.prints(0, "with event id delivery-1");
+    let records = fetch_all(&core, &uid).await;
     assert_eq!(records.len(), 1);
     let event = &records[0].event;
     assert_eq!(event.spec, today);
     assert_eq!(event.accepted_at, Millis(1_700_000_000_000));
-    assert_eq!(
-        event.origin,
-        Origin::Replay {
-            letter: LetterId { record, index: 0 }
-        }
-    );
+    let letter = LetterId { record, index: 0 };
+    assert_eq!(event.origin, Origin::Replay { letter });
     assert_eq!(&event.body[..], br#"{"n":1}"#);
 
-    let (exit, _, err) = process.events(&["replay", &id]).await;
-    assert_eq!(exit, 1);
-    assert!(err.contains("replayed before"), "{err}");
-    let (exit, _, err) = process.events(&["replay", "--force", &id]).await;
-    assert_eq!(exit, 0, "{err}");
-    assert_eq!(process.journal.tally(&uid).replays, 2);
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    replay("").await.complains(1, "replayed before");
+    replay("--force").await.ok();
+    assert_eq!(port.journal.tally(&uid).replays, 2);
+    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reused_key_is_replayed_under_an_id_of_its_own() {
-    let process = Process::start().await;
-    let (uid, spec) = process.ingestor("github").await;
-    let record = process.accept(&uid, spec, "delivery-1", "{}").await;
-    process.bury(&uid, record, events::KEY_REUSED).await;
-    let (exit, out, err) = process.events(&["replay", "--all"]).await;
-    assert_eq!(exit, 0, "{err}");
-    assert!(out.contains("with event id delivery-1~abababab"), "{out}");
-    let (exit, out, _) = process.events(&["replay", "--all"]).await;
-    assert_eq!((exit, out.as_str()), (0, ""));
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    let port = AdminPort::start().await;
+    let (uid, spec) = port.ingestor("github").await;
+    let record = port.accept(&uid, spec, "delivery-1", "{}").await;
+    port.make_dead_letter(&uid, record, events::KEY_REUSED)
+        .await;
+    let first = port.events("replay --all").await;
+    first.prints(0, "with event id delivery-1~abababab");
+    assert_eq!(port.events("replay --all").await.ok(), "");
+    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_replayed_for_an_ingestor_that_is_gone() {
-    let process = Process::start().await;
-    let (uid, spec) = process.ingestor("github").await;
-    let record = process.accept(&uid, spec, "delivery-1", "{}").await;
-    process.bury(&uid, record, "FieldMissing").await;
-    process.known.set(&uid, None);
-    let (exit, _, err) = process.events(&["replay", &format!("{record}/0")]).await;
-    assert_eq!(exit, 1);
-    assert!(err.contains("disabled, deleted"), "{err}");
-    let (exit, _, err) = process
-        .events(&["show", &format!("{}/99/0", record.log)])
-        .await;
-    assert_eq!(exit, 1);
-    assert!(err.contains("there is no dead letter"), "{err}");
-    assert_eq!(process.journal.tally(&uid).replays, 0);
-    process.tasks.stop(Duration::from_secs(10)).await.unwrap();
+    let port = AdminPort::start().await;
+    let (uid, spec) = port.ingestor("github").await;
+    let record = port.accept(&uid, spec, "delivery-1", "{}").await;
+    port.make_dead_letter(&uid, record, "FieldMissing").await;
+    port.facts.set(&uid, None);
+    let replayed = port.events(&format!("replay {record}/0")).await;
+    replayed.complains(1, "disabled, deleted");
+    let shown = port.events(&format!("show {}/99/0", record.log)).await;
+    shown.complains(1, "there is no dead letter");
+    assert_eq!(port.journal.tally(&uid).replays, 0);
+    port.stop().await;
 }
 
 /// Sends an HTTP request on a connection that stays open, and returns the first line of the answer.
@@ -389,8 +344,8 @@ async fn ask(stream: &mut TcpStream, path: &str, host: &str) -> String {
 
 #[tokio::test]
 async fn a_website_whose_name_leads_here_reads_no_metrics() {
-    let process = Process::start().await;
-    let url = std::fs::read_to_string(process.dir().join(URL_FILE)).unwrap();
+    let port = AdminPort::start().await;
+    let url = port.url();
     let address = url.trim().trim_start_matches("http://");
     for (path, host, answer) in [
         ("/metrics", "evil.example:8081", "421 Misdirected Request"),
@@ -398,20 +353,18 @@ async fn a_website_whose_name_leads_here_reads_no_metrics() {
         ("/metrics", address, "200 OK"),
         ("/livez", "evil.example:8081", "200 OK"),
     ] {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let told = ask(&mut stream, path, host).await;
-        assert_eq!(told, format!("HTTP/1.1 {answer}"), "{path} {host}");
+        let mut stream = port.connect().await;
+        let status_line = ask(&mut stream, path, host).await;
+        assert_eq!(status_line, format!("HTTP/1.1 {answer}"), "{path} {host}");
     }
 }
 
 #[tokio::test]
 async fn a_probe_is_answered_while_others_keep_their_connections() {
-    let process = Process::start().await;
-    let url = std::fs::read_to_string(process.dir().join(URL_FILE)).unwrap();
-    let address = url.trim().trim_start_matches("http://").to_owned();
+    let port = AdminPort::start().await;
     let mut kept = Vec::new();
     for _ in 0..300 {
-        let mut stream = TcpStream::connect(&address).await.unwrap();
+        let mut stream = port.connect().await;
         assert_eq!(probe(&mut stream).await, "HTTP/1.1 200 OK");
         kept.push(stream);
     }

@@ -86,12 +86,12 @@ impl Charts {
         command
             .arg(self.chart())
             .args(["--namespace=zen-system", "--set=crds.enabled=false"]);
-        said(&command.args(arguments).output().unwrap())
+        output_of(&command.args(arguments).output().unwrap())
     }
 }
 
 /// Returns the output of a program, or its error output if it failed.
-fn said(output: &Output) -> Result<String, String> {
+fn output_of(output: &Output) -> Result<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     if output.status.success() {
         Ok(text(&output.stdout))

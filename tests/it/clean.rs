@@ -1,13 +1,19 @@
 //! Tests `zen-fabric clean observations`, with which an operator deletes old Observations from a cluster that has
 //! too many.
 
-use kube::{Api, ResourceExt as _, api::ListParams};
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use zen_fabric::api::Observation;
 
-use crate::{command::zen_fabric, common::create, ring::World};
+use crate::{
+    command::zen_fabric_with,
+    common::{
+        api::{ApiExt as _, Cluster},
+        create,
+    },
+};
 
-async fn observe(world: &World, name: &str, severity: &str, window_end: &str) {
+async fn observe(cluster: &Cluster, name: &str, severity: &str, window_end: &str) {
     let object = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Observation",
         "metadata": {
@@ -19,18 +25,17 @@ async fn observe(world: &World, name: &str, severity: &str, window_end: &str) {
             "eventType": "test", "detectedAt": "2026-01-01T00:00:00Z",
         },
     });
-    create::<Observation>(&world.client, "team-a", object).await;
+    create::<Observation>(&cluster.client, "team-a", object).await;
 }
 
-async fn names(world: &World) -> Vec<String> {
-    let api: Api<Observation> = Api::all(world.client.clone());
-    let all = api.list(&ListParams::default()).await.unwrap();
-    all.iter().map(|one| one.name_any()).collect()
+async fn names(cluster: &Cluster) -> Vec<String> {
+    let api: Api<Observation> = Api::all(cluster.client.clone());
+    api.items().await.iter().map(|one| one.name_any()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_observations_go_and_those_that_still_count_events_stay() {
-    let world = World::new().await;
+    let cluster = Cluster::new().await;
     let (past, future) = ("2026-01-01T00:00:00Z", "2999-01-01T00:00:00Z");
     for (name, severity, window_end) in [
         ("a", "low", past),
@@ -39,42 +44,24 @@ async fn old_observations_go_and_those_that_still_count_events_stay() {
         ("counts", "low", future),
         ("severe", "high", past),
     ] {
-        observe(&world, name, severity, window_end).await;
+        observe(&cluster, name, severity, window_end).await;
     }
-    let clean = [
-        "clean",
-        "observations",
-        "--older-than",
-        "0s",
-        "--severity",
-        "low,info",
-    ];
-    let with = |more: &[&'static str]| [&clean[..], more].concat();
+    let clean = "clean observations --older-than 0s --severity low,info";
+    let with = async |flags: &str| cluster.run(&format!("{clean} {flags}")).await;
+    let expected = "team-a: 3 (a, b, c)\n3 Observations would be removed\n";
+    assert_eq!(with("--dry-run").await.ok(), expected);
+    let young = cluster.run("clean observations --older-than 1d").await;
+    assert_eq!(young.ok(), "0 Observations would be removed\n");
 
-    let (code, told, _) = world.call(&[], &with(&["--dry-run"])).await;
-    assert_eq!(
-        (code, &*told),
-        (0, "team-a: 3 (a, b, c)\n3 Observations would be removed\n")
-    );
-    let (code, told, _) = world
-        .call(&[], &["clean", "observations", "--older-than", "1d"])
-        .await;
-    assert_eq!((code, &*told), (0, "0 Observations would be removed\n"));
     // Nobody answers.
-    let (code, _, why) = world.call(&[], &with(&[])).await;
-    assert_eq!(code, 1);
-    assert!(why.contains("--yes removes without asking"), "{why}");
-    assert_eq!(names(&world).await.len(), 5);
+    with("").await.complains(1, "--yes removes without asking");
+    assert_eq!(names(&cluster).await.len(), 5);
+    let elsewhere = with("--yes -n elsewhere").await;
+    assert_eq!(elsewhere.ok(), "removed 0 Observations\n");
 
-    let (code, told, _) = world.call(&[], &with(&["--yes", "-n", "elsewhere"])).await;
-    assert_eq!((code, &*told), (0, "removed 0 Observations\n"));
-    let kubeconfig = world.file("kubeconfig");
-    let environment = [("KUBECONFIG", kubeconfig.to_str().unwrap())];
-    let (code, told, why) = zen_fabric(&with(&["-l", "kind=test"]), &environment, "y\n").await;
-    assert!(
-        code == 0 && told.ends_with("removed 3 Observations\n"),
-        "{told}{why}"
-    );
-    assert_eq!(names(&world).await, ["counts", "severe"]);
-    world.end();
+    let environment = [("KUBECONFIG", &*cluster.kubeconfig)];
+    let labelled = format!("{clean} -l kind=test");
+    let out = zen_fabric_with(&labelled, &environment, "y\n").await.ok();
+    assert!(out.ends_with("removed 3 Observations\n"), "{out}");
+    assert_eq!(names(&cluster).await, ["counts", "severe"]);
 }

@@ -4,16 +4,69 @@ use std::ffi::OsString;
 
 use zen_fabric::cli::{self, Exit, Streams};
 
-/// Runs `zen-fabric ARGS`, and returns its exit code, output and error output.
-pub(crate) async fn zen_fabric(
-    args: &[&str],
+use crate::common::assert_contains;
+
+#[derive(Debug)]
+pub(crate) struct Output {
+    pub(crate) code: i32,
+    pub(crate) out: String,
+    pub(crate) err: String,
+}
+
+impl Output {
+    /// Asserts that the command has succeeded, and returns what it has printed.
+    #[track_caller]
+    pub(crate) fn ok(self) -> String {
+        assert_eq!(self.code, 0, "{}{}", self.out, self.err);
+        self.out
+    }
+
+    /// Asserts that the command has succeeded without a warning, and returns what it has printed.
+    #[track_caller]
+    pub(crate) fn quiet(self) -> String {
+        assert_eq!(self.err, "", "{}", self.out);
+        self.ok()
+    }
+
+    /// Asserts the exit code and a part of the output.
+    #[track_caller]
+    pub(crate) fn prints(&self, code: i32, part: &str) {
+        assert_eq!(self.code, code, "{}{}", self.out, self.err);
+        assert_contains(&self.out, part);
+    }
+
+    /// Asserts the exit code and a part of the error output.
+    #[track_caller]
+    pub(crate) fn complains(&self, code: i32, part: &str) {
+        assert_eq!(self.code, code, "{}{}", self.out, self.err);
+        assert_contains(&self.err, part);
+    }
+
+    /// Asserts the exit code and a part of the error output, and that nothing else was printed.
+    #[track_caller]
+    pub(crate) fn fails(&self, code: i32, part: &str) {
+        self.complains(code, part);
+        assert_eq!(self.out, "");
+    }
+}
+
+/// Runs `zen-fabric` with the arguments in `line`. Spaces separate them, except between single quotes.
+pub(crate) async fn zen_fabric(line: &str) -> Output {
+    zen_fabric_with(line, &[], "").await
+}
+
+pub(crate) async fn zen_fabric_with(
+    line: &str,
     environment: &[(&str, &str)],
     input: &str,
-) -> (i32, String, String) {
-    let args: Vec<OsString> = std::iter::once("zen-fabric")
-        .chain(args.iter().copied())
-        .map(OsString::from)
-        .collect();
+) -> Output {
+    let mut args = vec![OsString::from("zen-fabric")];
+    for (n, part) in line.split('\'').enumerate() {
+        match n % 2 {
+            0 => args.extend(part.split_whitespace().map(OsString::from)),
+            _ => args.push(part.into()),
+        }
+    }
     let environment = environment
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
@@ -37,6 +90,6 @@ pub(crate) async fn zen_fabric(
         Exit::Failure => 1,
         Exit::Usage => 2,
     };
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (code, text(out), text(err))
+    let [out, err] = [out, err].map(|bytes| String::from_utf8(bytes).unwrap());
+    Output { code, out, err }
 }

@@ -1,26 +1,23 @@
-//! Provides helpers for scenarios of different subjects: waiting, metrics, objects of the API server, events of a
-//! journal.
+//! Provides helpers for tests of all subjects: waiting, assertions and metrics, and in its modules an API server,
+//! events of a journal, certificates and an HTTP client.
 
-use std::{collections::BTreeMap, fmt::Debug, path::Path, sync::Mutex, time::Duration};
+pub(crate) mod api;
+pub(crate) mod journal;
+pub(crate) mod tls;
+pub(crate) mod web;
 
-use bytes::Bytes;
+use std::{path::Path, process::Command, time::Duration};
+
 use http::Method;
-use k8s_openapi::{NamespaceResourceScope, api::core::v1::Namespace};
-use kube::{Api, Client, Resource, api::PostParams};
 use prometheus::Registry;
-use serde::{Serialize, de::DeserializeOwned};
-use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
-use tokio::sync::watch;
 use zen_fabric::{
-    api::{SpecDigest, crds, ingestor::Auth},
+    api::ingestor::Auth,
     gateway::verify::{Descriptor, Outgoing},
-    journal::{
-        End, Ended, Event, IngestorUid, Items, Millis, Origin, PayloadDigest, Position,
-        facts::{FactSource, Facts},
-    },
+    journal::Millis,
     ops::metrics,
 };
+
+pub(crate) use self::api::{create, install, namespace};
 
 /// Maximum time that a test waits for a condition: enough for a debug build on a busy machine. A passing test
 /// doesn't wait that long.
@@ -57,6 +54,36 @@ pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     found(what, async || holds().then_some(())).await;
 }
 
+/// Awaits `holds` until it returns true. Fails after [`PATIENCE`].
+pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    found(what, async || holds().await.then_some(())).await;
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in:\n{text}");
+}
+
+/// Asserts that a value matches a pattern, and shows the value if it doesn't.
+macro_rules! assert_matches {
+    ($value:expr, $pattern:pat $(if $guard:expr)? $(,)?) => {
+        match &$value {
+            $pattern $(if $guard)? => {}
+            other => panic!("{other:?} is not {}", stringify!($pattern)),
+        }
+    };
+}
+pub(crate) use assert_matches;
+
+/// Runs a program that must succeed, and returns its output.
+#[track_caller]
+pub(crate) fn stdout_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success(), "{command:?}: {out}{err}");
+    out.into_owned()
+}
+
 /// Returns the sum of a Prometheus metric over all series whose labels contain `label`. An empty label matches all
 /// series.
 pub(crate) fn counter(registry: &Registry, name: &str, label: &str) -> u64 {
@@ -67,34 +94,6 @@ pub(crate) fn counter(registry: &Registry, name: &str, label: &str) -> u64 {
         of == name && labels.contains(label)
     });
     ours.map(|(_, value)| value.parse::<u64>().unwrap()).sum()
-}
-
-/// Creates a Kubernetes object from its manifest.
-pub(crate) async fn create<K>(client: &Client, namespace: &str, manifest: Value) -> K
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
-    K: Clone + Debug + DeserializeOwned + Serialize,
-{
-    let object = serde_json::from_value(manifest).unwrap();
-    let api = Api::namespaced(client.clone(), namespace);
-    api.create(&PostParams::default(), &object).await.unwrap()
-}
-
-/// Installs this project's CRDs, and creates namespaces.
-pub(crate) async fn install(client: &Client, namespaces: &[&str]) {
-    for crd in crds() {
-        let api = Api::all(client.clone());
-        api.create(&PostParams::default(), &crd).await.unwrap();
-    }
-    for name in namespaces {
-        namespace(client, name).await;
-    }
-}
-
-pub(crate) async fn namespace(client: &Client, name: &str) -> Namespace {
-    let object = serde_json::from_value(json!({ "metadata": { "name": name } })).unwrap();
-    let api = Api::all(client.clone());
-    api.create(&PostParams::default(), &object).await.unwrap()
 }
 
 /// Returns the headers by which the sender of a POST request proves that it has the secret of an entry in `auth`.
@@ -122,70 +121,4 @@ pub(crate) fn proof(
     headers
         .map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned()))
         .collect()
-}
-
-/// Returns an event as a webhook request without headers brings it.
-pub(crate) fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<Bytes>) -> Event {
-    let body = body.into();
-    Event {
-        ingestor: ingestor.clone(),
-        spec,
-        event_id: "id".into(),
-        key: None,
-        payload: PayloadDigest(Sha256::digest(&body).into()),
-        accepted_at: Millis(1_790_000_000_000),
-        origin: Origin::Request,
-        traceparent: None,
-        headers: Vec::new(),
-        query: "".into(),
-        body,
-    }
-}
-
-/// Returns the end of an event that became one Observation.
-pub(crate) fn observed(position: Position) -> Ended {
-    Ended {
-        position,
-        end: End::Observed,
-        items: Items {
-            observed: 1,
-            ..Items::default()
-        },
-        letters: Vec::new(),
-        observation: None,
-    }
-}
-
-/// A simulated gateway's facts about Ingestors.
-#[derive(Debug, Default)]
-pub(crate) struct Known {
-    facts: Mutex<BTreeMap<IngestorUid, Facts>>,
-    changes: watch::Sender<u64>,
-}
-
-impl Known {
-    pub(crate) fn set(&self, ingestor: &IngestorUid, facts: Option<Facts>) {
-        let mut all = self.facts.lock().unwrap();
-        match facts {
-            Some(facts) => all.insert(ingestor.clone(), facts),
-            None => all.remove(ingestor),
-        };
-        drop(all);
-        self.changes.send_modify(|count| *count += 1);
-    }
-}
-
-impl FactSource for Known {
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.facts.lock().unwrap().get(ingestor).cloned()
-    }
-
-    fn all(&self) -> Vec<(IngestorUid, Facts)> {
-        let all = self.facts.lock().unwrap().clone();
-        all.into_iter().collect()
-    }
-
-    fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
-    }
 }

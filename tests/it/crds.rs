@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, env, fs, path::Path};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use zen_fabric::api::{crd_files, crds};
 
 fn folder() -> std::path::PathBuf {
@@ -56,8 +56,8 @@ fn numbers_as_floats(value: Value) -> Value {
 }
 
 /// Collects every part of a CRD's schema with its path.
-fn nodes<'a>(path: &str, schema: &'a Value, found: &mut Vec<(String, &'a Value)>) {
-    found.push((path.to_owned(), schema));
+fn nodes(path: &str, schema: &Value, found: &mut Vec<(String, Value)>) {
+    found.push((path.to_owned(), schema.clone()));
     for (name, below) in schema["properties"].as_object().into_iter().flatten() {
         nodes(&format!("{path}.{name}"), below, found);
     }
@@ -68,49 +68,39 @@ fn nodes<'a>(path: &str, schema: &'a Value, found: &mut Vec<(String, &'a Value)>
     }
 }
 
-fn schemas() -> Vec<(String, Value)> {
-    crds()
-        .into_iter()
-        .map(|crd| {
-            let value = serde_json::to_value(&crd).unwrap();
-            (
-                crd.spec.names.kind,
-                value["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone(),
-            )
-        })
-        .collect()
+fn all_nodes() -> Vec<(String, Value)> {
+    let mut found = Vec::new();
+    for crd in crds() {
+        let schema = json!(crd.spec.versions[0].schema);
+        nodes(&crd.spec.names.kind, &schema["openAPIV3Schema"], &mut found);
+    }
+    found
 }
 
 #[test]
 fn every_field_is_explained_and_bounded() {
     let mut complaints = Vec::new();
-    for (kind, schema) in schemas() {
-        let mut found = Vec::new();
-        nodes(&kind, &schema, &mut found);
-        for (path, node) in found {
-            let has = |keyword: &str| node.get(keyword).is_some();
-            let bounded = match node["type"].as_str() {
-                Some("string") => has("maxLength") || has("enum"),
-                Some("array") => has("maxItems"),
-                Some("integer") => (has("minimum") && has("maximum")) || has("enum"),
-                Some("object") => {
-                    has("properties") || has("maxProperties") || path.ends_with(".none")
-                }
-                Some("boolean") => true,
-                // A text or a list.
-                None => has("maxLength") && has("maxItems"),
-                _ => false,
-            };
-            if !bounded && !path.ends_with("observedGeneration") {
-                complaints.push(format!("{path} has no bound"));
-            }
-            if !has("description") && !path.ends_with("[]") && path.contains('.') {
-                complaints.push(format!("{path} has no description"));
-            }
-            for keyword in ["nullable", "$ref", "anyOf", "oneOf", "allOf", "not"] {
-                if has(keyword) {
-                    complaints.push(format!("{path} has {keyword}"));
-                }
+    for (path, node) in all_nodes() {
+        let has = |keyword: &str| node.get(keyword).is_some();
+        let bounded = match node["type"].as_str() {
+            Some("string") => has("maxLength") || has("enum"),
+            Some("array") => has("maxItems"),
+            Some("integer") => (has("minimum") && has("maximum")) || has("enum"),
+            Some("object") => has("properties") || has("maxProperties") || path.ends_with(".none"),
+            Some("boolean") => true,
+            // A text or a list.
+            None => has("maxLength") && has("maxItems"),
+            _ => false,
+        };
+        if !bounded && !path.ends_with("observedGeneration") {
+            complaints.push(format!("{path} has no bound"));
+        }
+        if !has("description") && !path.ends_with("[]") && path.contains('.') {
+            complaints.push(format!("{path} has no description"));
+        }
+        for keyword in ["nullable", "$ref", "anyOf", "oneOf", "allOf", "not"] {
+            if has(keyword) {
+                complaints.push(format!("{path} has {keyword}"));
             }
         }
     }
@@ -119,17 +109,10 @@ fn every_field_is_explained_and_bounded() {
 
 #[test]
 fn every_rule_says_what_to_do_in_a_message() {
-    for (kind, schema) in schemas() {
-        let mut found = Vec::new();
-        nodes(&kind, &schema, &mut found);
-        for (path, node) in found {
-            for rule in node["x-kubernetes-validations"]
-                .as_array()
-                .into_iter()
-                .flatten()
-            {
-                assert!(rule["message"].is_string(), "{path}: {rule}");
-            }
+    for (path, node) in all_nodes() {
+        let rules = node["x-kubernetes-validations"].as_array();
+        for rule in rules.into_iter().flatten() {
+            assert!(rule["message"].is_string(), "{path}: {rule}");
         }
     }
 }

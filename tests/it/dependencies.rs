@@ -6,6 +6,8 @@ use std::{
     process::Command,
 };
 
+use crate::common::assert_contains;
+
 const LICENCES: &[&str] = &[
     "0BSD",
     "Apache-2.0",
@@ -140,6 +142,6 @@ fn make_run_builds_what_the_tests_use() {
 #[test]
 fn what_is_built_keeps_the_policy() {
     let tree = tree(&["--workspace", "--all-features", "--edges=normal,build,dev"]);
-    assert!(tree.contains("\nfoca v"), "{tree}");
+    assert_contains(&tree, "\nfoca v");
     assert_eq!(complaints(&tree), BTreeSet::new());
 }

@@ -7,14 +7,7 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 use zen_fabric::testing::provided;
 
-use crate::common::root;
-
-fn run(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {said}");
-    String::from_utf8(output.stdout).unwrap()
-}
+use crate::common::{root, stdout_of};
 
 /// Creates the command that makes a release of a small program, which prints its arguments.
 fn release() -> Command {
@@ -33,16 +26,18 @@ fn release_has_all_that_belongs_to_a_version() {
     let helm = provided::find("helm").unwrap();
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path();
-    let said = run(release().arg(out));
-    run(Command::new("sha256sum")
-        .args(["--check", "SHA256SUMS"])
-        .current_dir(out));
+    let said = stdout_of(release().arg(out));
+    stdout_of(
+        Command::new("sha256sum")
+            .args(["--check", "SHA256SUMS"])
+            .current_dir(out),
+    );
     let version = env!("CARGO_PKG_VERSION");
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
     assert!(size(&out.join("CHANGES.md")) > 0);
 
     let chart = out.join(format!("zen-fabric-{version}.tgz"));
-    let rendered = run(Command::new(helm).args(["template", "x"]).arg(chart));
+    let rendered = stdout_of(Command::new(helm).args(["template", "x"]).arg(chart));
     let digest = said.split_whitespace().find(|it| it.starts_with("sha256:"));
     let image = format!("image: ghcr.io/owner/zen-fabric@{}\n", digest.unwrap());
     assert!(rendered.contains(&image), "{image}: {rendered}");
@@ -55,11 +50,13 @@ fn release_has_all_that_belongs_to_a_version() {
 
     for architecture in ["x86_64", "aarch64"] {
         let name = format!("zen-fabric-{version}-linux-{architecture}");
-        run(Command::new("tar")
-            .args(["-xzf", &format!("{name}.tar.gz")])
-            .current_dir(out));
+        stdout_of(
+            Command::new("tar")
+                .args(["-xzf", &format!("{name}.tar.gz")])
+                .current_dir(out),
+        );
         let unpacked = out.join(name);
-        let shown = run(Command::new(unpacked.join("zen-fabric")).arg("runs"));
+        let shown = stdout_of(Command::new(unpacked.join("zen-fabric")).arg("runs"));
         assert_eq!(shown, "runs\n");
         for file in [
             "LICENSE",
@@ -91,5 +88,5 @@ fn workflows_are_valid() {
     let workflows = fs::read_dir(root().join(".github/workflows")).unwrap();
     let workflows = workflows.map(|file| file.unwrap().path());
     // Without a file it looks for a git repository.
-    run(Command::new(actionlint).args(workflows));
+    stdout_of(Command::new(actionlint).args(workflows));
 }

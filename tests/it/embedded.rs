@@ -7,10 +7,8 @@ mod power;
 use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{
-    Api,
-    api::{ListParams, ObjectMeta, PostParams},
-};
+use kube::{Api, api::PostParams};
+use serde_json::json;
 use zen_fabric::{
     embedded::{
         Server,
@@ -19,8 +17,11 @@ use zen_fabric::{
     ops::{tasks::Tasks, time::SystemClock},
 };
 
-/// Maximum time that a test waits for a step which normally takes milliseconds, for busy machines.
-const PATIENCE: Duration = Duration::from_secs(30);
+use crate::common::{api::ApiExt as _, assert_matches};
+
+fn config_map(name: &str) -> ConfigMap {
+    serde_json::from_value(json!({"metadata": {"name": name}, "data": {"k": "v"}})).unwrap()
+}
 
 fn status_of<T: std::fmt::Debug>(result: Result<T, kube::Error>) -> kube::core::Status {
     let error = result.unwrap_err();
@@ -35,41 +36,21 @@ async fn planned_faults_meet_the_requests_they_are_meant_for() {
     let server = Server::in_memory(Arc::new(SystemClock), &Tasks::new());
     let api: Api<ConfigMap> = Api::default_namespaced(server.client());
     let creates = || On::verb(Verb::Create).resource("configmaps");
-    let make = |name: &str| ConfigMap {
-        metadata: ObjectMeta {
-            name: Some(name.to_owned()),
-            ..ObjectMeta::default()
-        },
-        ..ConfigMap::default()
-    };
+    let create = async |name: &str| api.create(&PostParams::default(), &config_map(name)).await;
     let faults = server.faults();
     faults.plan(1, creates().name("b"), Fault::Conflict);
     faults.plan(1, creates(), Fault::TooManyRequests(Duration::from_secs(3)));
     faults.plan(1, creates(), Fault::InternalError);
-    let status = status_of(api.create(&PostParams::default(), &make("a")).await);
-    assert_eq!(
-        (status.code, status.details.unwrap().retry_after_seconds),
-        (429, 3)
-    );
-    let status = status_of(api.create(&PostParams::default(), &make("b")).await);
+    let status = status_of(create("a").await);
+    assert_eq!(status.code, 429);
+    assert_eq!(status.details.unwrap().retry_after_seconds, 3);
+    let status = status_of(create("b").await);
     assert_eq!((status.code, status.reason.as_str()), (409, "Conflict"));
-    assert_eq!(
-        status_of(api.create(&PostParams::default(), &make("a")).await).code,
-        500
-    );
-    assert!(
-        api.list(&ListParams::default())
-            .await
-            .unwrap()
-            .items
-            .is_empty()
-    );
+    assert_eq!(status_of(create("a").await).code, 500);
+    assert!(api.items().await.is_empty());
 
     faults.plan(1, creates(), Fault::AnswerLost);
-    assert!(matches!(
-        api.create(&PostParams::default(), &make("a")).await,
-        Err(kube::Error::Service(_))
-    ));
+    assert_matches!(create("a").await, Err(kube::Error::Service(_)));
     assert!(
         api.get_opt("a").await.unwrap().is_some(),
         "done, though the answer was lost"

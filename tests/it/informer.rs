@@ -13,15 +13,15 @@ use resources::objects::{Objects, Which};
 use serde_json::{Value, json};
 use zen_fabric::ops::time::SystemClock;
 
-use crate::{common, ring::World};
+use crate::common::{self, api::Cluster};
 
-async fn create(world: &World, name: &str) {
+async fn create(cluster: &Cluster, name: &str) {
     let object = json!({ "metadata": { "name": name } });
-    common::create::<ConfigMap>(&world.client, "team-a", object).await;
+    common::create::<ConfigMap>(&cluster.client, "team-a", object).await;
 }
 
-fn informer(world: &World, stored: Progress) -> Informer {
-    informer_with(world.client.clone(), stored)
+fn informer(cluster: &Cluster, stored: Progress) -> Informer {
+    informer_with(cluster.client.clone(), stored)
 }
 
 fn informer_with(client: Client, stored: Progress) -> Informer {
@@ -50,30 +50,29 @@ async fn names(informer: &mut Informer) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_change_comes_until_it_is_handled_and_the_next_process_goes_on_after_it() {
-    let world = World::new().await;
-    create(&world, "first").await;
-    let mut one = informer(&world, Progress::default());
+    let cluster = Cluster::new().await;
+    create(&cluster, "first").await;
+    let mut one = informer(&cluster, Progress::default());
     assert_eq!(names(&mut one).await, ["first"]);
     one.again(&SystemClock, "the handler failed".to_owned());
     assert_eq!(names(&mut one).await, ["first"]);
     one.done(&SystemClock);
-    create(&world, "second").await;
+    create(&cluster, "second").await;
     assert_eq!(names(&mut one).await, ["second"]);
     assert_eq!(one.feed.standing(), FeedState::Follows);
     one.done(&SystemClock);
     let stored = one.feed.progress().clone();
     drop(one);
-    create(&world, "third").await;
-    assert_eq!(names(&mut informer(&world, stored)).await, ["third"]);
-    world.end();
+    create(&cluster, "third").await;
+    assert_eq!(names(&mut informer(&cluster, stored)).await, ["third"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn informers_of_the_same_objects_share_one_watch() {
-    let world = World::new().await;
-    create(&world, "first").await;
+    let cluster = Cluster::new().await;
+    create(&cluster, "first").await;
     let watches = Arc::new(AtomicUsize::new(0));
-    let (count, client) = (Arc::clone(&watches), world.client.clone());
+    let (count, client) = (Arc::clone(&watches), cluster.client.clone());
     let counting = tower::service_fn(move |request: http::Request<Body>| {
         let is_watch = request
             .uri()
@@ -93,7 +92,7 @@ async fn informers_of_the_same_objects_share_one_watch() {
         one.done(&SystemClock);
     }
     for name in ["second", "third"] {
-        create(&world, name).await;
+        create(&cluster, name).await;
         for one in &mut all {
             assert_eq!(names(one).await, [name]);
             one.done(&SystemClock);
@@ -102,14 +101,14 @@ async fn informers_of_the_same_objects_share_one_watch() {
     assert_eq!(watches.load(Ordering::SeqCst), 1);
     // Whoever opened the watch may go.
     all.remove(0);
-    create(&world, "fourth").await;
+    create(&cluster, "fourth").await;
     assert_eq!(names(&mut all[0]).await, ["fourth"]);
     // One that reads too late for the shared watch goes on by itself.
     for number in 0..40 {
         let text = "x".repeat(50_000);
         let object =
             json!({ "metadata": { "name": format!("large-{number}") }, "data": { "a": text } });
-        common::create::<ConfigMap>(&world.client, "team-a", object).await;
+        common::create::<ConfigMap>(&cluster.client, "team-a", object).await;
     }
     for one in &mut all[..2] {
         let mut read = Vec::new();
@@ -122,5 +121,4 @@ async fn informers_of_the_same_objects_share_one_watch() {
             40
         );
     }
-    world.end();
 }

@@ -33,7 +33,7 @@ pub(crate) enum Call<'c> {
 }
 
 /// Intercepts a core's calls to a journal and the journal's answers. Each method's default changes nothing.
-pub(crate) trait Way: fmt::Debug + Send + Sync + 'static {
+pub(crate) trait Interceptor: fmt::Debug + Send + Sync + 'static {
     /// Holds back a core's call to the journal until the returned future has finished. If the future returns an
     /// error, the call fails with it and does not reach the journal.
     fn pass(&self, _call: Call<'_>) -> BoxFuture<'_, Result<(), SubscriptionError>> {
@@ -65,25 +65,28 @@ pub(crate) trait Way: fmt::Debug + Send + Sync + 'static {
 }
 
 #[derive(Debug)]
-struct Behind {
+struct InterceptedSource {
     source: Arc<dyn Source>,
-    way: Arc<dyn Way>,
+    interceptor: Arc<dyn Interceptor>,
 }
 
 #[derive(Debug)]
-struct BehindSubscription {
+struct InterceptedSubscription {
     subscription: Arc<dyn Subscription>,
     holder: Holder,
-    way: Arc<dyn Way>,
+    interceptor: Arc<dyn Interceptor>,
 }
 
 /// Returns a journal whose calls and answers `way` intercepts.
-pub(crate) fn behind(source: Arc<dyn Source>, way: impl Way) -> Arc<dyn Source> {
-    let way = Arc::new(way);
-    Arc::new(Behind { source, way })
+pub(crate) fn intercept(source: Arc<dyn Source>, interceptor: impl Interceptor) -> Arc<dyn Source> {
+    let interceptor = Arc::new(interceptor);
+    Arc::new(InterceptedSource {
+        source,
+        interceptor,
+    })
 }
 
-impl Source for Behind {
+impl Source for InterceptedSource {
     fn log(&self) -> LogId {
         self.source.log()
     }
@@ -92,11 +95,11 @@ impl Source for Behind {
         holder: Holder,
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
         async move {
-            self.way.pass(Call::Open).await?;
-            let subscription = BehindSubscription {
+            self.interceptor.pass(Call::Open).await?;
+            let subscription = InterceptedSubscription {
                 subscription: self.source.open(holder.clone()).await?,
                 holder,
-                way: Arc::clone(&self.way),
+                interceptor: Arc::clone(&self.interceptor),
             };
             Ok(Arc::new(subscription) as Arc<dyn Subscription>)
         }
@@ -119,10 +122,10 @@ impl Source for Behind {
     }
     fn append(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
         async move {
-            if self.way.is_old() {
+            if self.interceptor.is_old() {
                 return Err(NotTaken::Unsupported);
             }
-            let passed = self.way.pass(Call::Append).await;
+            let passed = self.interceptor.pass(Call::Append).await;
             passed.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
             self.source.append(batch).await
         }
@@ -132,20 +135,20 @@ impl Source for Behind {
         self.source.highest_epoch()
     }
     fn gateway(&self) -> Option<Arc<str>> {
-        self.way.gateway()
+        self.interceptor.gateway()
     }
     fn is_local(&self) -> bool {
-        self.way.gateway().is_none() && self.source.is_local()
+        self.interceptor.gateway().is_none() && self.source.is_local()
     }
 }
 
-impl Subscription for BehindSubscription {
+impl Subscription for InterceptedSubscription {
     fn log(&self) -> LogId {
         self.subscription.log()
     }
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>> {
         async move {
-            self.way.pass(Call::Claim).await?;
+            self.interceptor.pass(Call::Claim).await?;
             self.subscription.claim(claims).await
         }
         .boxed()
@@ -158,10 +161,10 @@ impl Subscription for BehindSubscription {
     }
     fn ready(&self) -> BoxFuture<'_, Result<Vec<IngestorUid>, SubscriptionError>> {
         async move {
-            self.way.pass(Call::Ready).await?;
+            self.interceptor.pass(Call::Ready).await?;
             tokio::select! {
                 ready = self.subscription.ready() => ready,
-                error = self.way.breaks() => Err(error),
+                error = self.interceptor.breaks() => Err(error),
             }
         }
         .boxed()
@@ -172,12 +175,12 @@ impl Subscription for BehindSubscription {
         after: Option<Position>,
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
-        let passing = self.way.pass(Call::Fetch(ingestor, after));
+        let passing = self.interceptor.pass(Call::Fetch(ingestor, after));
         let ingestor = ingestor.clone();
         async move {
             passing.await?;
             let fetched = self.subscription.fetch(&ingestor, after, limit).await?;
-            self.way.fetched(&self.holder, &fetched).await;
+            self.interceptor.fetched(&self.holder, &fetched).await;
             Ok(fetched)
         }
         .boxed()
@@ -187,7 +190,7 @@ impl Subscription for BehindSubscription {
         digest: SpecDigest,
     ) -> BoxFuture<'_, Result<Option<Arc<str>>, SubscriptionError>> {
         async move {
-            self.way.pass(Call::Spec).await?;
+            self.interceptor.pass(Call::Spec).await?;
             self.subscription.spec(digest).await
         }
         .boxed()
@@ -198,7 +201,7 @@ impl Subscription for BehindSubscription {
     ) -> BoxFuture<'_, Result<Option<Millis>, SubscriptionError>> {
         let ingestor = ingestor.clone();
         async move {
-            self.way.pass(Call::Oldest).await?;
+            self.interceptor.pass(Call::Oldest).await?;
             self.subscription.oldest(&ingestor).await
         }
         .boxed()
@@ -210,7 +213,7 @@ impl Subscription for BehindSubscription {
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
         let ingestor = ingestor.clone();
         async move {
-            self.way.pass(Call::Commit).await?;
+            self.interceptor.pass(Call::Commit).await?;
             self.subscription.commit(&ingestor, ends).await
         }
         .boxed()

@@ -28,6 +28,8 @@ use zen_fabric::{
     },
 };
 
+use crate::common::journal::NOW;
+
 fn options(limits: Limits) -> Options {
     Options {
         // Small, so that every case rotates and trims.
@@ -43,7 +45,7 @@ fn options(limits: Limits) -> Options {
 }
 
 fn clock() -> ManualClock {
-    ManualClock::at(Millis(1_790_000_000_000))
+    ManualClock::at(NOW)
 }
 
 #[derive(Debug)]
@@ -85,13 +87,8 @@ impl Storage for Simulated {
         if self.disk.is_down() {
             self.disk.crash();
         }
-        Wal::open_on(
-            Arc::new(self.disk.clone()),
-            options(limits),
-            Arc::new(self.clock.clone()),
-            7,
-        )
-        .unwrap()
+        let (disk, clock) = (Arc::new(self.disk.clone()), Arc::new(self.clock.clone()));
+        Wal::open_on(disk, options(limits), clock, 7).unwrap()
     }
 
     fn cut_power(&self) {
@@ -110,8 +107,8 @@ impl Storage for Simulated {
 #[derive(Debug)]
 struct OnlyLog(Arc<dyn Journal>);
 
-/// Implements methods by calls of the same methods on the journal behind an [`OnlyLog`].
-macro_rules! as_its_journal_does {
+/// Implements methods by calls of the same methods on the journal in the field `0`.
+macro_rules! delegate {
     ($(fn $name:ident(&self $(, $argument:ident: $type:ty)*) -> $answer:ty;)*) => {
         $(fn $name(&self $(, $argument: $type)*) -> $answer {
             self.0.$name($($argument),*)
@@ -119,8 +116,10 @@ macro_rules! as_its_journal_does {
     };
 }
 
+pub(crate) use delegate;
+
 impl Log for OnlyLog {
-    as_its_journal_does! {
+    delegate! {
         fn log(&self) -> LogId;
         fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
@@ -158,11 +157,8 @@ async fn the_conformance_suite_on_a_real_disk() {
     for (name, case) in CASES {
         println!("case: {name}");
         let dir = tempfile::tempdir().unwrap();
-        case(&OnDisk {
-            dir: dir.path().join("journal"),
-            clock: clock(),
-        })
-        .await;
+        let (dir, clock) = (dir.path().join("journal"), clock());
+        case(&OnDisk { dir, clock }).await;
     }
 }
 

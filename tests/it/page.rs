@@ -1,30 +1,15 @@
 //! Tests the web page of `zen-fabric dev` in a browser. `tests/page/browser.mjs` has the scenario.
 
-use std::{
-    fs,
-    path::PathBuf,
-    process::{Command, Output},
-};
+use std::{fs, path::PathBuf, process::Command};
 
 use serde_json::json;
 use zen_fabric::testing::provided;
 
-use crate::common::root;
+use crate::common::{root, stdout_of};
 
 /// Returns the folder of the Node packages with which the page is tested.
 fn modules() -> PathBuf {
     provided::find("page").unwrap().join("node_modules")
-}
-
-#[track_caller]
-fn succeeds(output: Output) {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    assert!(
-        output.status.success(),
-        "{}{}",
-        text(&output.stdout),
-        text(&output.stderr)
-    );
 }
 
 #[test]
@@ -34,7 +19,7 @@ fn people_see_events_try_a_mapping_and_watch_a_takeover() {
     node.arg(root().join("tests/page/browser.mjs"))
         .arg(modules())
         .arg(env!("CARGO_BIN_EXE_zen-fabric"));
-    succeeds(node.output().unwrap());
+    stdout_of(&mut node);
 }
 
 #[test]
@@ -56,7 +41,7 @@ fn the_scripts_have_the_types_that_they_say() {
     tsc.arg(modules.join("typescript/bin/tsc"))
         .arg("--project")
         .arg(folder.path());
-    succeeds(tsc.output().unwrap());
+    stdout_of(&mut tsc);
 }
 
 #[test]

@@ -6,7 +6,11 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use axum::{Extension, Router, routing::get};
 use http_body_util::BodyExt as _;
 use prometheus::Registry;
-use rustls::{ClientConfig, pki_types::ServerName};
+use rustls::{
+    ClientConfig, DigitallySignedStruct,
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _},
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -22,7 +26,7 @@ use zen_fabric::{
     },
 };
 
-use crate::common::{PATIENCE, counter, soon, until};
+use crate::common::{PATIENCE, assert_contains, assert_matches, counter, soon, tls::PeerCa, until};
 
 fn identity(fleet: &str, role: Role, pod: &str) -> PeerIdentity {
     PeerIdentity::new(fleet, role, Some(pod)).unwrap()
@@ -48,8 +52,13 @@ impl Process {
         }
     }
 
-    async fn of(ca: &Dev, who: &PeerIdentity) -> Self {
+    async fn issued(ca: &Dev, who: &PeerIdentity) -> Self {
         Self::with(ca.issue(who).unwrap()).await
+    }
+
+    /// Returns a core of the fleet `f`.
+    async fn core(ca: &Dev, pod: &str) -> Self {
+        Self::issued(ca, &identity("f", Role::Core, pod)).await
     }
 
     async fn serve(&self, allowed: Expected, bounds: Bounds) -> SocketAddr {
@@ -65,19 +74,18 @@ impl Process {
         };
         let routes = Router::new().route("/who", get(who));
         let credentials = Arc::clone(&self.credentials);
-        peer::serve(
-            listener,
-            credentials,
-            allowed,
-            routes.into(),
-            &self.tasks,
-            bounds,
-        );
+        let (routes, tasks) = (routes.into(), &self.tasks);
+        peer::serve(listener, credentials, allowed, routes, tasks, bounds);
         address
     }
 
     fn counter(&self, name: &str, label: &str) -> u64 {
         counter(&self.registry, name, &format!("\"{label}\""))
+    }
+
+    /// Waits until this process has refused exactly one peer for this reason.
+    async fn until_refused(&self, why: Reason) {
+        until(why.label(), || self.refused(why) == 1).await;
     }
 
     fn refused(&self, why: Reason) -> u64 {
@@ -97,11 +105,11 @@ async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
     let dir = tempfile::tempdir().unwrap();
     let ca = Dev::create(&dir.path().join("a")).unwrap();
     let other_ca = Dev::create(&dir.path().join("b")).unwrap();
-    let server = Process::of(&ca, &identity("f", Role::Gateway, "gw-0")).await;
+    let server = Process::issued(&ca, &identity("f", Role::Gateway, "gw-0")).await;
     let only = Expected::pod(Role::Core, "core-0");
     let address = server.serve(only, Bounds::default()).await.to_string();
     let gateway = Expected::pod(Role::Gateway, "gw-0");
-    let right = Process::of(&ca, &identity("f", Role::Core, "core-0")).await;
+    let right = Process::core(&ca, "core-0").await;
     let mut channel = peer::connect(&address, &right.credentials, &gateway);
     let named = ask(&mut channel).await.unwrap();
     assert_eq!(named, "spiffe://zen-fabric/f/core/core-0");
@@ -110,9 +118,9 @@ async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
     let core_1 = identity("f", Role::Core, "core-1");
     let expired = Process::with(ca.issue_expired(&core_1).unwrap()).await;
     let strangers = [
-        (Process::of(&ca, &core_1).await, Reason::Pod),
+        (Process::issued(&ca, &core_1).await, Reason::Pod),
         (
-            Process::of(&ca, &identity("f", Role::Gateway, "gw-1")).await,
+            Process::issued(&ca, &identity("f", Role::Gateway, "gw-1")).await,
             Reason::Role,
         ),
         (expired, Reason::Expired),
@@ -121,14 +129,14 @@ async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
         // The server has the last word in TLS 1.3: the refusal is told with the first answer.
         let mut channel = peer::connect(&address, &stranger.credentials, &gateway);
         ask(&mut channel).await.unwrap_err();
-        until("it is counted", || server.refused(*why) == 1).await;
+        server.until_refused(*why).await;
     }
     let others = [
         (&ca, identity("g", Role::Core, "core-0"), Reason::Fleet),
         (&other_ca, core_0, Reason::UnknownIssuer),
     ];
     for (issuer, who, why) in others {
-        let stranger = Process::of(issuer, &who).await;
+        let stranger = Process::issued(issuer, &who).await;
         // They would not speak to this server either: the roots or the fleet differ both ways.
         let error = peer::open(&address, &stranger.credentials, &gateway).await;
         assert_eq!(error.unwrap_err().reason, why);
@@ -136,23 +144,17 @@ async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
             ca: dir.path().join("a/f/gateway-gw-0/ca.crt"),
             ..issuer.issue(&who).unwrap()
         };
-        show(&address, Some(&files)).await;
-        until("it is counted", || server.refused(why) == 1).await;
+        assert_closed_for(&address, Some(&files)).await;
+        server.until_refused(why).await;
     }
-    show(&address, None).await;
-    until("no certificate is counted", || {
-        server.refused(Reason::NoCertificate) == 1
-    })
-    .await;
+    assert_closed_for(&address, None).await;
+    server.until_refused(Reason::NoCertificate).await;
     let mut plain = TcpStream::connect(&address).await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     let mut rest = Vec::new();
     plain.read_to_end(&mut rest).await.unwrap();
     assert!(!String::from_utf8_lossy(&rest).contains("HTTP"));
-    until("plain text is counted", || {
-        server.refused(Reason::NotTls) == 1
-    })
-    .await;
+    server.until_refused(Reason::NotTls).await;
     assert_eq!(
         ask(&mut channel).await.unwrap(),
         named,
@@ -162,15 +164,14 @@ async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
 
 /// Connects to a gateway or core as a client that accepts every server certificate and sends the certificate in
 /// `files`. Asserts that the server closes the connection.
-async fn show(address: &str, files: Option<&Files>) {
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
+async fn assert_closed_for(address: &str, files: Option<&Files>) {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap();
     let builder = builder
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Credulous));
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyServer));
     let config = match files {
         Some(files) => {
             let chain = CertificateDer::pem_file_iter(&files.certificate)
@@ -194,36 +195,36 @@ async fn show(address: &str, files: Option<&Files>) {
 }
 
 #[derive(Debug)]
-struct Credulous;
+struct AcceptAnyServer;
 
-impl rustls::client::danger::ServerCertVerifier for Credulous {
+impl ServerCertVerifier for AcceptAnyServer {
     fn verify_server_cert(
         &self,
-        _: &rustls::pki_types::CertificateDer<'_>,
-        _: &[rustls::pki_types::CertificateDer<'_>],
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         _: rustls::pki_types::UnixTime,
-    ) -> Result<rustls::client::danger::ServerCertVerified, rustls::Error> {
-        Ok(rustls::client::danger::ServerCertVerified::assertion())
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         _: &[u8],
-        _: &rustls::pki_types::CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(
         &self,
         _: &[u8],
-        _: &rustls::pki_types::CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
@@ -242,14 +243,14 @@ async fn gateways_of_other_regions_are_known_by_their_authorities() {
     let region = |name: &str| Region::read(name, &dir.path().join(name).join("tls.crt"));
     let [eu, us, ap] = ["eu", "us", "ap"].map(authority);
     let gateway = PeerIdentity::new("f", Role::Gateway, None).unwrap();
-    let server = Process::of(&eu, &gateway).await;
+    let server = Process::issued(&eu, &gateway).await;
     let allowed = Expected::gateways_of([region("us").unwrap()]);
     let address = server.serve(allowed, Bounds::default()).await.to_string();
     let at_eu = Expected::gateways_of([region("eu").unwrap()]);
 
     let other_fleet = PeerIdentity::new("g", Role::Gateway, None).unwrap();
     for (who, fleet) in [(&gateway, "f"), (&other_fleet, "g")] {
-        let caller = Process::of(&us, who).await;
+        let caller = Process::issued(&us, who).await;
         let mut channel = peer::connect(&address, &caller.credentials, &at_eu);
         let named = ask(&mut channel).await.unwrap();
         assert_eq!(named, format!("spiffe://zen-fabric/{fleet}/gateway of us"));
@@ -261,12 +262,12 @@ async fn gateways_of_other_regions_are_known_by_their_authorities() {
         (&us, &identity("f", Role::Core, "core-0"), Reason::Role),
     ] {
         let before = server.refused(why);
-        let stranger = Process::of(issuer, who).await;
+        let stranger = Process::issued(issuer, who).await;
         let mut channel = peer::connect(&address, &stranger.credentials, &at_eu);
         ask(&mut channel).await.unwrap_err();
         until("it is counted", || server.refused(why) > before).await;
     }
-    let caller = Process::of(&us, &gateway).await;
+    let caller = Process::issued(&us, &gateway).await;
     let at_ap = Expected::gateways_of([region("ap").unwrap()]);
     let error = peer::open(&address, &caller.credentials, &at_ap).await;
     let error = error.unwrap_err();
@@ -284,29 +285,18 @@ async fn whoever_connects_refuses_a_server_that_is_another() {
     let dir = tempfile::tempdir().unwrap();
     let ca = Dev::create(&dir.path().join("a")).unwrap();
     let other_ca = Dev::create(&dir.path().join("b")).unwrap();
-    let client = Process::of(&ca, &identity("f", Role::Core, "core-0")).await;
+    let client = Process::core(&ca, "core-0").await;
     let expected = Expected::pod(Role::Core, "core-1");
     let right = identity("f", Role::Core, "core-1");
-    let servers = [
-        (
-            Process::of(&ca, &identity("f", Role::Core, "core-2")).await,
-            Reason::Pod,
-        ),
-        (
-            Process::of(&ca, &identity("f", Role::Gateway, "core-1")).await,
-            Reason::Role,
-        ),
-        (
-            Process::of(&ca, &identity("g", Role::Core, "core-1")).await,
-            Reason::Fleet,
-        ),
-        (Process::of(&other_ca, &right).await, Reason::UnknownIssuer),
-        (
-            Process::with(ca.issue_expired(&right).unwrap()).await,
-            Reason::Expired,
-        ),
-    ];
-    for (server, why) in &servers {
+    let issue = |fleet, role, pod| ca.issue(&identity(fleet, role, pod)).unwrap();
+    for (files, why) in &[
+        (issue("f", Role::Core, "core-2"), Reason::Pod),
+        (issue("f", Role::Gateway, "core-1"), Reason::Role),
+        (issue("g", Role::Core, "core-1"), Reason::Fleet),
+        (other_ca.issue(&right).unwrap(), Reason::UnknownIssuer),
+        (ca.issue_expired(&right).unwrap(), Reason::Expired),
+    ] {
+        let server = Process::with(files.clone()).await;
         let address = server.serve(Expected::role(Role::Core), Bounds::default());
         let address = address.await.to_string();
         let opened = peer::open(&address, &client.credentials, &expected).await;
@@ -322,14 +312,13 @@ async fn whoever_connects_refuses_a_server_that_is_another() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_certificate_is_shown_and_standing_connections_go_on() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(dir.path()).unwrap();
+    let PeerCa { ca, dir: _dir } = PeerCa::new();
     let who = identity("f", Role::Core, "core-1");
-    let server = Process::of(&ca, &who).await;
+    let server = Process::issued(&ca, &who).await;
     let allowed = Expected::role(Role::Core);
     let address = server.serve(allowed.clone(), Bounds::default()).await;
     let address = address.to_string();
-    let client = Process::of(&ca, &identity("f", Role::Core, "core-0")).await;
+    let client = Process::core(&ca, "core-0").await;
     let shown = async || {
         let stream = peer::open(&address, &client.credentials, &allowed);
         let stream = stream.await.unwrap();
@@ -362,9 +351,8 @@ async fn a_rotated_certificate_is_shown_and_standing_connections_go_on() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn handshakes_are_bounded_in_time_and_number() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(dir.path()).unwrap();
-    let server = Process::of(&ca, &identity("f", Role::Core, "core-1")).await;
+    let PeerCa { ca, dir: _dir } = PeerCa::new();
+    let server = Process::core(&ca, "core-1").await;
     let bounds = Bounds {
         handshake: Duration::from_secs(2),
         pending: 1,
@@ -392,9 +380,8 @@ async fn handshakes_are_bounded_in_time_and_number() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_that_say_nothing_keep_no_peer_out() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(dir.path()).unwrap();
-    let server = Process::of(&ca, &identity("f", Role::Core, "core-1")).await;
+    let PeerCa { ca, dir: _dir } = PeerCa::new();
+    let server = Process::core(&ca, "core-1").await;
     let bounds = Bounds {
         // None of them ends by itself while the test runs.
         handshake: PATIENCE * 10,
@@ -406,7 +393,7 @@ async fn connections_that_say_nothing_keep_no_peer_out() {
     for _ in 0..bounds.pending {
         silent.push(TcpStream::connect(address).await.unwrap());
     }
-    let good = Process::of(&ca, &identity("f", Role::Core, "core-0")).await;
+    let good = Process::core(&ca, "core-0").await;
     // They were accepted in the order in which they came, so that all places are taken now.
     let named = address.to_string();
     let dialled = peer::dial(&named, &good.credentials, &allowed);
@@ -417,17 +404,16 @@ async fn connections_that_say_nothing_keep_no_peer_out() {
     assert_eq!(server.refused(Reason::Crowded), 1);
     assert_eq!(server.refused(Reason::Slow), 0);
     let oldest = silent.remove(0).read(&mut [0]).await;
-    assert!(matches!(oldest, Ok(0) | Err(_)), "{oldest:?}");
+    assert_matches!(oldest, Ok(0) | Err(_));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_channel_finds_its_peer_again_and_a_stop_cuts_what_stands() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(dir.path()).unwrap();
+    let PeerCa { ca, dir: _dir } = PeerCa::new();
     let who = identity("f", Role::Core, "core-1");
     let allowed = Expected::role(Role::Core);
-    let client = Process::of(&ca, &identity("f", Role::Core, "core-0")).await;
-    let server = Process::of(&ca, &who).await;
+    let client = Process::core(&ca, "core-0").await;
+    let server = Process::issued(&ca, &who).await;
     let address = server.serve(allowed.clone(), Bounds::default()).await;
     let mut channel = peer::connect(&address.to_string(), &client.credentials, &allowed);
     ask(&mut channel).await.unwrap();
@@ -439,7 +425,7 @@ async fn a_channel_finds_its_peer_again_and_a_stop_cuts_what_stands() {
     drop(idle);
     assert!(ask(&mut channel).await.is_err());
 
-    let again = Process::of(&ca, &who).await;
+    let again = Process::issued(&ca, &who).await;
     let listener = TcpListener::bind(address).await.unwrap();
     again.serve_on(listener, allowed, Bounds::default());
     let answered = async { while ask(&mut channel).await.is_err() {} };
@@ -448,8 +434,7 @@ async fn a_channel_finds_its_peer_again_and_a_stop_cuts_what_stands() {
 
 #[tokio::test]
 async fn files_that_name_nobody_are_refused_with_their_path() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(dir.path()).unwrap();
+    let PeerCa { ca, dir } = PeerCa::new();
     let files = ca.issue(&identity("f", Role::Core, "core-0")).unwrap();
     let load = async |files: &Files| {
         let loaded = Credentials::load(files.clone(), &Registry::new()).await;
@@ -462,11 +447,7 @@ async fn files_that_name_nobody_are_refused_with_their_path() {
         certificate: certificate.clone(),
         ..files.clone()
     };
-    assert!(
-        load(&nobody)
-            .await
-            .contains("plain.crt names no peer of a fleet")
-    );
+    assert_contains(&load(&nobody).await, "plain.crt names no peer of a fleet");
     let other = ca.issue(&identity("f", Role::Core, "core-1")).unwrap();
     let mixed = Files {
         key: other.key,

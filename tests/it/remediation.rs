@@ -10,8 +10,8 @@ mod world;
 use serde_json::{Value, json};
 use zen_fabric::testing::cluster::User;
 
-use self::world::{World, config_map, remediation};
-use crate::command::zen_fabric;
+use self::world::{COLORS, World, config_map, remediation};
+use crate::{command::zen_fabric, common::assert_contains};
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
@@ -24,48 +24,33 @@ async fn only_who_may_approves_and_in_their_own_name() {
     // A remediation that brings its approval with it is checked, too.
     let mut approved = one.clone();
     approved["spec"]["approval"] = json!({ "decision": "Approve", "plan": "p", "by": "writer" });
-    let writer = team.by(&User::new("writer", []));
+    let writer = world.as_user(&team, "writer");
     let refused = writer.create(&approved).await.unwrap_err();
-    assert!(
-        refused.contains("writer lacks the verb approve"),
-        "{refused}"
-    );
+    assert_contains(&refused, "writer lacks the verb approve");
     let mut forged = one.clone();
     forged["spec"]["rule"] = json!({ "name": "r", "uid": "u", "generation": 1 });
     let refused = writer.create(&forged).await.unwrap_err();
-    assert!(refused.contains("only a core says"), "{refused}");
+    assert_contains(&refused, "only a core says");
     writer.create(&one).await.unwrap();
     let status = team.until("paint", "Proposed").await;
 
-    let refused = writer
-        .approve("paint", &status, "writer")
-        .await
-        .unwrap_err();
-    assert!(
-        refused.contains("writer lacks the verb approve"),
-        "{refused}"
-    );
-    let boss = team.by(&User::new("boss", []));
+    let refused = writer.approve("paint", &status, "writer").await;
+    let refused = refused.unwrap_err();
+    assert_contains(&refused, "writer lacks the verb approve");
+    let boss = world.as_user(&team, "boss");
     let refused = boss.approve("paint", &status, "writer").await.unwrap_err();
-    assert!(refused.contains("by must be boss"), "{refused}");
+    assert_contains(&refused, "by must be boss");
     let phase = json!({ "status": { "phase": "Running" } });
     let refused = team.merge("paint/status", &phase).await.unwrap_err();
-    assert!(refused.contains("only a core writes this"), "{refused}");
+    assert_contains(&refused, "only a core writes this");
 
-    let name = format!("{}/paint", team.name);
     let kubeconfig = world.cluster.kubeconfig(&User::new("boss", []));
-    let args = [
-        "approve",
-        "--yes",
-        "--kubeconfig",
-        kubeconfig.to_str().unwrap(),
-        &name,
-    ];
-    let (code, out, err) = zen_fabric(&args, &[], "").await;
-    assert!(code == 0 && out.contains("Succeeded"), "{out}{err}");
+    let (name, kubeconfig) = (&team.name, kubeconfig.display());
+    let approve = format!("approve --yes --kubeconfig {kubeconfig} {name}/paint");
+    zen_fabric(&approve).await.prints(0, "Succeeded");
     let status = team.until("paint", "Succeeded").await;
     assert_eq!(status["approvedBy"], "boss");
-    assert_eq!(team.map().await["data"]["door"], "green");
+    assert_eq!(team.colors().await["door"], "green");
 }
 
 #[tokio::test]
@@ -80,18 +65,18 @@ async fn a_target_that_has_changed_is_shown_again_and_other_peoples_changes_stay
     let shown = team.until("paint", "Proposed").await;
     let paint = async |door: &str| {
         let door = json!({ "data": { "door": door } });
-        team.merge_map(&door).await;
+        team.patch(COLORS, &door).await.unwrap();
     };
     paint("red").await;
     team.approve("paint", &shown, "admin").await.unwrap();
     let again = team.until_reason("paint", "PlanChanged").await;
     assert_eq!(again["phase"], "Proposed");
     assert_ne!(again["plan"], shown["plan"]);
-    assert_eq!(team.map().await["data"]["door"], "red");
+    assert_eq!(team.colors().await["door"], "red");
     team.approve("paint", &again, "admin").await.unwrap();
     team.until("paint", "Succeeded").await;
     assert_eq!(
-        team.map().await["data"],
+        team.colors().await,
         json!({ "door": "green", "wall": "white" })
     );
 
@@ -100,7 +85,7 @@ async fn a_target_that_has_changed_is_shown_again_and_other_peoples_changes_stay
     let undone = team.until("paint", "Undone").await;
     let why = undone["conditions"][0]["message"].as_str().unwrap();
     assert!(why.ends_with("they stay: /data/door"), "{why}");
-    assert_eq!(team.map().await["data"], json!({ "door": "black" }));
+    assert_eq!(team.colors().await, json!({ "door": "black" }));
 }
 
 #[tokio::test]
@@ -114,33 +99,20 @@ async fn what_is_missing_is_told_before_anything_is_changed() {
         change(&mut object["spec"]);
         team.create(&object).await.unwrap();
         let status = team.until_reason(name, reason).await;
-        status["conditions"][0]["message"]
-            .as_str()
-            .unwrap()
-            .to_owned()
+        let message = status["conditions"][0]["message"].as_str();
+        message.unwrap().to_owned()
     };
     let why = wrong("gone", &|_| {}, "TargetGone").await;
-    assert!(
-        why.contains("configmaps wrong/colors doesn't exist"),
-        "{why}"
-    );
-    let why = wrong(
-        "kind",
-        &|spec| spec["target"]["kind"] = "Map".into(),
-        "KindMissing",
-    )
-    .await;
-    assert!(why.contains("no kind Map in v1"), "{why}");
+    assert_contains(&why, "configmaps wrong/colors doesn't exist");
+    let kind = |spec: &mut Value| spec["target"]["kind"] = "Map".into();
+    let why = wrong("kind", &kind, "KindMissing").await;
+    assert_contains(&why, "no kind Map in v1");
     team.create(&config_map()).await.unwrap();
-    wrong(
-        "yaml",
-        &|spec| spec["action"]["patch"] = "data: [".into(),
-        "BadPatch",
-    )
-    .await;
+    let yaml = |spec: &mut Value| spec["action"]["patch"] = "data: [".into();
+    wrong("yaml", &yaml, "BadPatch").await;
     let number = |spec: &mut Value| spec["action"]["patch"] = "data: { door: 5 }".into();
     let why = wrong("number", &number, "Refused").await;
-    assert!(why.contains("cannot unmarshal number"), "{why}");
+    assert_contains(&why, "cannot unmarshal number");
     let blue = |spec: &mut Value| spec["action"]["patch"] = "data: { door: blue }".into();
     wrong("blue", &blue, "NothingToDo").await;
     // The message has what grants the missing right. In another namespace, it is that of an account which only
@@ -173,6 +145,6 @@ async fn what_is_missing_is_told_before_anything_is_changed() {
         (json!({ "patch": "replicas" }), "must be an object in YAML"),
     ] {
         let refused = team.create(&remediation("a", &action)).await.unwrap_err();
-        assert!(refused.contains(why), "{refused}");
+        assert_contains(&refused, why);
     }
 }

@@ -1,101 +1,41 @@
 //! Tests `zen-fabric ring`, which shows the owners of buckets, with an API server and with files.
 
-use std::{fs, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::fs;
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{
-    Api, Client,
-    api::{DeleteParams, PostParams},
-};
 use serde_json::{Value, json};
 use zen_fabric::{
-    api::{Ingestor, ShardMap},
+    api::ShardMap,
     coordination::{
         names::{Holder, PodName},
         port::{Moment, Object, Record},
         records::{Life, MemberRecord},
         wire::{Place, Seconds},
     },
-    embedded::{Options, Server},
-    ops::{tasks::Tasks, time::SystemClock},
-    testing::samples,
 };
 
 use crate::{
-    command::zen_fabric,
-    common::{create, install},
+    command::{Output, zen_fabric, zen_fabric_with},
+    common::{
+        api::{ApiExt as _, Cluster, ingestor_manifest, uid_of},
+        assert_contains, create,
+    },
 };
 
-/// An embedded API server with an Ingestor and a ShardMap for three replicas, and a folder with its kubeconfig.
-pub(crate) struct World {
-    folder: tempfile::TempDir,
-    pub(crate) client: Client,
-    tasks: Tasks,
+async fn store(cluster: &Cluster, map: Value) {
+    cluster.api::<ShardMap>("zen-system").create_from(map).await;
 }
 
-impl World {
-    pub(crate) async fn new() -> Self {
-        let tasks = Tasks::new();
-        let options = Options {
-            data_dir: None,
-            bind: SocketAddr::from(([127, 0, 0, 1], 0)),
-            clock: Arc::new(SystemClock),
-        };
-        let handle = Server::start(options, &tasks).await.unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        handle
-            .write_kubeconfig(folder.path().join("kubeconfig"))
-            .unwrap();
-        let client = handle.client();
-        install(&client, &["zen-system", "team-a"]).await;
-        Self {
-            folder,
-            client,
-            tasks,
-        }
-    }
-
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    async fn store(&self, map: &Value) {
-        create::<ShardMap>(&self.client, "zen-system", map.clone()).await;
-    }
-
-    /// Creates the Lease of a replica that belongs to the Helm release `release`.
-    async fn lease(&self, release: &str, record: MemberRecord) {
-        let place = Place {
-            namespace: "zen-system".into(),
-            release: release.into(),
-            owned: false,
-        };
-        let object = Object::Member(record.holder.pod.clone());
-        let lease = place.encode(&object, &Record::Member(record), Seconds(15));
-        create::<Lease>(&self.client, "zen-system", lease.unwrap()).await;
-    }
-
-    async fn run(&self, args: &[&str]) -> (i32, String, String) {
-        self.run_with(&[], args).await
-    }
-
-    async fn run_with(&self, more: &[(&str, &str)], args: &[&str]) -> (i32, String, String) {
-        let args: Vec<&str> = ["ring"].iter().chain(args).copied().collect();
-        self.call(more, &args).await
-    }
-
-    /// Runs a `zen-fabric` command against the embedded API server; returns the exit code, the output and the error
-    /// output.
-    pub(crate) async fn call(&self, more: &[(&str, &str)], args: &[&str]) -> (i32, String, String) {
-        let path = self.file("kubeconfig");
-        let mut environment = vec![("KUBECONFIG", path.to_str().unwrap())];
-        environment.extend(more);
-        zen_fabric(args, &environment, "").await
-    }
-
-    pub(crate) fn end(self) {
-        self.tasks.token().cancel();
-    }
+/// Creates the Lease of a replica that belongs to the Helm release `release`.
+async fn lease(cluster: &Cluster, release: &str, record: MemberRecord) {
+    let place = Place {
+        namespace: "zen-system".into(),
+        release: release.into(),
+        owned: false,
+    };
+    let object = Object::Member(record.holder.pod.clone());
+    let lease = place.encode(&object, &Record::Member(record), Seconds(15));
+    create::<Lease>(&cluster.client, "zen-system", lease.unwrap()).await;
 }
 
 /// Returns a ShardMap with three replicas, of which the third has no bucket yet.
@@ -125,83 +65,54 @@ fn written(folder: &tempfile::TempDir, name: &str, map: &Value) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-fn parsed(out: &str) -> Value {
-    serde_json::from_str(out).unwrap_or_else(|error| panic!("{error}: {out}"))
+fn parsed(output: Output) -> Value {
+    let out = output.quiet();
+    serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}"))
+}
+
+/// Returns how many buckets a replica has after the changes that `ring diff` or `ring preview` shows.
+fn buckets_after(shown: &Value, holder: &str) -> u64 {
+    let buckets = &shown["replicas"][holder]["after"]["buckets"];
+    buckets.as_u64().unwrap_or_default()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn it_reads_the_cluster_of_a_kubeconfig() {
-    let world = World::new().await;
-    let (code, _, err) = world.run(&["show"]).await;
-    assert_eq!(code, 1);
-    assert!(
-        err.contains("there is no ShardMap zen-system/zen-fabric"),
-        "{err}"
-    );
+    let cluster = Cluster::new().await;
+    let missing = cluster.run("ring show").await;
+    missing.complains(1, "there is no ShardMap zen-system/zen-fabric");
 
-    world.store(&map()).await;
-    let mut ingestor: Ingestor = serde_json::from_value(samples::manifest("quickstart")).unwrap();
-    ingestor.metadata.namespace = Some("team-a".into());
-    ingestor.metadata.name = Some("github".into());
-    let api: Api<Ingestor> = Api::namespaced(world.client.clone(), "team-a");
-    let made = api.create(&PostParams::default(), &ingestor).await.unwrap();
-    let uid = made.metadata.uid.unwrap();
+    store(&cluster, map()).await;
+    let ingestor = ingestor_manifest("team-a", "github", json!({}));
+    let uid = uid_of(&cluster.api("team-a").create_from(ingestor).await).to_string();
 
-    let (code, out, err) = world.run(&["show"]).await;
-    assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    assert!(
-        out.starts_with(
-            "Version 41 of term 3, written by core-1#2; 1024 of 1024 buckets owned, 2 moving."
-        ),
-        "{out}"
-    );
-    assert!(
-        out.contains("3-4 from core-0#1 to core-2#5 since version 41: its owner is asked"),
-        "{out}"
-    );
-    let (_, out, _) = world.run(&["show", "-o", "json"]).await;
-    let shown = parsed(&out);
-    let ingestors = shown["replicas"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|r| r["ingestors"].as_u64().unwrap());
+    let out = cluster.run("ring show").await.quiet();
+    let head = "Version 41 of term 3, written by core-1#2; 1024 of 1024 buckets owned, 2 moving.";
+    assert!(out.starts_with(head), "{out}");
+    let moving = "3-4 from core-0#1 to core-2#5 since version 41: its owner is asked";
+    assert_contains(&out, moving);
+    let shown = parsed(cluster.run("ring show -o json").await);
+    let replicas = shown["replicas"].as_array().unwrap().iter();
+    let ingestors = replicas.map(|replica| replica["ingestors"].as_u64().unwrap());
     assert_eq!(ingestors.sum::<u64>(), 1);
     assert_eq!(shown["replicas"][0]["buckets"], "0-511");
     assert_eq!(shown["moves"][0]["stage"], "Ask");
 
-    let (code, by_name, err) = world.run(&["explain", "team-a/github", "-o", "json"]).await;
-    assert_eq!(code, 0, "{err}");
-    let (_, by_uid, _) = world.run(&["explain", &uid, "-o", "json"]).await;
-    let (by_name, by_uid) = (parsed(&by_name), parsed(&by_uid));
+    let by_name = parsed(cluster.run("ring explain team-a/github -o json").await);
+    let by_uid = parsed(cluster.run(&format!("ring explain {uid} -o json")).await);
     assert_eq!(by_name["uid"], uid);
     assert_eq!(by_name["bucket"], by_uid["bucket"]);
-    let (_, text, _) = world.run(&["explain", "team-a/github"]).await;
-    assert!(
-        text.starts_with(&format!(
-            "Key:     team-a/github is in bucket {}",
-            by_name["bucket"]
-        )),
-        "{text}"
-    );
-    assert!(
-        text.contains("Owner:   core-") && text.contains("Why:     "),
-        "{text}"
-    );
+    let text = cluster.run("ring explain team-a/github").await.ok();
+    let head = format!("Key:     team-a/github is in bucket {}", by_name["bucket"]);
+    assert!(text.starts_with(&head), "{text}");
+    assert_contains(&text, "Owner:   core-");
+    assert_contains(&text, "Why:     ");
+    let unknown = cluster.run("ring explain team-a/nobody").await;
+    unknown.complains(1, "get ingestor team-a/nobody: 404");
 
-    let (code, _, err) = world.run(&["explain", "team-a/nobody"]).await;
-    assert_eq!(code, 1);
-    assert!(err.contains("get ingestor team-a/nobody: 404"), "{err}");
-    let (_, out, _) = world.run(&["diff", "-o", "json"]).await;
+    let diff = parsed(cluster.run("ring diff -o json").await);
     // Each replica may have a third of all buckets and a tenth more; two are moving to it already.
-    assert!(
-        parsed(&out)["replicas"]["core-2#5"]["after"]["buckets"]
-            .as_u64()
-            .unwrap()
-            > 200,
-        "{out}"
-    );
-    world.end();
+    assert!(buckets_after(&diff, "core-2#5") > 200, "{diff}");
 }
 
 /// Returns the content of the Lease with which a ready replica registers itself. The replica runs the version
@@ -234,122 +145,85 @@ fn replica(pod: &str, incarnation: u64, build: &str) -> MemberRecord {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn it_knows_of_builds_and_of_who_joins_what_the_leader_knows() {
-    let world = World::new().await;
-    world.store(&map()).await;
-    let (_, before, err) = world.run(&["preview", "--add", "1", "-o", "json"]).await;
-    assert_eq!(err, "");
-    let after = |out: &str, holder: &str| {
-        parsed(out)["replicas"][holder]["after"]["buckets"]
-            .as_u64()
-            .unwrap_or_default()
-    };
-    assert!(after(&before, "core-3#1") > 200, "{before}");
+    let cluster = Cluster::new().await;
+    store(&cluster, map()).await;
+    let before = parsed(cluster.run("ring preview --add 1 -o json").await);
+    assert!(buckets_after(&before, "core-3#1") > 200, "{before}");
 
     for (pod, incarnation) in [("core-0", 1), ("core-1", 2), ("core-2", 5)] {
         let record = replica(pod, incarnation, "1.0.0");
-        world.lease("zen-fabric", record).await;
+        lease(&cluster, "zen-fabric", record).await;
     }
-    world
-        .lease("zen-fabric", replica("core-9", 1, "1.0.0"))
-        .await;
-    world.lease("other", replica("core-8", 1, "2.0.0")).await;
-    let (_, out, err) = world.run(&["show"]).await;
-    assert_eq!(err, "");
-    assert!(
-        out.contains("core-0#1  a     100     Active  1.0.0  512"),
-        "{out}"
-    );
-    assert!(
-        out.contains("core-9#1  c     50      Joins   1.0.0  0"),
-        "{out}"
-    );
+    lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.0")).await;
+    lease(&cluster, "other", replica("core-8", 1, "2.0.0")).await;
+    let out = cluster.run("ring show").await.quiet();
+    assert_contains(&out, "core-0#1  a     100     Active  1.0.0  512");
+    assert_contains(&out, "core-9#1  c     50      Joins   1.0.0  0");
     assert!(!out.contains("core-8"), "another fleet's: {out}");
-    let (_, out, _) = world.run(&["diff", "-o", "json"]).await;
-    let half = after(&out, "core-9#1");
+    let out = parsed(cluster.run("ring diff -o json").await);
+    let half = buckets_after(&out, "core-9#1");
     assert!((100..200).contains(&half), "half a share: {out}");
 
     // While an update rolls, the leader moves nothing for balance.
-    let api: Api<Lease> = Api::namespaced(world.client.clone(), "zen-system");
-    let name = "zen-fabric-member-core-9";
-    api.delete(name, &DeleteParams::default()).await.unwrap();
-    world
-        .lease("zen-fabric", replica("core-9", 1, "1.0.1"))
-        .await;
-    let (_, out, _) = world.run(&["diff", "-o", "json"]).await;
-    assert_eq!(after(&out, "core-9#1"), 0, "{out}");
-    world.end();
+    let leases = cluster.api::<Lease>("zen-system");
+    leases.delete_named("zen-fabric-member-core-9").await;
+    lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.1")).await;
+    let out = parsed(cluster.run("ring diff -o json").await);
+    assert_eq!(buckets_after(&out, "core-9#1"), 0, "{out}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fleet_and_namespace_are_those_of_the_environment_unless_flags_say_others() {
-    let world = World::new().await;
+    let cluster = Cluster::new().await;
     let mut other = map();
     other["metadata"] = json!({ "name": "blue", "namespace": "team-a" });
-    create::<ShardMap>(&world.client, "team-a", other).await;
-    let told = [
+    create::<ShardMap>(&cluster.client, "team-a", other).await;
+    let environment = [
+        ("KUBECONFIG", &*cluster.kubeconfig),
         ("ZEN_FABRIC_FLEET", "blue"),
         ("ZEN_FABRIC_NAMESPACE", "team-a"),
     ];
-    let (code, out, err) = world.run_with(&told, &["show"]).await;
-    assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    let flags: [&[&str]; 2] = [
-        &["show", "--fleet", "green"],
+    let run = async |line: &str| zen_fabric_with(line, &environment, "").await;
+    run("ring show").await.quiet();
+    for (flags, map) in [
+        ("--fleet green", "team-a/green"),
         // The other name of `--fleet`.
-        &["show", "--name", "green"],
-    ];
-    for args in flags {
-        let (code, _, err) = world.run_with(&told, args).await;
-        assert_eq!(code, 1);
-        assert!(err.contains("there is no ShardMap team-a/green"), "{err}");
+        ("--name green", "team-a/green"),
+        ("--namespace zen-system", "zen-system/blue"),
+    ] {
+        let missing = run(&format!("ring show {flags}")).await;
+        missing.complains(1, &format!("there is no ShardMap {map}"));
     }
-    let args = ["show", "--namespace", "zen-system"];
-    let (_, _, err) = world.run_with(&told, &args).await;
-    assert!(err.contains("no ShardMap zen-system/blue"), "{err}");
-    world.end();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn loads_that_nobody_knows_are_no_numbers() {
     let folder = tempfile::tempdir().unwrap();
     let today = written(&folder, "today.yaml", &map());
-    let run = async |args: &[&str]| {
-        let all: Vec<&str> = ["ring"].iter().chain(args).copied().collect();
-        let (code, out, err) = zen_fabric(&all, &[], "").await;
-        assert_eq!((code, err.as_str()), (0, ""), "{args:?}");
-        out
-    };
-    let json = ["--file", &today, "-o", "json"];
-    let shown = parsed(&run(&[&["show"][..], &json].concat()).await);
+    let run = async |line: &str| zen_fabric(&format!("ring {line} --file {today}")).await;
+    let shown = parsed(run("show -o json").await);
     let first = &shown["replicas"][0];
     for field in ["ingestors", "bound", "build"] {
-        assert!(
-            first[field].is_null() && first.get(field).is_some(),
-            "{field}: {first}"
-        );
+        assert_eq!(first.get(field), Some(&Value::Null), "{field}: {first}");
     }
-    let explained = parsed(&run(&[&["explain", "7"][..], &json].concat()).await);
+    let explained = parsed(run("explain 7 -o json").await);
     assert!(explained["choices"][0]["load"].is_null(), "{explained}");
     assert!(explained["choices"][0]["bound"].is_null(), "{explained}");
-    let text = run(&["explain", "7", "--file", &today]).await;
-    assert!(text.contains(", carries - of at most -"), "{text}");
-    let preview = parsed(&run(&[&["preview", "--add", "1"][..], &json].concat()).await);
+    let text = run("explain 7").await.quiet();
+    assert_contains(&text, ", carries - of at most -");
+    let preview = parsed(run("preview --add 1 -o json").await);
     assert!(preview["moved"]["ingestors"].is_null(), "{preview}");
     assert!(preview["moves"][0]["ingestors"].is_null(), "{preview}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unreadable_map_is_told_with_its_field() {
-    let world = World::new().await;
+    let cluster = Cluster::new().await;
     let mut odd = map();
     odd["spec"]["assignments"][1]["epochs"] = json!({ "12": "3,512-1023" });
-    world.store(&odd).await;
-    let (code, out, err) = world.run(&["show"]).await;
-    assert_eq!((code, out.as_str()), (1, ""));
-    assert!(
-        err.contains("spec.assignments[1].epochs[12]: bucket 3 is also core-0#1's"),
-        "{err}"
-    );
-    world.end();
+    store(&cluster, odd).await;
+    let why = "spec.assignments[1].epochs[12]: bucket 3 is also core-0#1's";
+    cluster.run("ring show").await.fails(1, why);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -366,42 +240,36 @@ async fn it_reads_files() {
     next["spec"]["moves"] = json!([]);
     let later = written(&folder, "later.yaml", &next);
 
-    let (code, out, _) = zen_fabric(&["ring", "diff", &today, &later], &[], "").await;
-    assert_eq!(code, 0);
-    assert!(out.starts_with("2 buckets with - Ingestors move.\n\ncore-0#1 → core-2#5: 2 buckets with - Ingestors: 3-4\n"), "{out}");
-    let (_, same, _) = zen_fabric(&["ring", "diff", &today, "--file", &today], &[], "").await;
+    let run = async |line: &str| {
+        zen_fabric(&format!("ring {line} --file {today}"))
+            .await
+            .quiet()
+    };
+
+    let out = zen_fabric(&format!("ring diff {today} {later}")).await.ok();
+    let moves = "2 buckets with - Ingestors move.\n\ncore-0#1 → core-2#5: 2 buckets with - Ingestors: 3-4\n";
+    assert!(out.starts_with(moves), "{out}");
+    let same = run(&format!("diff {today}")).await;
     assert!(same.starts_with("Nothing moves."), "{same}");
 
-    let (_, out, _) = zen_fabric(
-        &["ring", "show", "--file", "-"],
-        &[],
-        &fs::read_to_string(&today).unwrap(),
-    )
-    .await;
-    assert!(
-        out.contains("core-2#5  -     100     Active  -      0        -          -"),
-        "{out}"
-    );
-    let (_, out, _) = zen_fabric(&["ring", "explain", "3", "--file", &today], &[], "").await;
-    assert!(
-        out.starts_with(
-            "Bucket:  3\nOwner:   core-0#1, since version 7.\nWhy:     it is on its way to core-2#5"
-        ),
-        "{out}"
-    );
+    let input = fs::read_to_string(&today).unwrap();
+    let out = zen_fabric_with("ring show --file -", &[], &input)
+        .await
+        .ok();
+    let idle = "core-2#5  -     100     Active  -      0        -          -";
+    assert_contains(&out, idle);
 
-    for (change, says) in [
-        (["--without", "core-1"], "core-1#2 → core-0#1"),
-        (["--add", "1"], "→ core-3#1"),
-        (["--zone-down", "a"], "core-0#1 → core-"),
+    let out = run("explain 3").await;
+    let head =
+        "Bucket:  3\nOwner:   core-0#1, since version 7.\nWhy:     it is on its way to core-2#5";
+    assert!(out.starts_with(head), "{out}");
+
+    for (line, expected) in [
+        ("preview --without core-1", "core-1#2 → core-0#1"),
+        ("preview --add 1", "→ core-3#1"),
+        ("preview --zone-down a", "core-0#1 → core-"),
     ] {
-        let args: Vec<&str> = ["ring", "preview", "--file", &today]
-            .into_iter()
-            .chain(change)
-            .collect();
-        let (code, out, err) = zen_fabric(&args, &[], "").await;
-        assert_eq!((code, err.as_str()), (0, ""), "{change:?}");
-        assert!(out.contains(says), "{change:?}: {out}");
+        assert_contains(&run(line).await, expected);
     }
 }
 
@@ -412,64 +280,27 @@ async fn what_is_wrong_is_said() {
     let other = written(&folder, "other.yaml", &json!({ "kind": "ConfigMap" }));
     let gone = folder.path().join("gone.yaml");
     let gone = gone.to_str().unwrap();
-    let rows: [(&[&str], i32, &str); 12] = [
-        (&["show", "--file", gone], 1, "read "),
-        (&["show", "--file", &other], 1, "it has no `kind: ShardMap`"),
-        (&["show"], 1, "no kubeconfig: name one with --kubeconfig"),
-        (&["show", "--kubeconfig", gone], 1, "read the kubeconfig"),
-        (
-            &["show", "--file", &today, "--kubeconfig", gone],
-            2,
-            "cannot be used with",
-        ),
-        (
-            &["explain", "1024", "--file", &today],
-            1,
-            "nor a bucket from 0 to 1023",
-        ),
-        (
-            &["explain", "no-uid", "--file", &today],
-            1,
-            "is neither NAMESPACE/NAME",
-        ),
-        (
-            &["explain", "a/b", "--file", &today],
-            1,
-            "give the Ingestor's UID",
-        ),
-        (
-            &["preview", "--file", &today],
-            2,
-            "--without <POD>|--add <NUMBER>|--zone-down <ZONE>",
-        ),
-        (
-            &[
-                "preview",
-                "--add",
-                "1",
-                "--zone-down",
-                "a",
-                "--file",
-                &today,
-            ],
-            2,
-            "cannot be used with",
-        ),
-        (
-            &["preview", "--without", "core-9", "--file", &today],
-            1,
-            "there are: core-0, core-1, core-2",
-        ),
-        (
-            &["preview", "--add", "0", "--file", &today],
-            2,
-            "0 is not in 1..=100",
-        ),
-    ];
-    for (args, code, says) in rows {
-        let all: Vec<&str> = ["ring"].iter().chain(args).copied().collect();
-        let (exit, out, err) = zen_fabric(&all, &[], "").await;
-        assert_eq!((exit, out.as_str()), (code, ""), "{args:?}: {err}");
-        assert!(err.contains(says), "{args:?}: {err}");
+    let check = async |line: String, code, why: &str| zen_fabric(&line).await.fails(code, why);
+    for (flags, why) in [
+        (format!("--file {gone}"), "read "),
+        (format!("--file {other}"), "it has no `kind: ShardMap`"),
+        (String::new(), "no kubeconfig: name one with --kubeconfig"),
+        (format!("--kubeconfig {gone}"), "read the kubeconfig"),
+    ] {
+        check(format!("ring show {flags}"), 1, why).await;
+    }
+    let changes = "--without <POD>|--add <NUMBER>|--zone-down <ZONE>";
+    let cores = "there are: core-0, core-1, core-2";
+    for (line, code, why) in [
+        ("show --kubeconfig gone", 2, "cannot be used with"),
+        ("explain 1024", 1, "nor a bucket from 0 to 1023"),
+        ("explain no-uid", 1, "is neither NAMESPACE/NAME"),
+        ("explain a/b", 1, "give the Ingestor's UID"),
+        ("preview", 2, changes),
+        ("preview --add 1 --zone-down a", 2, "cannot be used with"),
+        ("preview --without core-9", 1, cores),
+        ("preview --add 0", 2, "0 is not in 1..=100"),
+    ] {
+        check(format!("ring {line} --file {today}"), code, why).await;
     }
 }

@@ -18,7 +18,7 @@ use zen_fabric::{
     testing::samples,
 };
 
-use crate::common::event;
+use crate::common::{assert_matches, journal::event};
 
 /// Time at which the events in these tests were accepted: 2026-11-23T10:00:05Z.
 const ACCEPTED_AT: Millis = Millis(1_795_428_005_000);
@@ -54,6 +54,24 @@ fn written(verdict: Verdict) -> Item {
         Verdict::Write(item) => *item,
         other => panic!("not written: {other:?}"),
     }
+}
+
+/// Returns the Observations that a sample Ingestor makes of its product's event, sent with this id and this body.
+fn items(name: &str, id: &str, body: &str) -> Vec<Item> {
+    let record = record(id, &samples::event(name).headers, body.to_owned().into());
+    let decision = compiled(samples::ingestor(name)).decide(&record);
+    assert_eq!(decision.errors, [], "{name}: {body}");
+    decision.items.into_iter().map(written).collect()
+}
+
+fn names(name: &str, id: &str, body: &str) -> Vec<String> {
+    let items = items(name, id, body).into_iter();
+    items.map(|item| item.name).collect()
+}
+
+/// Returns the body of the event that the product of a sample sends.
+fn usual_body(name: &str) -> String {
+    String::from_utf8(samples::event(name).body().to_vec()).unwrap()
 }
 
 fn decide(name: &str) -> Vec<Item> {
@@ -237,18 +255,12 @@ fn each_tools_event_becomes_its_golden_observations() {
 
 #[test]
 fn two_falco_alerts_of_one_rule_are_one_only_when_they_tell_the_same() {
-    let event = samples::event("falco");
-    let falco = compiled(samples::ingestor("falco"));
-    let name = |body: Vec<u8>, id: &str| {
-        let decision = falco.decide(&record(id, &event.headers, body.into()));
-        written(decision.items.into_iter().next().unwrap()).name
-    };
-    let body = String::from_utf8(event.body().to_vec()).unwrap();
+    let body = usual_body("falco");
     let again = body.replace("a1f4f6e2", "b2f4f6e2");
     let other = body.replace("\"proc.cmdline\": \"sh\"", "\"proc.cmdline\": \"sh -c id\"");
     assert_ne!(other, body);
-    assert_eq!(name(body.clone().into(), "1"), name(again.into(), "2"));
-    assert_ne!(name(body.into(), "1"), name(other.into(), "3"));
+    assert_eq!(names("falco", "1", &body), names("falco", "2", &again));
+    assert_ne!(names("falco", "1", &body), names("falco", "3", &other));
 }
 
 /// Events that differ in an important part become separate Observations. Examples are two failing probes of a Pod,
@@ -274,89 +286,41 @@ fn what_says_something_else_is_another_observation() {
         ("policy-reporter", "containers/0", "containers/1"),
         ("trivy-operator", r#""target": """#, r#""target": "bin/b""#),
     ] {
-        let ingestor = compiled(samples::ingestor(name));
-        let event = samples::events(name).swap_remove(0);
-        let names = |body: String, id: &str| -> Vec<String> {
-            let decision = ingestor.decide(&record(id, &event.headers, body.into()));
-            let items = decision.items.into_iter().map(written);
-            items.map(|item| item.name).collect()
-        };
-        let body = String::from_utf8(event.body().to_vec()).unwrap();
+        let body = usual_body(name);
         let other = body.replacen(from, to, 1);
         assert_ne!(other, body, "{name}");
-        let first = names(body.clone(), "1");
-        assert_eq!(first, names(body, "2"), "{name}");
-        assert_ne!(first[0], names(other, "3")[0], "{name}");
+        let first = names(name, "1", &body);
+        assert_eq!(first, names(name, "2", &body), "{name}");
+        assert_ne!(first[0], names(name, "3", &other)[0], "{name}");
     }
 }
 
 #[test]
 fn a_repeated_notification_of_alertmanager_names_the_same_observations() {
-    let event = samples::event("alertmanager");
-    let alertmanager = compiled(samples::ingestor("alertmanager"));
-    let names = |id: &str, body: Bytes| -> Vec<String> {
-        let decision = alertmanager.decide(&record(id, &event.headers, body));
-        decision
-            .items
-            .into_iter()
-            .map(|verdict| written(verdict).name)
-            .collect()
-    };
-    assert_eq!(names("1", event.body()), names("2", event.body()));
-    let mut resolved: Value = serde_json::from_slice(&event.body()).unwrap();
+    let body = usual_body("alertmanager");
+    let first = names("alertmanager", "1", &body);
+    assert_eq!(first, names("alertmanager", "2", &body));
+    let mut resolved: Value = serde_json::from_str(&body).unwrap();
     resolved["alerts"][0]["status"] = "resolved".into();
     // The writer tells them apart by `ended`.
-    let resolved = names("3", resolved.to_string().into());
-    assert_eq!(names("1", event.body()), resolved);
-}
-
-#[test]
-fn a_passing_policy_result_is_no_observation() {
-    let event = samples::event("policy-reporter");
-    let body = String::from_utf8(event.body().to_vec()).unwrap();
-    let passing = body.replace("\"status\": \"fail\"", "\"status\": \"pass\"");
-    let decision = compiled(samples::ingestor("policy-reporter")).decide(&record(
-        "1",
-        &event.headers,
-        passing.into(),
-    ));
-    assert!(
-        matches!(&decision.items[..], [Verdict::Filtered { .. }]),
-        "{decision:?}"
-    );
+    assert_eq!(first, names("alertmanager", "3", &resolved.to_string()));
 }
 
 #[test]
 fn trivys_wrapped_and_deleted_reports_are_understood() {
-    let event = samples::event("trivy-operator");
-    let trivy = compiled(samples::ingestor("trivy-operator"));
-    let wrapped = |verb: &str| -> Bytes {
-        let body = String::from_utf8(event.body().to_vec()).unwrap();
-        format!("{{\"verb\":\"{verb}\",\"operatorObject\":{body}}}").into()
-    };
-    let names = |body: Bytes| -> Vec<String> {
-        let decision = trivy.decide(&record("1", &event.headers, body));
-        assert_eq!(decision.errors, []);
-        decision
-            .items
-            .into_iter()
-            .map(|verdict| written(verdict).name)
-            .collect()
-    };
-    assert_eq!(names(wrapped("update")), names(event.body()));
-    assert_eq!(names(wrapped("delete")), [""; 0]);
+    let body = usual_body("trivy-operator");
+    let wrapped = |verb: &str| format!("{{\"verb\":\"{verb}\",\"operatorObject\":{body}}}");
+    let made = |body: &str| names("trivy-operator", "1", body);
+    assert_eq!(made(&wrapped("update")), made(&body));
+    assert_eq!(made(&wrapped("delete")), [""; 0]);
 }
 
 #[test]
 fn trivys_other_reports_are_understood() {
     let metadata = r#""metadata":{"name":"r","labels":{"trivy-operator.resource.kind":"Pod","trivy-operator.resource.name":"p","trivy-operator.resource.namespace":"n"}}"#;
-    let trivy = compiled(samples::ingestor("trivy-operator"));
     let made = |report: &str| -> Vec<(String, String)> {
         let body = format!("{{{metadata},\"report\":{report}}}");
-        let headers = samples::event("trivy-operator").headers;
-        let decision = trivy.decide(&record("1", &headers, body.into()));
-        assert_eq!(decision.errors, [], "{report}");
-        let items = decision.items.into_iter().map(written);
+        let items = items("trivy-operator", "1", &body).into_iter();
         items
             .map(|item| (item.spec.event_type, format!("{:?}", item.spec.category)))
             .collect()
@@ -397,9 +361,7 @@ const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 fn trivys_compliance_reports_are_understood() {
     let made = |status: &str| -> Vec<(String, Option<String>)> {
         let body = format!(r#"{{"metadata":{{"name":"k8s-pss"}},"spec":{{}},"status":{status}}}"#);
-        let items = verdicts("trivy-operator", &JSON, &body)
-            .into_iter()
-            .map(written);
+        let items = items("trivy-operator", "1", &body).into_iter();
         items
             .map(|item| (item.spec.event_type, item.spec.resource.unwrap().name))
             .collect()
@@ -420,11 +382,12 @@ fn trivys_compliance_reports_are_understood() {
 #[test]
 fn what_is_no_event_is_neither_observed_nor_a_dead_letter() {
     let heartbeat = r#"{"event":"heartbeat","time":"2026-11-23T10:00:00Z"}"#;
-    let verdicts = verdicts("policy-reporter", &JSON, heartbeat);
-    assert!(
-        matches!(&verdicts[..], [Verdict::Filtered { .. }]),
-        "{verdicts:?}"
-    );
+    let passing =
+        usual_body("policy-reporter").replace("\"status\": \"fail\"", "\"status\": \"pass\"");
+    for body in [heartbeat, &passing] {
+        let verdicts = verdicts("policy-reporter", &JSON, body);
+        assert_matches!(verdicts[..], [Verdict::Filtered { .. }]);
+    }
 }
 
 #[test]

@@ -8,26 +8,26 @@ use zen_fabric::{
 };
 
 /// Decides what becomes of the syncs of a disk's files.
-pub(crate) trait Syncs: fmt::Debug + Send + Sync + 'static {
+pub(crate) trait SyncHook: fmt::Debug + Send + Sync + 'static {
     /// Lets a sync of a file go on, delays it, or lets it fail.
     fn sync(&self) -> io::Result<()>;
 }
 
 /// A file, or a whole disk, whose syncs go through `syncs`.
 #[derive(Debug)]
-pub(crate) struct Synced<T, S> {
+pub(crate) struct Hooked<T, S> {
     pub(crate) inner: T,
     pub(crate) syncs: Arc<S>,
 }
 
-impl<S: Syncs> Synced<SimDisk, S> {
+impl<S: SyncHook> Hooked<SimDisk, S> {
     fn file(&self, inner: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
         let syncs = Arc::clone(&self.syncs);
-        Arc::new(Synced { inner, syncs })
+        Arc::new(Hooked { inner, syncs })
     }
 }
 
-impl<S: Syncs> Disk for Synced<SimDisk, S> {
+impl<S: SyncHook> Disk for Hooked<SimDisk, S> {
     fn list(&self) -> io::Result<Vec<String>> {
         self.inner.list()
     }
@@ -49,7 +49,7 @@ impl<S: Syncs> Disk for Synced<SimDisk, S> {
     }
 }
 
-impl<S: Syncs> DiskFile for Synced<Arc<dyn DiskFile>, S> {
+impl<S: SyncHook> DiskFile for Hooked<Arc<dyn DiskFile>, S> {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.inner.write_at(offset, bytes)
     }

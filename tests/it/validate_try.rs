@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use zen_fabric::testing::samples;
 
-use crate::command::zen_fabric;
+use crate::command::{Output, zen_fabric};
 
 /// A folder with files for the command.
 struct Files(tempfile::TempDir);
@@ -16,8 +16,8 @@ impl Files {
     }
 }
 
-fn files() -> Files {
-    Files(tempfile::tempdir().unwrap())
+async fn try_out(manifests: &str, input: &str) -> Output {
+    zen_fabric(&format!("validate {manifests} --try {input}")).await
 }
 
 fn sample(name: &str) -> String {
@@ -26,7 +26,7 @@ fn sample(name: &str) -> String {
 
 #[tokio::test]
 async fn a_captured_request_becomes_the_samples_observation() {
-    let files = files();
+    let files = Files(tempfile::tempdir().unwrap());
     let ingestor = files.write("github.yaml", &sample("github"));
     let event = samples::event("github");
     let headers: String = event
@@ -37,7 +37,7 @@ async fn a_captured_request_becomes_the_samples_observation() {
     let body = String::from_utf8(event.body().to_vec()).unwrap();
     let request = |path: &str| format!("POST {path} HTTP/1.1\r\n{headers}\r\n{body}");
     let capture = files.write("push.http", &request("/hooks/demo/github"));
-    let (code, out, err) = zen_fabric(&["validate", &ingestor, "--try", &capture], &[], "").await;
+    let Output { code, out, err } = try_out(&ingestor, &capture).await;
     assert_eq!((code, &*err), (0, "1 valid, 0 invalid\n"));
     let made: Value = serde_saphyr::from_str(&out).unwrap();
     let golden: Vec<Value> =
@@ -48,8 +48,7 @@ async fn a_captured_request_becomes_the_samples_observation() {
     assert_eq!(made["spec"], expected);
 
     let elsewhere = files.write("other.http", &request("/hooks/demo/other"));
-    let (code, out, _) = zen_fabric(&["validate", &ingestor, "--try", &elsewhere], &[], "").await;
-    assert_eq!((code, &*out), (0, ""));
+    assert_eq!(try_out(&ingestor, &elsewhere).await.ok(), "");
 }
 
 fn observation(name: &str, severity: &str, resource: &str) -> Value {
@@ -66,7 +65,7 @@ fn observation(name: &str, severity: &str, resource: &str) -> Value {
 
 #[tokio::test]
 async fn destinations_and_rules_show_what_they_would_take() {
-    let files = files();
+    let files = Files(tempfile::tempdir().unwrap());
     let destination = sample("destinations/slack").replace("namespace: demo", "namespace: shop");
     let both = format!("{destination}---\n{}", sample("remediation/rule"));
     let both = files.write("both.yaml", &both);
@@ -86,42 +85,31 @@ alertmanager-z0ctm1rwx5rvrmgrw5mg  [low] alert_firing: db  Deployment/db
     let json = files.write("seen.json", &serde_json::to_string_pretty(&seen).unwrap());
     let yaml = files.write("seen.yaml", &serde_saphyr::to_string(&seen).unwrap());
     for seen in [json, yaml] {
-        let (code, out, err) = zen_fabric(&["validate", &both, "--try", &seen], &[], "").await;
-        assert_eq!((code, &*out), (0, expected), "{err}");
+        assert_eq!(try_out(&both, &seen).await.ok(), expected);
     }
 }
 
 #[tokio::test]
 async fn objects_of_the_cluster_go_to_the_ingestors_that_follow_them() {
-    let files = files();
+    let files = Files(tempfile::tempdir().unwrap());
     let ingestor = files.write("rollouts.yaml", &sample("cluster/failed-rollouts"));
     let deployment = samples::event("cluster/failed-rollouts").body();
     let seen = files.write("seen.json", std::str::from_utf8(&deployment).unwrap());
-    let (code, out, err) = zen_fabric(&["validate", &ingestor, "--try", &seen], &[], "").await;
-    assert!(
-        code == 0 && out.contains("eventType: rollout_failed"),
-        "{out}{err}"
-    );
+    let tried = try_out(&ingestor, &seen).await;
+    tried.prints(0, "eventType: rollout_failed");
 }
 
 #[tokio::test]
 async fn what_cannot_be_tried_is_said() {
-    let files = files();
+    let files = Files(tempfile::tempdir().unwrap());
     let broken = sample("destinations/slack").replace("minSeverity: high", "minSeverity: loud");
     let broken = files.write("broken.yaml", &broken);
     let seen = files.write("seen.json", &observation("a", "high", "b").to_string());
-    let (code, out, err) = zen_fabric(&["validate", &broken, "--try", &seen], &[], "").await;
-    assert!(
-        code == 1 && out.is_empty() && err.contains("minSeverity"),
-        "{out}{err}"
-    );
+    try_out(&broken, &seen).await.fails(1, "minSeverity");
     let good = files.write("good.yaml", &sample("destinations/slack"));
     let text = files.write("notes.txt", "buy milk");
-    let (code, _, err) = zen_fabric(&["validate", &good, "--try", &text], &[], "").await;
-    assert!(
-        code == 2 && err.contains("notes.txt: the capture has"),
-        "{err}"
-    );
-    let (code, _, err) = zen_fabric(&["validate", &good, "--try", "missing.json"], &[], "").await;
-    assert!(code == 2 && err.contains("missing.json"), "{err}");
+    let no_capture = try_out(&good, &text).await;
+    no_capture.complains(2, "notes.txt: the capture has");
+    let missing = try_out(&good, "missing.json").await;
+    missing.complains(2, "missing.json");
 }

@@ -8,38 +8,34 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use zen_fabric::{api::ingestor::HmacAlgorithm, gateway::sign};
 
-use crate::command::zen_fabric;
+use crate::{
+    command::{zen_fabric, zen_fabric_with},
+    common::{api::ingestor_manifest, assert_contains, tls::ClientCa},
+};
 
 const KEY: &str = "a-secret-of-the-test";
 const NOW: &str = "2026-01-31T12:00:00Z";
 
 /// A folder with the input of `zen-fabric verify`: a manifest that has the Ingestor `team/in` and a Secret `s` with
 /// one value.
-struct Desk(TempDir);
+struct Inputs(TempDir);
 
-impl Desk {
+impl Inputs {
     fn new(auth: &Value, value: impl AsRef<[u8]>) -> Self {
-        let desk = Self(tempfile::tempdir().unwrap());
-        let ingestor = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": { "name": "in", "namespace": "team" },
-            "spec": {
-                "source": { "webhook": {
-                    "auth": [auth],
-                    "contentTypes": ["application/json", "text/plain", "application/x-www-form-urlencoded"],
-                } },
-                "normalize": {
-                    "category": { "value": "security" }, "severity": { "value": "info" },
-                    "eventType": { "value": "test" },
-                },
-            },
-        });
+        let inputs = Self(tempfile::tempdir().unwrap());
+        let types = [
+            "application/json",
+            "text/plain",
+            "application/x-www-form-urlencoded",
+        ];
+        let spec = json!({ "source": { "webhook": { "auth": [auth], "contentTypes": types } } });
+        let ingestor = ingestor_manifest("team", "in", spec);
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "s", "namespace": "team" },
             "data": { "value": STANDARD.encode(value) },
         });
-        desk.put("manifest", format!("{ingestor}\n{secret}"));
-        desk
+        inputs.put("manifest", format!("{ingestor}\n{secret}"));
+        inputs
     }
 
     fn put(&self, name: &str, text: impl AsRef<[u8]>) -> String {
@@ -49,18 +45,12 @@ impl Desk {
     }
 
     /// Runs `zen-fabric verify` on a captured request with these flags. Returns the exit code and the JSON output.
-    async fn verify(&self, capture: impl AsRef<[u8]>, flags: &[&str]) -> (i32, Value) {
-        let capture = self.put("capture", capture);
-        let manifest = self.0.path().join("manifest");
-        let manifest = manifest.to_str().unwrap();
-        let args = [
-            &["verify", &capture, "--manifest", manifest, "-o", "json"],
-            flags,
-        ]
-        .concat();
-        let (exit, out, err) = zen_fabric(&args, &[], "").await;
-        let report = serde_json::from_str(&out).unwrap_or_else(|_| panic!("{exit}: {out}{err}"));
-        (exit, report)
+    async fn verify(&self, capture: impl AsRef<[u8]>, flags: &str) -> (i32, Value) {
+        let (capture, at) = (self.put("capture", capture), self.0.path().display());
+        let line = format!("verify {capture} --manifest {at}/manifest -o json {flags}");
+        let output = zen_fabric(&line).await;
+        let report = serde_json::from_str(&output.out).unwrap_or_else(|_| panic!("{output:?}"));
+        (output.code, report)
     }
 }
 
@@ -87,7 +77,7 @@ fn github(key: &str, body: &str) -> Vec<(String, String)> {
 
 /// Returns the name, the reason and the complete explanation of the first check that failed in the output of
 /// `zen-fabric verify`.
-fn wrong(report: &Value) -> (String, String, String) {
+fn first_failure(report: &Value) -> (String, String, String) {
     let checks = report["checks"].as_array().unwrap();
     let wrong = checks.iter().find(|check| check["ok"] == false).unwrap();
     let text = |name: &str| wrong[name].as_str().unwrap_or_default().to_owned();
@@ -98,86 +88,53 @@ fn wrong(report: &Value) -> (String, String, String) {
     )
 }
 
+/// Returns a captured request of GitHub that is signed with this key.
+fn signed_with(key: &str) -> Vec<u8> {
+    message(&github(key, "{}"), "/hooks/team/in", b"{}")
+}
+
 fn by_github() -> Value {
     json!({ "github": { "secretRef": { "name": "s" } } })
 }
 
 #[tokio::test]
 async fn it_says_what_is_wrong_and_what_to_do() {
-    let desk = Desk::new(&by_github(), KEY);
+    let inputs = Inputs::new(&by_github(), KEY);
     let body = r#"{"b":1,"a":"é"}"#;
     let good = github(KEY, body);
     let target = "/hooks/team/in";
-    let (exit, report) = desk
-        .verify(message(&good, target, body.as_bytes()), &[])
-        .await;
+    let capture = message(&good, target, body.as_bytes());
+    let (exit, report) = inputs.verify(capture, "").await;
     assert_eq!((exit, &report["accepted"]), (0, &json!(true)), "{report}");
 
-    let other = github("the-old-secret", body);
-    let typed = |kind: &str| {
-        let mut headers = good.clone();
-        headers[0].1 = kind.to_owned();
-        headers
-    };
-    for (headers, target, sent, expected) in [
-        (
-            &other,
-            target,
-            body,
-            ("signature", "bad_signature", "compare the secret"),
-        ),
-        (
-            &good[..1].to_vec(),
-            target,
-            body,
-            (
-                "signature",
-                "missing_signature",
-                "no header X-Hub-Signature-256",
-            ),
-        ),
-        (
-            &good,
-            target,
-            "{\"b\":1,\"a\":\"é\"}\n",
-            ("signature", "bad_signature", "without the line end"),
-        ),
-        (
-            &good,
-            target,
-            "{\n  \"b\": 1,\n  \"a\": \"é\"\n}",
-            ("signature", "bad_signature", "without white space"),
-        ),
-        (
-            &typed("text/xml"),
-            target,
-            body,
-            ("contentType", "media_type", "\"text/xml\""),
-        ),
-        (
-            &good,
-            "/hooks/team/other",
-            body,
-            ("route", "not_found", "/hooks/team/in"),
-        ),
-    ] {
-        let (exit, report) = desk
-            .verify(message(headers, target, sent.as_bytes()), &[])
-            .await;
-        let (check, reason, said) = wrong(&report);
-        assert_eq!(
-            (exit, &*check, &*reason),
-            (1, expected.0, expected.1),
-            "{report}"
-        );
-        assert!(said.contains(expected.2), "{said}");
+    let refuses = async |capture: Vec<u8>, expected: [&str; 2], advice: &str| {
+        let (exit, report) = inputs.verify(capture, "").await;
+        let (check, reason, explanation) = first_failure(&report);
+        assert_eq!((exit, [&*check, &*reason]), (1, expected), "{report}");
+        assert_contains(&explanation, advice);
         assert!(!report.to_string().contains(KEY), "{report}");
-    }
+    };
+    let (bad, bytes) = (["signature", "bad_signature"], body.as_bytes());
+    let old_key = message(&github("the-old-secret", body), target, bytes);
+    refuses(old_key, bad, "compare the secret").await;
+    let unsigned = message(&good[..1], target, bytes);
+    let missing = ["signature", "missing_signature"];
+    refuses(unsigned, missing, "no header X-Hub-Signature-256").await;
+    let line_end = message(&good, target, format!("{body}\n").as_bytes());
+    refuses(line_end, bad, "without the line end").await;
+    let pretty = "{\n  \"b\": 1,\n  \"a\": \"é\"\n}".as_bytes();
+    refuses(message(&good, target, pretty), bad, "without white space").await;
+    let elsewhere = message(&good, "/hooks/team/other", bytes);
+    refuses(elsewhere, ["route", "not_found"], "/hooks/team/in").await;
+    let mut xml = good;
+    xml[0].1 = "text/xml".to_owned();
+    let xml = message(&xml, target, bytes);
+    refuses(xml, ["contentType", "media_type"], "\"text/xml\"").await;
 }
 
 #[tokio::test]
 async fn a_dump_of_githubs_api_fits_although_it_was_written_anew() {
-    let desk = Desk::new(&by_github(), KEY);
+    let inputs = Inputs::new(&by_github(), KEY);
     let headers: BTreeMap<_, _> = github(KEY, r#"{"zen":"Keep it simple.","hook_id":7}"#)
         .into_iter()
         .collect();
@@ -187,16 +144,16 @@ async fn a_dump_of_githubs_api_fits_although_it_was_written_anew() {
         r#"{{ "id": 1, "delivered_at": "{NOW}", "url": "{url}",
              "request": {{ "headers": {headers}, "payload": {{ "zen": "Keep it simple.", "hook_id": 7 }} }} }}"#
     );
-    let (exit, report) = desk.verify(&dump, &[]).await;
+    let (exit, report) = inputs.verify(&dump, "").await;
     assert_eq!(exit, 0, "{report}");
     assert_eq!(report["at"], NOW);
-    let (exit, report) = desk.verify(dump.replace("simple", "complex"), &[]).await;
-    assert_eq!((exit, &*wrong(&report).1), (1, "bad_signature"));
+    let (exit, report) = inputs.verify(dump.replace("simple", "complex"), "").await;
+    assert_eq!((exit, &*first_failure(&report).1), (1, "bad_signature"));
 }
 
 #[tokio::test]
 async fn freshness_is_judged_by_the_time_of_the_capture() {
-    let desk = Desk::new(&json!({ "slack": { "secretRef": { "name": "s" } } }), KEY);
+    let inputs = Inputs::new(&json!({ "slack": { "secretRef": { "name": "s" } } }), KEY);
     let at: jiff::Timestamp = NOW.parse().unwrap();
     let time = at.as_second().to_string();
     let algorithm = HmacAlgorithm::Sha256;
@@ -209,31 +166,30 @@ async fn freshness_is_judged_by_the_time_of_the_capture() {
     ];
     let headers = headers.map(|(name, value)| (name.to_owned(), value));
     let capture = message(&headers, "/hooks/team/in", b"{}");
-    let (exit, report) = desk.verify(&capture, &["--at", NOW]).await;
+    let (exit, report) = inputs.verify(&capture, &format!("--at {NOW}")).await;
     assert_eq!(exit, 0, "{report}");
-    let (exit, report) = desk
-        .verify(&capture, &["--at", "2026-01-31T12:10:00Z"])
-        .await;
-    let (_, reason, said) = wrong(&report);
+    let (exit, report) = inputs.verify(&capture, "--at 2026-01-31T12:10:00Z").await;
+    let (_, reason, explanation) = first_failure(&report);
     assert_eq!((exit, &*reason), (1, "stale"), "{report}");
     assert!(
-        said.contains("signed 600 s ago, 300 s are allowed"),
-        "{said}"
+        explanation.contains("signed 600 s ago, 300 s are allowed"),
+        "{explanation}"
     );
-    assert!(said.contains("only the time is wrong"), "{said}");
-    let (_, report) = desk.verify(&capture, &[]).await;
-    assert!(wrong(&report).2.contains("--at"), "{report}");
+    assert!(
+        explanation.contains("only the time is wrong"),
+        "{explanation}"
+    );
+    let (_, report) = inputs.verify(&capture, "").await;
+    assert!(first_failure(&report).2.contains("--at"), "{report}");
 }
 
 #[tokio::test]
 async fn a_secret_that_was_encoded_twice_is_found_out() {
-    let desk = Desk::new(&by_github(), STANDARD.encode(KEY));
-    let (exit, report) = desk
-        .verify(message(&github(KEY, "{}"), "/hooks/team/in", b"{}"), &[])
-        .await;
+    let inputs = Inputs::new(&by_github(), STANDARD.encode(KEY));
+    let (exit, report) = inputs.verify(signed_with(KEY), "").await;
     assert_eq!(exit, 1);
     assert!(
-        wrong(&report).2.contains("base64 once too often"),
+        first_failure(&report).2.contains("base64 once too often"),
         "{report}"
     );
 }
@@ -241,68 +197,59 @@ async fn a_secret_that_was_encoded_twice_is_found_out() {
 #[tokio::test]
 async fn plain_text_that_kubernetes_took_for_base64_is_found_out() {
     let plain = "abcdefgh12345678";
-    let desk = Desk::new(&by_github(), STANDARD.decode(plain).unwrap());
-    let capture = message(&github(plain, "{}"), "/hooks/team/in", b"{}");
-    let (exit, report) = desk.verify(&capture, &[]).await;
+    let inputs = Inputs::new(&by_github(), STANDARD.decode(plain).unwrap());
+    let capture = signed_with(plain);
+    let (exit, report) = inputs.verify(&capture, "").await;
     assert_eq!(exit, 1);
-    let (.., said) = wrong(&report);
-    assert!(said.contains("plain text under `data`"), "{said}");
+    let (.., explanation) = first_failure(&report);
+    assert!(
+        explanation.contains("plain text under `data`"),
+        "{explanation}"
+    );
     // Whoever signs with another key hears what the gateway can say of the Secret.
-    let capture = message(&github(KEY, "{}"), "/hooks/team/in", b"{}");
-    let (_, report) = desk.verify(&capture, &[]).await;
-    assert!(wrong(&report).2.contains("holds no text"), "{report}");
+    let capture = signed_with(KEY);
+    let (_, report) = inputs.verify(&capture, "").await;
+    assert!(
+        first_failure(&report).2.contains("holds no text"),
+        "{report}"
+    );
 }
 
 #[tokio::test]
 async fn an_endpoint_that_is_closed_says_why() {
     let auth = json!({ "github": { "secretRef": { "name": "s", "key": "token" } } });
-    let desk = Desk::new(&auth, KEY);
-    let capture = message(&github(KEY, "{}"), "/hooks/team/in", b"{}");
-    let (exit, report) = desk.verify(&capture, &[]).await;
-    let (check, reason, said) = wrong(&report);
+    let inputs = Inputs::new(&auth, KEY);
+    let capture = signed_with(KEY);
+    let (exit, report) = inputs.verify(&capture, "").await;
+    let (check, reason, explanation) = first_failure(&report);
     assert_eq!((exit, &*check, &*reason), (1, "keys", "closed"));
-    assert!(said.contains("it has no key token"), "{said}");
+    assert!(explanation.contains("it has no key token"), "{explanation}");
 }
 
 #[tokio::test]
 async fn what_cannot_be_judged_has_another_exit_code() {
-    let desk = Desk::new(&by_github(), KEY);
-    let manifest = desk.0.path().join("manifest");
+    let inputs = Inputs::new(&by_github(), KEY);
+    let manifest = inputs.0.path().join("manifest");
     let manifest = manifest.to_str().unwrap();
-    let curl = desk.put(
+    let curl = inputs.put(
         "curl",
         "> POST /hooks/team/in HTTP/1.1\n> Host: x\n> Content-Length: 2\n> \n",
     );
-    let nothing = desk.put("nothing", "hello");
-    for (args, why) in [
-        (vec!["verify", &curl, "--manifest", manifest], "--data"),
-        (vec!["verify", &nothing, "--manifest", manifest], "curl -v"),
-        (
-            vec!["verify", &curl, "--manifest", "/nowhere", "--data", "{}"],
-            "/nowhere",
-        ),
-        (vec!["verify"], "required"),
+    let nothing = inputs.put("nothing", "hello");
+    let of_curl = format!("verify {curl} --manifest {manifest}");
+    for (line, why) in [
+        (of_curl.clone(), "--data"),
+        (format!("verify {nothing} --manifest {manifest}"), "curl -v"),
+        (of_curl.replace(manifest, "/nowhere --data {}"), "/nowhere"),
+        ("verify".to_owned(), "required"),
     ] {
-        let (exit, out, err) = zen_fabric(&args, &[], "").await;
-        assert_eq!((exit, &*out), (2, ""), "{err}");
-        assert!(err.contains(why), "{err}");
+        zen_fabric(&line).await.fails(2, why);
     }
     // With the body, and a secret that is given by hand, it can.
     let environment = [("ZEN_VERIFY_SECRET", "another-secret")];
     let signature = sign::github(b"another-secret", b"{}");
-    let header = format!("X-Hub-Signature-256: {signature}");
-    let args = [
-        "verify",
-        &curl,
-        "--manifest",
-        manifest,
-        "--data",
-        "{}",
-        "--header",
-        &header,
-    ];
-    let (exit, out, err) = zen_fabric(&args, &environment, "").await;
-    assert_eq!(exit, 0, "{out}{err}");
+    let line = format!("{of_curl} --data {{}} --header 'X-Hub-Signature-256: {signature}'");
+    let out = zen_fabric_with(&line, &environment, "").await.ok();
     assert!(out.ends_with("A gateway accepts this request.\n"), "{out}");
 }
 
@@ -376,22 +323,13 @@ async fn every_scheme_can_be_verified() {
             .find(|case| case["expect"] == "accept")
             .unwrap();
         let (auth, keys) = entry(scheme, case, &file);
-        let desk = Desk::new(&auth, KEY);
-        let now = case["now"].to_string();
-        let mut flags = vec![
-            "--ingestor",
-            "team/in",
-            "--at",
-            &now,
-            "--public-url",
-            "https://hooks.example.test",
-        ];
-        let keys: Vec<_> = keys
-            .iter()
-            .enumerate()
-            .map(|(at, key)| desk.put(&format!("key-{at}"), key))
-            .collect();
-        flags.extend(keys.iter().flat_map(|key| ["--secret-file", key]));
+        let inputs = Inputs::new(&auth, KEY);
+        let now = &case["now"];
+        let mut flags =
+            format!("--ingestor team/in --at {now} --public-url https://hooks.example.test");
+        for (at, key) in keys.iter().enumerate() {
+            flags += &format!(" --secret-file {}", inputs.put(&format!("key-{at}"), key));
+        }
         let headers: Vec<(String, String)> =
             serde_json::from_value(case["headers"].clone()).unwrap();
         let body = STANDARD.decode(case["body_b64"].as_str().unwrap()).unwrap();
@@ -399,50 +337,32 @@ async fn every_scheme_can_be_verified() {
             .as_str()
             .unwrap()
             .replace("/hooks/team/sns", "/hooks/team/in");
-        let (exit, report) = desk.verify(message(&headers, &target, &body), &flags).await;
+        let (exit, report) = inputs
+            .verify(message(&headers, &target, &body), &flags)
+            .await;
         assert_eq!(exit, 0, "{scheme}: {report}");
 
-        let unsigned: Vec<_> = headers
-            .iter()
-            .filter(|(name, _)| name == "Content-Type")
-            .cloned()
-            .collect();
-        let body = if scheme == "sns" {
-            b"{}".to_vec()
-        } else {
-            body
-        };
-        let (exit, report) = desk
-            .verify(message(&unsigned, &target, &body), &flags)
-            .await;
-        let (check, reason, _) = wrong(&report);
-        assert_eq!(
-            (exit, &*check, &*reason),
-            (1, "signature", "missing_signature"),
-            "{scheme}"
-        );
+        let mut unsigned = headers;
+        unsigned.retain(|(name, _)| name == "Content-Type");
+        let body = if scheme == "sns" { &b"{}"[..] } else { &body };
+        let capture = message(&unsigned, &target, body);
+        let (exit, report) = inputs.verify(capture, &flags).await;
+        let (check, reason, _) = first_failure(&report);
+        let expected = (1, "signature", "missing_signature");
+        assert_eq!((exit, &*check, &*reason), expected, "{scheme}");
     }
 }
 
 #[tokio::test]
 async fn a_client_certificate_comes_in_a_file() {
-    let mut params = rcgen::CertificateParams::default();
-    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let key = rcgen::KeyPair::generate().unwrap();
-    let authority = params.self_signed(&key).unwrap().pem();
-    let issuer = rcgen::Issuer::new(params, key);
-    let key = rcgen::KeyPair::generate().unwrap();
-    let client = rcgen::CertificateParams::default();
-    let client = client.signed_by(&key, &issuer).unwrap().pem();
-    let desk = Desk::new(
-        &json!({ "mtls": { "ca": { "secretRef": { "name": "s" } } } }),
-        &authority,
-    );
+    let authority = ClientCa::new();
+    let client = authority.issue("client.example.test").0.pem();
+    let auth = json!({ "mtls": { "ca": { "secretRef": { "name": "s" } } } });
+    let inputs = Inputs::new(&auth, &authority.pem);
     let capture = message(&[], "/hooks/team/in", b"{}");
-    let (exit, report) = desk
-        .verify(&capture, &["--client-cert", &desk.put("client", client)])
-        .await;
+    let flags = format!("--client-cert {}", inputs.put("client", client));
+    let (exit, report) = inputs.verify(&capture, &flags).await;
     assert_eq!(exit, 0, "{report}");
-    let (exit, report) = desk.verify(&capture, &[]).await;
-    assert_eq!((exit, &*wrong(&report).1), (1, "missing_signature"));
+    let (exit, report) = inputs.verify(&capture, "").await;
+    assert_eq!((exit, &*first_failure(&report).1), (1, "missing_signature"));
 }

@@ -12,7 +12,8 @@ use std::{
 use serde_json::{Value, json};
 use zen_fabric::testing::provided;
 
-use super::{charts, objects::objects, root, said};
+use super::{charts, objects::objects, output_of};
+use crate::common::root;
 
 /// Prometheus metrics of healthy gateways and cores, minute by minute. No alert may fire for them. After half an
 /// hour a gateway is replaced, and its counters go on under another address, which must not look like new failures.
@@ -306,7 +307,7 @@ fn ask(rules: &str, queries: &[Value]) -> Value {
     let mut input = child.stdin.take().unwrap();
     input.write_all(questions.as_bytes()).unwrap();
     drop(input);
-    let answer = said(&child.wait_with_output().unwrap()).unwrap();
+    let answer = output_of(&child.wait_with_output().unwrap()).unwrap();
     serde_json::from_str(&answer).unwrap()
 }
 

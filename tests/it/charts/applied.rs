@@ -14,8 +14,9 @@ use zen_fabric::testing::cluster::{RealCluster, Tool, User, find_tool};
 use super::{
     Charts, charts,
     objects::{name, objects},
-    rights, said, users,
+    output_of, rights, users,
 };
+use crate::common::assert_contains;
 
 /// Kinds of other projects that the chart uses, but whose CRDs the test's API server doesn't have.
 const FOREIGN: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
@@ -43,14 +44,21 @@ impl World {
             .write_all(input.as_bytes())
             .unwrap();
         let output = child.wait_with_output().unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(said).unwrap())
+        let answer = [output.stdout, output.stderr].concat();
+        (output.status.success(), String::from_utf8(answer).unwrap())
+    }
+
+    /// Runs a command of kubectl that must succeed.
+    #[track_caller]
+    pub(super) fn kubectl_ok(&self, arguments: &[&str], input: &str) {
+        let (succeeded, answer) = self.kubectl(arguments, input);
+        assert!(succeeded, "{answer}");
     }
 
     fn helm(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.charts.command(arguments);
         let config = self.cluster.kubeconfig(&User::admin());
-        said(&command.env("KUBECONFIG", config).output().unwrap())
+        output_of(&command.env("KUBECONFIG", config).output().unwrap())
     }
 
     /// Sends the rendered objects of the chart to the API server in a strict dry run, and returns its warnings and
@@ -87,8 +95,8 @@ impl World {
             "--validate=strict",
             "--filename=-",
         ];
-        let (_, said) = self.kubectl(&strict, &all);
-        let (good, bad): (Vec<_>, Vec<_>) = said
+        let (_, answer) = self.kubectl(&strict, &all);
+        let (good, bad): (Vec<_>, Vec<_>) = answer
             .lines()
             // Kubernetes says it of every headless Service, whatever it has.
             .filter(|line| !line.ends_with("spec.SessionAffinity is ignored for headless services"))
@@ -130,17 +138,14 @@ async fn a_real_server_takes_the_charts() {
             "pod-security.kubernetes.io/warn": "restricted",
         } },
     });
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &namespace.to_string());
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "--filename=-"], &namespace.to_string());
 
     // sources.yaml grants rights there.
     for name in ["team-a", "security"] {
-        let (made, said) = world.kubectl(&["create", "namespace", name], "");
-        assert!(made, "{said}");
+        world.kubectl_ok(&["create", "namespace", name], "");
     }
     // placement.yaml names it.
-    let (made, said) = world.kubectl(&["create", "priorityclass", "high", "--value=1000"], "");
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "priorityclass", "high", "--value=1000"], "");
 
     let cases = super::root().join("tests/it/charts/cases");
     for set in SETS {
@@ -188,22 +193,20 @@ fn run_as(world: &World, account: &str, arguments: &[&str]) -> String {
 fn programs_have_their_rights(world: &World) {
     let job = ["--show-only=templates/peers/ca.yaml"];
     let job = world.charts.template(&job).unwrap();
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &job);
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "--filename=-"], &job);
     let certify = ["certify", "ca", "--secret=zen-fabric-peer-ca"];
     for expected in ["made a new authority", "left as it is"] {
-        let said = run_as(world, "zen-fabric-certify", &certify);
-        assert!(said.contains(expected), "{said}");
+        let answer = run_as(world, "zen-fabric-certify", &certify);
+        assert_contains(&answer, expected);
     }
     // Pods would wait for certificates for ever.
     let empty = r#"{"data":{"tls.key":""}}"#;
     let patch = ["patch", "secret", "zen-fabric-peer-ca", "--patch", empty];
-    let (patched, said) = world.kubectl(&[&patch[..], &["--namespace=zen-system"]].concat(), "");
-    assert!(patched, "{said}");
-    let said = run_as(world, "zen-fabric-certify", &certify);
-    assert!(
-        said.contains("secret zen-system/zen-fabric-peer-ca exists, but has no usable CA"),
-        "{said}"
+    world.kubectl_ok(&[&patch[..], &["--namespace=zen-system"]].concat(), "");
+    let answer = run_as(world, "zen-fabric-certify", &certify);
+    assert_contains(
+        &answer,
+        "secret zen-system/zen-fabric-peer-ca exists, but has no usable CA",
     );
 
     // A fleet that was there once, so that there is something to read.
@@ -217,19 +220,18 @@ fn programs_have_their_rights(world: &World) {
             "moves": [],
         },
     });
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &map.to_string());
-    assert!(made, "{said}");
-    let said = run_as(world, "zen-fabric-check", &["check", "--timeout=1s"]);
+    world.kubectl_ok(&["create", "--filename=-"], &map.to_string());
+    let answer = run_as(world, "zen-fabric-check", &["check", "--timeout=1s"]);
     for expected in [
         "the fleet has no leader",
         "all 1024 buckets have a running core",
         "the admission policy zen-fabric-fence is in force",
         "service zen-fabric-gateway has no ready gateway",
     ] {
-        assert!(said.contains(expected), "{expected}: {said}");
+        assert!(answer.contains(expected), "{expected}: {answer}");
     }
     // What may not be read is left out, with a note.
-    assert!(!said.contains("note: certificates"), "{said}");
+    assert!(!answer.contains("note: certificates"), "{answer}");
 }
 
 fn life_of_a_release(world: &World, cases: &Path) {
@@ -243,8 +245,7 @@ fn life_of_a_release(world: &World, cases: &Path) {
         &["create", "namespace", "demo"][..],
         &["apply", "--namespace=demo", &by_hand],
     ] {
-        let (done, said) = world.kubectl(command, "");
-        assert!(done, "{said}");
+        world.kubectl_ok(command, "");
     }
     let values = [
         "--set=gateway.secretNamespaces={demo}",
@@ -271,10 +272,7 @@ fn life_of_a_release(world: &World, cases: &Path) {
         "--no-hooks",
     ];
     let refused = world.helm(&second).unwrap_err();
-    assert!(
-        refused.contains("exists and cannot be imported"),
-        "{refused}"
-    );
+    assert_contains(&refused, "exists and cannot be imported");
 
     let ingress = format!("--values={}", cases.join("ingress.yaml").display());
     let upgrade = [
@@ -297,8 +295,7 @@ fn life_of_a_release(world: &World, cases: &Path) {
 
     let example = fs::read_to_string(super::root().join("examples/quickstart.yaml")).unwrap();
     let example = example.replace("namespace: demo", "namespace: zen-system");
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &example);
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "--filename=-"], &example);
     world
         .helm(&["uninstall", "zen-fabric", ours[0], ours[1]])
         .unwrap();
@@ -320,7 +317,6 @@ fn an_autoscaler_keeps_its_number(world: &World, chart: &str) {
         let number = ["get", "--output=jsonpath={.spec.replicas}"];
         let (_, number) = world.kubectl(&[&number[..], &deployment].concat(), "");
         assert_eq!(number, expected, "{step}");
-        let (scaled, said) = world.kubectl(&scale, "");
-        assert!(scaled, "{said}");
+        world.kubectl_ok(&scale, "");
     }
 }

@@ -5,7 +5,8 @@ use std::{fs, process::Command};
 use clap::CommandFactory as _;
 use zen_fabric::cli::Cli;
 
-use super::{golden::compare, root, said};
+use super::{golden::compare, output_of};
+use crate::common::root;
 
 #[test]
 fn the_chart_knows_the_flags_of_what_it_starts() {
@@ -28,7 +29,7 @@ fn the_chart_knows_the_flags_of_what_it_starts() {
 fn the_copies_are_what_the_charts_render() {
     let made = tempfile::tempdir().unwrap();
     let mut command = Command::new(root().join("tools/charts.sh"));
-    said(&command.arg(made.path()).output().unwrap()).unwrap();
+    output_of(&command.arg(made.path()).output().unwrap()).unwrap();
     for folder in [
         "charts/zen-fabric-crds/templates",
         "deploy/rbac",

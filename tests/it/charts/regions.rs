@@ -1,16 +1,12 @@
 //! Tests the files in `deploy/regions/`: they render, and their scripts roll a version out to one group of regions
 //! (wave) after another, and back.
 
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt as _,
-    path::PathBuf,
-    process::{Command, Output},
-};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf, process::Command};
 
 use tempfile::TempDir;
 
-use super::{charts, copy, root, said};
+use super::{charts, copy, output_of};
+use crate::common::{assert_contains, root};
 
 #[test]
 #[ignore = "needs helm: make test-all"]
@@ -61,7 +57,7 @@ impl World {
             &["add", "."],
             &["commit", "--quiet", "--message=Begin"],
         ] {
-            said(&world.command("git").args(arguments).output().unwrap()).unwrap();
+            output_of(&world.command("git").args(arguments).output().unwrap()).unwrap();
         }
         world
     }
@@ -101,9 +97,9 @@ impl World {
         command
     }
 
-    fn make(&self, arguments: &[&str]) -> Output {
+    fn make(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.command("make");
-        command.arg("--silent").args(arguments).output().unwrap()
+        output_of(&command.arg("--silent").args(arguments).output().unwrap())
     }
 
     /// Returns the versions of the core and of the gateway in the file `eu.yaml`, and then those in `us.yaml`. Each
@@ -130,7 +126,7 @@ fn make_prints_objects_and_nothing_else() {
     let command = command
         .args(["--silent", "render", "R=eu"])
         .env("HELM", &charts.helm);
-    let text = said(&command.output().unwrap()).unwrap();
+    let text = output_of(&command.output().unwrap()).unwrap();
     let found: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
     assert!(
         found.iter().all(|object| object["kind"].is_string()),
@@ -146,7 +142,7 @@ fn make_prints_objects_and_nothing_else() {
 fn regions_are_made_known_to_each_other() {
     let charts = charts();
     let world = World::new();
-    said(&world.make(&["handover"])).unwrap();
+    world.make(&["handover"]).unwrap();
     let file = |name: &str| format!("--values={}", world.folder().join(name).display());
     let all = [file("fleet.yaml"), file("handover.yaml"), file("us.yaml")];
     let text = charts
@@ -163,7 +159,7 @@ fn regions_are_made_known_to_each_other() {
         r#""eu": { address: "eu.regions.example.com:8085", ca: eu.crt, weight: 100 }"#,
         r#""us": { address: "us.regions.example.com:8085", ca: us.crt, weight: 50 }"#,
     ] {
-        assert!(lines.contains(line), "{lines}");
+        assert_contains(&lines, line);
     }
 }
 
@@ -186,11 +182,11 @@ fn a_version_goes_from_wave_to_wave_and_back() {
     ];
     for ([wave, version], expected) in steps {
         if wave == "WAVE=2" {
-            let early = said(&world.make(&["promote", wave, version])).unwrap_err();
-            assert!(early.contains("eu.yaml wants 0.3.0"), "{early}");
+            let early = world.make(&["promote", wave, version]).unwrap_err();
+            assert_contains(&early, "eu.yaml wants 0.3.0");
             world.gateways_run("0.3.0");
         }
-        said(&world.make(&["promote", wave, version])).unwrap();
+        world.make(&["promote", wave, version]).unwrap();
         assert_eq!(world.versions(), expected);
     }
     // Only the second wave had somebody before it to ask.
@@ -201,26 +197,30 @@ fn a_version_goes_from_wave_to_wave_and_back() {
     );
 
     for (_, expected) in steps.iter().rev().skip(1) {
-        said(&world.make(&["rollback"])).unwrap();
+        world.make(&["rollback"]).unwrap();
         assert_eq!(world.versions(), *expected);
     }
-    said(&world.make(&["rollback"])).unwrap();
+    world.make(&["rollback"]).unwrap();
     assert_eq!(world.versions(), ["0.2.0"; 4]);
-    let nothing = said(&world.make(&["rollback"])).unwrap_err();
-    assert!(nothing.contains("no promotion"), "{nothing}");
+    let nothing = world.make(&["rollback"]).unwrap_err();
+    assert_contains(&nothing, "no promotion");
 }
 
 #[test]
 fn a_wave_waits_for_what_comes_before_it() {
     let world = World::new();
-    let early = said(&world.make(&["promote", "WAVE=1", "GATEWAY=0.3.0"])).unwrap_err();
-    assert!(early.contains("cores come first"), "{early}");
+    let early = world
+        .make(&["promote", "WAVE=1", "GATEWAY=0.3.0"])
+        .unwrap_err();
+    assert_contains(&early, "cores come first");
     fs::write(world.0.path().join("phase"), "Failed").unwrap();
-    let ill = said(&world.make(&["promote", "WAVE=2", "CORE=0.3.0"])).unwrap_err();
-    assert!(ill.contains("eu isn't healthy"), "{ill}");
+    let ill = world
+        .make(&["promote", "WAVE=2", "CORE=0.3.0"])
+        .unwrap_err();
+    assert_contains(&ill, "eu isn't healthy");
     assert_eq!(world.versions(), ["0.2.0"; 4]);
-    let unnamed = said(&world.make(&["render"])).unwrap_err();
-    assert!(unnamed.contains("make render R=eu"), "{unnamed}");
+    let unnamed = world.make(&["render"]).unwrap_err();
+    assert_contains(&unnamed, "make render R=eu");
 }
 
 #[test]
@@ -236,19 +236,16 @@ fn a_wave_waits_while_prometheus_says_that_an_earlier_region_does_worse() {
         let mut make = world.command("make");
         make.env("PROMETHEUS", "http://$REGION.invalid:9090");
         make.args(["--silent", "promote", "WAVE=2", "CORE=0.3.0"]);
-        said(&make.output().unwrap())
+        output_of(&make.output().unwrap())
     };
     answer(r#"{"metric":{"why":"more events are damaged"},"value":[1,"3"]}"#);
     let worse = promote().unwrap_err();
     let told = "eu: more events are damaged, so wave 2 stays as it is";
-    assert!(worse.contains(told), "{worse}");
+    assert_contains(&worse, told);
     assert_eq!(world.versions(), ["0.2.0"; 4]);
     answer("");
     promote().unwrap();
     assert_eq!(world.versions()[2], "0.3.0");
     let asked = fs::read_to_string(world.0.path().join("curl.log")).unwrap();
-    assert!(
-        asked.contains("http://eu.invalid:9090/api/v1/query"),
-        "{asked}"
-    );
+    assert_contains(&asked, "http://eu.invalid:9090/api/v1/query");
 }

@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use super::{applied::World, root};
+use super::applied::World;
+use crate::common::root;
 
 /// Allowed verbs, such as `get`, by Kubernetes resource. If a right is limited to certain objects, their names
 /// follow the resource in parentheses.
@@ -42,10 +43,10 @@ fn granted(world: &World, account: &str, namespace: &str) -> Rights {
     let list = ["auth", "can-i", "--list", "--no-headers"];
     let account = format!("--as=system:serviceaccount:zen-system:{account}");
     let namespace = format!("--namespace={namespace}");
-    let (_, said) = world.kubectl(&[&list[..], &[&account, &namespace]].concat(), "");
+    let (_, answer) = world.kubectl(&[&list[..], &[&account, &namespace]].concat(), "");
     let mut rights = Rights::new();
     // Warnings of the server have no brackets.
-    for line in said.lines().filter(|line| line.contains('[')) {
+    for line in answer.lines().filter(|line| line.contains('[')) {
         // Resources, other URLs, names of objects, verbs.
         let cells: Vec<&str> = line.split(['[', ']']).map(str::trim).collect();
         let [resource, _urls, _, names, _, verbs, _] = cells[..] else {
@@ -75,8 +76,7 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         "--set-json=remediation.grants=[{\"namespace\":\"team-a\",\"resources\":[\"nodes\",\"pods\"],\"allNamespaces\":true}]",
     ];
     let open = world.charts.template(&open).unwrap();
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &open);
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "--filename=-"], &open);
     let own = [
         &EVERYWHERE[..],
         &[

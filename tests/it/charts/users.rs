@@ -4,7 +4,8 @@ use std::{fs, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::{applied::World, root};
+use super::applied::World;
+use crate::common::root;
 
 /// Rights in the namespace `team-a`: verb, resource, and whether `view`, `edit` and `admin` have it.
 const RIGHTS: &[(&str, &str, [bool; 3])] = &[
@@ -50,8 +51,7 @@ fn bind(world: &World, role: &str) {
         })
         .collect();
     let list = json!({ "apiVersion": "v1", "kind": "List", "items": bindings });
-    let (made, said) = world.kubectl(&["create", "--filename=-"], &list.to_string());
-    assert!(made, "{said}");
+    world.kubectl_ok(&["create", "--filename=-"], &list.to_string());
 }
 
 /// Checks what `view`, `edit` and `admin` may do in `team-a`, and nowhere else.
@@ -85,9 +85,7 @@ pub(super) fn may_do_what_their_roles_say(world: &World) {
         let text = fs::read_to_string(root().join("examples").join(sample)).unwrap();
         let text = text.replace("namespace: demo", "namespace: team-a");
         let create = ["create", "--filename=-", "--as=of-edit", team];
-        let (made, said) = world.kubectl(&create, &text);
-        assert!(made, "{said}");
+        world.kubectl_ok(&create, &text);
     }
-    let (listed, said) = world.kubectl(&["get", "observations", "--as=of-edit", team], "");
-    assert!(listed, "{said}");
+    world.kubectl_ok(&["get", "observations", "--as=of-edit", team], "");
 }

@@ -91,14 +91,14 @@ const WRONG: &[(&[&str], &[&str])] = &[
 fn a_wrong_value_is_named() {
     let charts = charts();
     for (arguments, words) in WRONG {
-        let said = charts.template(arguments).expect_err(arguments[0]);
+        let answer = charts.template(arguments).expect_err(arguments[0]);
         // Helm 3 and 4 write a path with dots or with slashes.
-        let plain = said.replace('/', ".");
+        let plain = answer.replace('/', ".");
         for word in *words {
             let word = word.replace('/', ".");
             assert!(
                 plain.contains(&word),
-                "{arguments:?}: no {word:?} in {said}"
+                "{arguments:?}: no {word:?} in {answer}"
             );
         }
     }

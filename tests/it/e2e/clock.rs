@@ -1,35 +1,22 @@
 //! Tests `zen-fabric` on a machine whose clock is wrong.
 
-use std::{path::Path, process};
+use std::{path::Path, process::Command};
 
-use bytes::Bytes;
-use http::StatusCode;
-use serde::Deserialize;
+use serde_json::Value;
 
-use super::{
-    dev::{Dev, Sender},
-    process::{Part, certify},
+use super::{dev::Dev, process::Installation};
+use crate::{
+    command::Output,
+    common::{assert_contains, stdout_of, web::Sender},
 };
-use crate::command::zen_fabric;
-
-/// Content of the ready file, the JSON file that a gateway writes once it is ready.
-#[derive(Debug, Deserialize)]
-struct Ready {
-    gateway: String,
-    admin: String,
-}
 
 /// Compiles the library that changes the wall clock for one process; returns its path.
 fn wrong_clock(dir: &Path) -> String {
     let library = dir.join("shift.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/clock/shift.c");
-    let done = process::Command::new("cc")
-        .args(["-shared", "-fPIC", "-o"])
-        .arg(&library)
-        .args([source, "-ldl"])
-        .output()
-        .expect("a C compiler is needed");
-    assert!(done.status.success(), "{done:?}");
+    let mut cc = Command::new("cc");
+    cc.args(["-shared", "-fPIC", "-o"]).arg(&library);
+    stdout_of(cc.args([source, "-ldl"]));
     library.to_str().unwrap().to_owned()
 }
 
@@ -37,50 +24,24 @@ fn wrong_clock(dir: &Path) -> String {
 async fn a_machine_with_a_wrong_clock_is_told_and_changes_nothing() {
     let (dir, dev) = Dev::fresh(&[]).await;
     let (_, secret) = dev.sample().await;
-    certify(dir.path()).await;
-    let kubeconfig = dev.ready.kubeconfig.to_str().unwrap();
+    let installation = Installation::new(&dev.ready.kubeconfig).await;
     let library = wrong_clock(dir.path());
     let ahead = [("LD_PRELOAD", &*library), ("CHAOS_CLOCK_AHEAD", "7200")];
-    let pki = dir.path().join("gateway");
-    let mut gateway = Part::spawn_in(
-        "gateway",
-        &dir.path().join("journal"),
-        &dev.ready.kubeconfig,
-        &pki,
-        &["--gateway-port=0", "--journal-port=0"],
-        &ahead,
-    );
-    let ready: Ready = gateway.ready().await;
-    let log = gateway.output();
-    assert!(log.contains("s ahead of the API server's"), "{log}");
+    let mut gateway = installation.gateway("", &ahead);
+    let ready: Value = gateway.ready().await;
+    assert_contains(&gateway.output(), "s ahead of the API server's");
 
-    let check = [
-        "check",
-        "--kubeconfig",
-        kubeconfig,
-        "--timeout=1s",
-        "--metrics-url",
-    ];
-    let check = [&check[..], &[&*ready.admin]].concat();
-    let (code, told, _) = zen_fabric(&check, &[], "").await;
-    assert_eq!(code, 1, "{told}");
-    let off = ["+7199 s", "+7200 s", "+7201 s"];
-    assert!(
-        off.iter()
-            .any(|off| told.contains(&format!("its clock differs by {off}"))),
-        "{told}"
-    );
+    let admin = ready["admin"].as_str().unwrap();
+    let check = format!("check --timeout=1s --metrics-url {admin}");
+    let Output { code, out, .. } = dev.run(&check, "").await;
+    assert_eq!(code, 1, "{out}");
+    let says = |off| out.contains(&format!("its clock differs by +{off} s"));
+    assert!((7_199..=7_201).any(says), "{out}");
 
     // The event is accepted at the time of the API server, which is this machine's.
-    let sender = Sender::new();
-    let url = format!("{}/hooks/demo/github", ready.gateway);
-    let body = Bytes::from_static(b"{}");
-    let answer = sender.github(&url, &secret, "push", "one", body).await;
-    assert_eq!(answer.unwrap().status, StatusCode::ACCEPTED);
-    let tallies = sender.get(&format!("{}/metrics", ready.admin)).await;
-    let tallies = String::from_utf8(tallies.body.to_vec()).unwrap();
-    assert!(
-        tallies.contains("zen_fabric_clock_offset_seconds 7"),
-        "{tallies}"
-    );
+    let url = gateway.sample_url().await;
+    let answer = Sender::new().push(&url, &secret, "one", "{}").await;
+    assert_eq!(answer.unwrap().status, 202);
+    let metrics = gateway.ask("/metrics").await.text();
+    assert_contains(&metrics, "zen_fabric_clock_offset_seconds 7");
 }

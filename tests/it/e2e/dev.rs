@@ -6,25 +6,24 @@ use std::{
     process::{Command, ExitStatus},
 };
 
-use bytes::Bytes;
-use http::{HeaderMap, Request, StatusCode};
-use http_body_util::{BodyExt as _, Full};
-use hyper_util::{
-    client::legacy::{Client as HttpClient, connect::HttpConnector},
-    rt::TokioExecutor,
-};
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, Config, config::Kubeconfig};
+use kube::{Api, Client, config::Kubeconfig};
+use rustix::process::Signal;
 use serde::Deserialize;
 use tempfile::TempDir;
-use zen_fabric::{
-    api::{Ingestor, Observation},
-    gateway::sign,
+use zen_fabric::api::{Ingestor, Observation};
+
+use super::process::{Process, send_signal};
+use crate::{
+    command::{Output, zen_fabric_with},
+    common::{
+        api::{ApiExt as _, Namespaced},
+        until,
+        web::Answer,
+    },
 };
 
-use super::process::Part;
-
-pub(crate) use crate::common::found;
+pub(crate) use crate::common::{found, web::Sender};
 
 /// Content of the ready file, the JSON file that `zen-fabric dev` writes once it accepts events.
 #[derive(Clone, Debug, Deserialize)]
@@ -49,7 +48,7 @@ pub(crate) struct Child {
 
 /// A running `zen-fabric dev`. The process is killed when this value is dropped.
 pub(crate) struct Dev {
-    process: Part,
+    process: Process,
     pub(crate) ready: Ready,
 }
 
@@ -83,8 +82,11 @@ impl Dev {
     }
 
     /// Starts `zen-fabric dev`, and doesn't wait.
-    pub(crate) fn spawn(data: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> Part {
-        Part::run("dev", data, |command| {
+    pub(crate) fn spawn(
+        data: &Path,
+        configure: impl FnOnce(&mut Command) -> &mut Command,
+    ) -> Process {
+        Process::run("dev", data, |command| {
             configure(command.arg("--gateway-port=0"))
         })
     }
@@ -113,12 +115,11 @@ impl Dev {
 
     /// Sends SIGTERM to `zen-fabric dev`.
     pub(crate) fn terminate(&self) {
-        self.signal(rustix::process::Signal::TERM);
+        self.signal(Signal::TERM);
     }
 
-    pub(crate) fn signal(&self, signal: rustix::process::Signal) {
-        let pid = rustix::process::Pid::from_child(&self.process.child);
-        rustix::process::kill_process(pid, signal).unwrap();
+    pub(crate) fn signal(&self, signal: Signal) {
+        send_signal(self.ready.pid, signal).unwrap();
     }
 
     /// Returns whether `zen-fabric dev` still runs.
@@ -128,28 +129,50 @@ impl Dev {
 
     /// Waits until `zen-fabric dev` has exited, after [`Dev::terminate`].
     pub(crate) async fn ended(&mut self) -> ExitStatus {
-        let child = &mut self.process.child;
-        found("the process ends", async || child.try_wait().unwrap()).await
+        self.process.ended().await
+    }
+
+    /// Sends SIGTERM, and asserts that `zen-fabric dev` exits with status 0.
+    pub(crate) async fn stop(&mut self) {
+        self.terminate();
+        let status = self.ended().await;
+        assert!(status.success(), "{status}:\n{}", self.output());
+    }
+
+    pub(crate) async fn until_printed(&self, text: &str) {
+        until(text, || self.output().contains(text)).await;
+    }
+
+    /// Runs a command of `zen-fabric` with the kubeconfig that `zen-fabric dev` has written, and with this input.
+    pub(crate) async fn run(&self, line: &str, input: &str) -> Output {
+        let line = format!("{line} --kubeconfig {}", self.ready.kubeconfig.display());
+        zen_fabric_with(&line, &[], input).await
+    }
+
+    /// Sends a signed event to the sample's webhook.
+    pub(crate) async fn push(&self, delivery: &str, body: &str) -> Answer {
+        let ((url, secret), sender) = (self.sample().await, Sender::new());
+        sender.push(&url, &secret, delivery, body).await.unwrap()
+    }
+
+    /// Returns the API of a kind in the namespace `demo`.
+    pub(crate) async fn api<K: Namespaced>(&self) -> Api<K> {
+        Api::namespaced(self.client().await, "demo")
     }
 
     /// Creates a Kubernetes client with the kubeconfig that `zen-fabric dev` has written.
     pub(crate) async fn client(&self) -> Client {
         let kubeconfig = Kubeconfig::read_from(&self.ready.kubeconfig).unwrap();
-        let config = Config::from_custom_kubeconfig(kubeconfig, &Default::default())
-            .await
-            .unwrap();
-        Client::try_from(config).unwrap()
+        Client::try_from(kubeconfig).unwrap()
     }
 
     /// Returns the URL and the secret of the webhook that `zen-fabric dev` creates as a sample.
     pub(crate) async fn sample(&self) -> (String, String) {
-        let secrets: Api<Secret> = Api::namespaced(self.client().await, "demo");
+        let secrets = self.api::<Secret>().await;
         let secret = secrets.get("github-webhook").await.unwrap();
         let value = secret.data.unwrap().into_values().next().unwrap();
-        (
-            format!("{}/hooks/demo/github", self.ready.gateway),
-            String::from_utf8(value.0).unwrap(),
-        )
+        let url = format!("{}/hooks/demo/github", self.ready.gateway);
+        (url, String::from_utf8(value.0).unwrap())
     }
 
     pub(crate) async fn observations(&self) -> Api<Observation> {
@@ -158,78 +181,10 @@ impl Dev {
 
     /// Returns all Observations in the namespace `demo`.
     pub(crate) async fn observed(&self) -> Vec<Observation> {
-        let all = self.observations().await.list(&Default::default()).await;
-        all.unwrap().items
-    }
-
-    pub(crate) async fn ingestors(&self) -> Api<Ingestor> {
-        Api::namespaced(self.client().await, "demo")
+        self.observations().await.items().await
     }
 
     pub(crate) async fn ingestor(&self) -> Ingestor {
-        self.ingestors().await.get("github").await.unwrap()
-    }
-}
-
-/// An HTTP answer with its complete body.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Bytes,
-}
-
-/// An HTTP client that sends webhooks.
-#[derive(Clone)]
-pub(crate) struct Sender(HttpClient<HttpConnector, Full<Bytes>>);
-
-impl Sender {
-    pub(crate) fn new() -> Self {
-        Self(HttpClient::builder(TokioExecutor::new()).build_http())
-    }
-
-    pub(crate) async fn get(&self, url: &str) -> Answer {
-        self.send(Request::get(url).body(Full::default()).unwrap())
-            .await
-            .unwrap()
-    }
-
-    /// Sends `body` in a POST request with the headers and the signature of a GitHub webhook.
-    pub(crate) async fn github(
-        &self,
-        url: &str,
-        secret: &str,
-        event: &str,
-        delivery: &str,
-        body: Bytes,
-    ) -> Result<Answer, hyper_util::client::legacy::Error> {
-        let request = Request::post(url)
-            .header("content-type", "application/json")
-            .header("x-github-event", event)
-            .header("x-github-delivery", delivery)
-            .header(
-                "x-hub-signature-256",
-                sign::github(secret.as_bytes(), &body),
-            )
-            .body(Full::new(body))
-            .unwrap();
-        self.send(request).await
-    }
-
-    pub(crate) async fn send(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Answer, hyper_util::client::legacy::Error> {
-        let (parts, body) = self.0.request(request).await?.into_parts();
-        let body = body
-            .collect()
-            .await
-            .map(|all| all.to_bytes())
-            .unwrap_or_default();
-        Ok(Answer {
-            status: parts.status,
-            headers: parts.headers,
-            body,
-        })
+        self.api().await.get("github").await.unwrap()
     }
 }

@@ -1,17 +1,12 @@
 //! Tests `examples/` as a user works with it: `kubectl apply -f` of every file, in any order, on a fresh
 //! `zen-fabric dev`. Each sender's events follow, signed as it signs them, and the commands in the files' comments.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::PathBuf,
-    process::{Command, Output},
-};
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt as _, api::ListParams};
+use kube::{Api, ResourceExt as _};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,9 +19,13 @@ use zen_fabric::{
     },
 };
 
-use super::dev::{Answer, Dev, Sender, found};
+use super::dev::Dev;
 use crate::{
-    common::{create, proof},
+    common::{
+        api::ApiExt as _,
+        create, eventually, found, proof, until,
+        web::{Answer, Sender},
+    },
     samples::secret_command,
 };
 
@@ -41,7 +40,7 @@ struct Kubectl {
 }
 
 impl Kubectl {
-    fn run(&self, arguments: &[&str]) -> Output {
+    fn run(&self, arguments: &[&str]) -> std::process::Output {
         let mut command = Command::new(&self.program);
         let command = command
             .arg("--kubeconfig")
@@ -70,12 +69,8 @@ fn shuffled(seed: u64) -> Vec<&'static str> {
 }
 
 fn url(dev: &Dev, ingestor: &Ingestor) -> String {
-    let namespace = ingestor.namespace().unwrap();
-    format!(
-        "{}/hooks/{namespace}/{}",
-        dev.ready.gateway,
-        ingestor.name_any()
-    )
+    let (namespace, name) = (ingestor.namespace().unwrap(), ingestor.name_any());
+    format!("{}/hooks/{namespace}/{name}", dev.ready.gateway)
 }
 
 async fn send(dev: &Dev, ingestor: &Ingestor, secret: &str, event: &Event, id: &str) -> Answer {
@@ -95,22 +90,18 @@ async fn send(dev: &Dev, ingestor: &Ingestor, secret: &str, event: &Event, id: &
 }
 
 /// Returns the fields of an Observation that don't depend on the time of its creation.
-fn lasting(spec: &Value) -> String {
-    let fields = [
-        "source",
-        "eventType",
-        "severity",
-        "category",
-        "resource",
-        "details",
-    ];
-    json!(fields.map(|field| &spec[field])).to_string()
+fn timeless_fields(spec: &Value) -> String {
+    let fields = "source eventType severity category resource details".split(' ');
+    json!(Vec::from_iter(fields.map(|field| &spec[field]))).to_string()
 }
 
 fn golden(name: &str) -> BTreeSet<String> {
     let text = samples::text(&format!("tests/data/events/{name}.golden.yaml"));
     let expected: Vec<Value> = serde_saphyr::from_str(&text).unwrap();
-    expected.iter().map(|one| lasting(&one["spec"])).collect()
+    expected
+        .iter()
+        .map(|one| timeless_fields(&one["spec"]))
+        .collect()
 }
 
 #[tokio::test]
@@ -173,21 +164,19 @@ async fn every_sample_can_be_applied_in_any_order_and_understands_its_sender() {
         let accepted = StatusCode::from_u16(webhook.response.status).unwrap();
         for (number, event) in samples::events(name).iter().enumerate() {
             let id = format!("{name}-{number}");
-            found(&format!("{name} takes its sender's event"), async || {
-                let answer = send(&dev, &ingestor, secret, event, &id).await;
-                (answer.status == accepted).then_some(())
-            })
-            .await;
+            let is_taken =
+                async || send(&dev, &ingestor, secret, event, &id).await.status == accepted;
+            eventually(&format!("{name} takes its sender's event"), is_taken).await;
         }
         let (expected, source) = (golden(name), ingestor.name_any());
         let namespace = ingestor.namespace().unwrap();
         let all: Api<Observation> = Api::namespaced(client.clone(), &namespace);
         let made = found(&format!("the events of {name} are observed"), async || {
-            let all = all.list(&ListParams::default()).await.unwrap().items;
+            let all = all.items().await;
             let ours = all
                 .iter()
                 .filter(|one| one.name_any().starts_with(&format!("{source}-")));
-            let made: BTreeSet<_> = ours.map(|one| lasting(&json!(one.spec))).collect();
+            let made: BTreeSet<_> = ours.map(|one| timeless_fields(&json!(one.spec))).collect();
             (made.len() >= expected.len()).then_some(made)
         })
         .await;
@@ -227,10 +216,8 @@ async fn the_scripts_in_the_template_for_scripts_work_as_they_are() {
     };
     // Until the gateway serves it, curl ends with an error, as the script wants it to.
     let shell = command("my-script", "body=");
-    found("the shell's event is accepted", async || {
-        run("sh", &shell).status.success().then_some(())
-    })
-    .await;
+    let succeeds = || run("sh", &shell).status.success();
+    until("the shell's event is accepted", succeeds).await;
     let python = run("python3", &command("my-script", "import "));
     assert!(python.status.success(), "{python:?}");
     let made = found("both are observed", async || {
@@ -238,9 +225,6 @@ async fn the_scripts_in_the_template_for_scripts_work_as_they_are() {
         (all.len() >= 2).then_some(all)
     })
     .await;
-    let types: BTreeSet<_> = made
-        .iter()
-        .map(|one| one.spec.event_type.as_str())
-        .collect();
+    let types: BTreeSet<_> = made.iter().map(|one| &*one.spec.event_type).collect();
     assert_eq!(types, BTreeSet::from(["backup_done", "backup_failed"]));
 }

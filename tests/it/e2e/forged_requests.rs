@@ -1,10 +1,10 @@
 //! Tests the log of a gateway that gets many webhooks with an old secret: it reports them, but not with a line for
 //! each request.
 
-use bytes::Bytes;
 use http::StatusCode;
 
-use super::dev::{Dev, Sender, found};
+use super::dev::Dev;
+use crate::common::{found, web::Sender};
 
 #[tokio::test]
 async fn a_flood_of_forged_requests_leaves_a_few_lines_in_the_log() {
@@ -13,11 +13,11 @@ async fn a_flood_of_forged_requests_leaves_a_few_lines_in_the_log() {
     let sender = Sender::new();
     let mut ids = Vec::new();
     for number in 0..300 {
-        let (id, body) = (number.to_string(), Bytes::from_static(b"{}"));
-        let answer = sender.github(&url, "the-old-secret", "push", &id, body);
-        let answer = answer.await.unwrap();
+        let id = number.to_string();
+        let answer = sender.push(&url, "the-old-secret", &id, "{}").await;
+        let answer = answer.unwrap();
         assert_eq!(answer.status, StatusCode::UNAUTHORIZED);
-        ids.push(answer.headers["x-request-id"].to_str().unwrap().to_owned());
+        ids.push(answer.header("x-request-id").unwrap().to_owned());
     }
     let lines = || {
         let text = dev.output();

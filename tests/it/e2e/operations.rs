@@ -12,14 +12,17 @@ use std::{
     time::Duration,
 };
 
-use http::StatusCode;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
 };
 
-use super::dev::{Child, Dev, Sender, found};
+use super::{
+    dev::{Child, Dev},
+    process::send_signal,
+};
+use crate::common::{assert_contains, found, until};
 
 async fn connect(dev: &Dev) -> TcpStream {
     let address = dev.ready.gateway.trim_start_matches("http://");
@@ -28,13 +31,10 @@ async fn connect(dev: &Dev) -> TcpStream {
 
 /// Checks that SIGTERM ends `zen-fabric dev` cleanly: it and its three cores exit with status 0.
 async fn stops_in_order(mut dev: Dev) {
-    dev.terminate();
-    let status = dev.ended().await;
-    let output = dev.output();
-    assert!(status.success(), "{status}:\n{output}");
+    dev.stop().await;
     for n in 0..3 {
         let stopped = format!("a core stopped pod=core-{n} how=exit status: 0");
-        assert!(output.contains(&stopped), "{stopped}:\n{output}");
+        assert_contains(&dev.output(), &stopped);
     }
 }
 
@@ -78,12 +78,7 @@ async fn a_second_ctrl_c_aborts_a_drain_and_nothing_else_does() {
     holds.read_exact(&mut asked).await.unwrap();
     assert_eq!(&asked, b"HTTP/1.1 100");
     dev.terminate();
-    found("it drains", async || {
-        dev.output()
-            .contains("draining; a second Ctrl-C aborts")
-            .then_some(())
-    })
-    .await;
+    dev.until_printed("draining; a second Ctrl-C aborts").await;
     for signal in [Signal::TERM, Signal::TERM, Signal::INT] {
         dev.signal(signal);
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -93,7 +88,7 @@ async fn a_second_ctrl_c_aborts_a_drain_and_nothing_else_does() {
     let status = dev.ended().await;
     let output = dev.output();
     assert_eq!(status.code(), Some(1), "{status}:\n{output}");
-    assert!(output.contains("aborted by a second SIGINT"), "{output}");
+    assert_contains(&output, "aborted by a second SIGINT");
 }
 
 #[tokio::test]
@@ -101,16 +96,12 @@ async fn a_core_that_is_asked_twice_drains_to_its_end() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let children = dev.children();
     dev.terminate();
-    found("it drains", async || {
-        dev.output().contains("draining").then_some(())
-    })
-    .await;
+    dev.until_printed("draining").await;
     // A signal to a whole process group comes to the children like this.
     for _ in 0..3 {
         for child in &children {
-            let pid = Pid::from_raw(i32::try_from(child.pid).unwrap()).unwrap();
             // It may have ended.
-            let _ = kill_process(pid, Signal::TERM);
+            let _ = send_signal(child.pid, Signal::TERM);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -148,18 +139,11 @@ async fn an_output_that_nobody_reads_holds_up_nothing() {
     let mut dev = Dev::start_as(&data, |command| command.stdout(full)).await;
     // What comes and goes is listed, though the line about it can't be written.
     let first = &dev.children()[0];
-    let pid = Pid::from_raw(i32::try_from(first.pid).unwrap()).unwrap();
-    kill_process(pid, Signal::KILL).unwrap();
-    found("it has come back", async || {
-        let again = dev.children();
-        let is_new = |child: &Child| child.name == first.name && child.pid != first.pid;
-        again.iter().any(is_new).then_some(())
-    })
-    .await;
+    send_signal(first.pid, Signal::KILL).unwrap();
+    let is_new = |child: &Child| child.name == first.name && child.pid != first.pid;
+    until("it has come back", || dev.children().iter().any(is_new)).await;
     // The new one may be too young to handle SIGTERM: it just ends then.
-    dev.terminate();
-    let status = dev.ended().await;
-    assert!(status.success(), "{status}:\n{}", dev.output());
+    dev.stop().await;
     drop(unread);
 }
 
@@ -187,39 +171,24 @@ async fn probes_answer_during_the_start_and_a_stale_ready_file_is_gone() {
     fs::write(&ready_file, r#"{"pid":1}"#).unwrap();
     let flags = ["--kubeconfig", kubeconfig.to_str().unwrap()];
     let mut process = Dev::spawn(&data, |command| command.args(flags));
-    let sender = Sender::new();
-    let (admin, readyz) = found("the API is what is waited for", async || {
+    let readyz = found("the API is what is waited for", async || {
         if let Some(status) = process.child.try_wait().unwrap() {
             panic!("ended with {status}: {}", process.output());
         }
-        let admin = fs::read_to_string(data.join("admin-url")).ok()?;
-        let answer = sender.get(&format!("{admin}/readyz")).await;
-        let text = String::from_utf8(answer.body.to_vec()).unwrap();
-        let waits = text.contains("waiting for api: waiting for the API server");
-        waits.then_some((admin, (answer.status, text)))
+        let answer = process.ask("/readyz").await;
+        let waits = "waiting for api: waiting for the API server";
+        answer.text().contains(waits).then_some(answer)
     })
     .await;
-    assert_eq!(readyz.0, StatusCode::SERVICE_UNAVAILABLE);
-    for gate in ["gateway", "cores"] {
-        assert!(
-            readyz.1.contains(&format!("waiting for {gate}: ")),
-            "{}",
-            readyz.1
-        );
+    assert_eq!(readyz.status, 503);
+    let text = readyz.text();
+    assert_contains(&text, "waiting for gateway: ");
+    assert_contains(&text, "waiting for cores: ");
+    assert!(!text.contains("journal"), "it is open: {text}");
+    for path in ["/livez", "/metrics", "/openapi.json"] {
+        assert_eq!(process.ask(path).await.status, 200, "{path}");
     }
-    assert!(!readyz.1.contains("journal"), "it is open: {}", readyz.1);
-    for (path, status) in [
-        ("/livez", StatusCode::OK),
-        ("/metrics", StatusCode::OK),
-        ("/openapi.json", StatusCode::OK),
-        ("/tallies", StatusCode::SERVICE_UNAVAILABLE),
-    ] {
-        assert_eq!(
-            sender.get(&format!("{admin}{path}")).await.status,
-            status,
-            "{path}"
-        );
-    }
+    assert_eq!(process.ask("/tallies").await.status, 503);
     assert!(!ready_file.exists(), "nothing is ready");
 }
 

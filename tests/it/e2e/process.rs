@@ -4,21 +4,29 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{self, Command, Stdio},
+    process::{self, Command, ExitStatus, Stdio},
 };
 
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tempfile::TempDir;
 
-use super::dev::{Answer, Sender, found};
-use crate::command::zen_fabric;
+use crate::{
+    command::{Output, zen_fabric},
+    common::{
+        found,
+        web::{Answer, Sender},
+    },
+};
 
 /// A running process of `zen-fabric`. It is killed when this value is dropped.
-pub(crate) struct Part {
+pub(crate) struct Process {
     pub(crate) child: process::Child,
     data: PathBuf,
 }
 
-impl Part {
+impl Process {
     /// Starts `zen-fabric ROLE` with the data directory `data`, and with the arguments and variables that `configure`
     /// adds. Its output and its ready file are next to that directory.
     pub(crate) fn run(
@@ -44,42 +52,9 @@ impl Part {
         }
     }
 
-    /// Starts a gateway or core with the data directory `data` and the certificate in the folder `pki`.
-    pub(crate) fn spawn(
-        role: &str,
-        data: &Path,
-        kubeconfig: &Path,
-        pki: &Path,
-        flags: &[&str],
-    ) -> Self {
-        Self::spawn_in(role, data, kubeconfig, pki, flags, &[])
-    }
-
-    /// Starts a gateway or core like [`Self::spawn`], with additional environment variables.
-    pub(crate) fn spawn_in(
-        role: &str,
-        data: &Path,
-        kubeconfig: &Path,
-        pki: &Path,
-        flags: &[&str],
-        environment: &[(&str, &str)],
-    ) -> Self {
-        let file = |name: &str| pki.join(name).into_os_string();
-        Self::run(role, data, |command| {
-            command
-                .args(["--kubeconfig".as_ref(), kubeconfig.as_os_str()])
-                .args(["--peer-ca".into(), file("ca.crt")])
-                .args(["--peer-cert".into(), file("tls.crt")])
-                .args(["--peer-key".into(), file("tls.key")])
-                .args(flags)
-                .envs(environment.iter().copied())
-        })
-    }
-
-    /// Starts a gateway on free ports.
-    pub(crate) fn gateway(data: &Path, kubeconfig: &Path, pki: &Path, flags: &[&str]) -> Self {
-        let ports = ["--gateway-port=0", "--journal-port=0"];
-        Self::spawn("gateway", data, kubeconfig, pki, &[&ports, flags].concat())
+    /// Waits until the process has exited.
+    pub(crate) async fn ended(&mut self) -> ExitStatus {
+        found("the process ends", async || self.child.try_wait().unwrap()).await
     }
 
     /// Returns what the process has printed so far.
@@ -102,23 +77,25 @@ impl Part {
         .await
     }
 
+    /// Waits until this gateway is ready, and returns the URL of the sample's webhook there.
+    pub(crate) async fn sample_url(&mut self) -> String {
+        let ready: Value = self.ready().await;
+        format!("{}/hooks/demo/github", ready["gateway"].as_str().unwrap())
+    }
+
     /// Sends a GET request to the admin port of the gateway or core, and returns the answer. Tries again until the
     /// port answers.
     pub(crate) async fn ask(&self, path: &str) -> Answer {
         let sender = Sender::new();
         found("the admin port answers", async || {
             let url = fs::read_to_string(self.data.join("admin-url")).ok()?;
-            let request = http::Request::get(format!("{url}{path}"));
-            sender
-                .send(request.body(Default::default()).unwrap())
-                .await
-                .ok()
+            sender.get(&format!("{url}{path}")).await.ok()
         })
         .await
     }
 }
 
-impl Drop for Part {
+impl Drop for Process {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("--- output of the process ---\n{}", self.output());
@@ -128,33 +105,75 @@ impl Drop for Part {
     }
 }
 
-/// Creates a certificate authority in `dir`, and certificates in the folders `gateway` and `core-0`, as
-/// `docs/install.md` describes.
-pub(crate) async fn certify(dir: &Path) {
-    let ca = dir.join("ca");
-    let ca = ca.to_str().unwrap();
-    let made = zen_fabric(&["certify", "ca", "--out", ca], &[], "").await;
-    assert_eq!(made.0, 0, "{made:?}");
-    let before = fs::read(dir.join("ca/tls.crt")).unwrap();
-    let again = zen_fabric(&["certify", "ca", "--out", ca], &[], "").await;
-    assert!(again.1.contains("left as it is"), "{again:?}");
-    assert_eq!(fs::read(dir.join("ca/tls.crt")).unwrap(), before);
-    for (of, role, uri) in [
-        (
-            "gateway",
-            vec!["gateway"],
-            "spiffe://zen-fabric/zen-fabric/gateway",
-        ),
-        (
-            "core-0",
-            vec!["core", "--pod-name=core-0"],
-            "spiffe://zen-fabric/zen-fabric/core/core-0",
-        ),
-    ] {
-        let out = dir.join(of);
-        let out = out.to_str().unwrap();
-        let peer = ["certify", "peer", "--ca", ca, "--out", out, "--role"];
-        let made = zen_fabric(&[&peer[..], &role].concat(), &[], "").await;
-        assert!(made.1.contains(uri), "{made:?}");
+/// Sends a signal to a process that the test has started, or that `zen-fabric dev` has started for it.
+pub(crate) fn send_signal(pid: u32, signal: Signal) -> rustix::io::Result<()> {
+    kill_process(to_pid(pid), signal)
+}
+
+pub(crate) fn is_running(pid: u32) -> bool {
+    test_kill_process(to_pid(pid)).is_ok()
+}
+
+fn to_pid(pid: u32) -> Pid {
+    Pid::from_raw(pid.try_into().unwrap()).unwrap()
+}
+
+/// A folder with certificates, as `docs/install.md` describes, for gateways and cores that run as processes of their
+/// own on one API server.
+pub(crate) struct Installation {
+    dir: TempDir,
+    kubeconfig: PathBuf,
+}
+
+impl Installation {
+    pub(crate) async fn new(kubeconfig: impl Into<PathBuf>) -> Self {
+        let (dir, kubeconfig) = (tempfile::tempdir().unwrap(), kubeconfig.into());
+        let at = dir.path().display();
+        let make_ca = format!("certify ca --out {at}/ca");
+        zen_fabric(&make_ca).await.ok();
+        let ca = || fs::read(dir.path().join("ca/tls.crt")).unwrap();
+        let before = ca();
+        zen_fabric(&make_ca).await.prints(0, "left as it is");
+        assert_eq!(ca(), before);
+        for (role, flags, path) in [
+            ("gateway", "", "gateway"),
+            ("core", "--pod-name=core-0", "core/core-0"),
+        ] {
+            let line =
+                format!("certify peer --ca {at}/ca --out {at}/{role}-pki --role {role} {flags}");
+            let uri = format!("spiffe://zen-fabric/zen-fabric/{path}");
+            zen_fabric(&line).await.prints(0, &uri);
+        }
+        Self { dir, kubeconfig }
+    }
+
+    /// Returns the data directory of the gateway or of the core.
+    pub(crate) fn data(&self, role: &str) -> PathBuf {
+        self.dir.path().join(role)
+    }
+
+    /// Starts the gateway or the core with these flags and variables.
+    pub(crate) fn start(&self, role: &str, flags: &str, environment: &[(&str, &str)]) -> Process {
+        let file = |name: &str| self.dir.path().join(format!("{role}-pki/{name}"));
+        Process::run(role, &self.data(role), |command| {
+            command.arg("--kubeconfig").arg(&self.kubeconfig);
+            command.arg("--peer-ca").arg(file("ca.crt"));
+            command.arg("--peer-cert").arg(file("tls.crt"));
+            command.arg("--peer-key").arg(file("tls.key"));
+            command.envs(environment.iter().copied());
+            command.args(flags.split_whitespace())
+        })
+    }
+
+    /// Starts the gateway on free ports.
+    pub(crate) fn gateway(&self, flags: &str, environment: &[(&str, &str)]) -> Process {
+        let flags = format!("--gateway-port=0 --journal-port=0 {flags}");
+        self.start("gateway", &flags, environment)
+    }
+
+    /// Runs a command of `zen-fabric` on the gateway's data directory.
+    pub(crate) async fn run(&self, line: &str) -> Output {
+        let data = self.data("gateway");
+        zen_fabric(&format!("{line} --data-dir {}", data.display())).await
     }
 }

@@ -1,77 +1,56 @@
 //! Tests the first steps of a new user with `zen-fabric dev`: start it, send an event, see the Observation, and
 //! find it again after a restart.
 
-use bytes::Bytes;
+use std::process::Command;
+
 use http::StatusCode;
 use kube::ResourceExt as _;
 
-use super::dev::{Dev, Sender, found};
+use super::dev::Dev;
+use crate::common::{assert_contains, found, stdout_of, web::Sender};
 
-const PUSH: &[u8] = br#"{"ref":"refs/heads/main","repository":{"full_name":"octo/hello"},"sender":{"login":"mona"},"head_commit":{"timestamp":"2026-11-23T10:00:00Z"}}"#;
+const PUSH: &str = r#"{"ref":"refs/heads/main","repository":{"full_name":"octo/hello"},"sender":{"login":"mona"},"head_commit":{"timestamp":"2026-11-23T10:00:00Z"}}"#;
 
 #[tokio::test]
 async fn a_signed_event_becomes_an_observation_and_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let mut dev = Dev::start(&data).await;
-    let (url, secret) = dev.sample().await;
-    let sender = Sender::new();
+    let (_, secret) = dev.sample().await;
 
-    let answer = sender
-        .github(&url, &secret, "push", "one", Bytes::from_static(PUSH))
-        .await
-        .unwrap();
+    let answer = dev.push("one", PUSH).await;
     assert_eq!(answer.status, StatusCode::ACCEPTED, "{answer:?}");
-    let location = answer.headers["location"].to_str().unwrap().to_owned();
+    let location = answer.header("location").unwrap();
 
-    let made = found("the Observation is there", async || {
-        dev.observed().await.pop()
-    })
-    .await;
-    let ready = sender.get(&format!("{}/readyz", dev.ready.admin)).await;
-    assert_eq!(ready.status, StatusCode::OK);
-    assert!(
-        location.ends_with(&made.name_any()),
-        "{location} names {}",
-        made.name_any()
-    );
+    let made = found("it is observed", async || dev.observed().await.pop()).await;
+    let readyz = format!("{}/readyz", dev.ready.admin);
+    assert_eq!(Sender::new().get(&readyz).await.unwrap().status, 200);
+    assert!(location.ends_with(&made.name_any()), "{location}");
     assert_eq!(made.spec.event_type, "github_push");
-    assert_eq!(
-        made.spec.resource.clone().unwrap().name.as_deref(),
-        Some("octo/hello")
-    );
+    let resource = made.spec.resource.unwrap();
+    assert_eq!(resource.name.as_deref(), Some("octo/hello"));
 
-    dev.terminate();
-    let status = dev.ended().await;
-    assert!(status.success(), "{status}: {}", dev.output());
+    dev.stop().await;
     drop(dev);
 
     let dev = Dev::start(&data).await;
     let again = dev.observed().await;
     assert_eq!(again.len(), 1);
     assert_eq!(again[0].metadata.uid, made.metadata.uid);
-    let (url, same) = dev.sample().await;
+    let (_, same) = dev.sample().await;
     assert_eq!(same, secret, "the secret survives");
 
     // The same delivery again is a replay, also after the restart: one event, one object.
-    let replay = sender
-        .github(&url, &secret, "push", "one", Bytes::from_static(PUSH))
-        .await
-        .unwrap();
+    let replay = dev.push("one", PUSH).await;
     assert_eq!(replay.status, StatusCode::ACCEPTED);
-    assert_eq!(replay.headers["idempotency-replayed"], "true");
+    assert!(replay.is_replay());
     // An App's hook and a repository's send one id with different bodies: that is another event.
-    let body = Bytes::from([PUSH, b" "].concat());
-    let other = sender.github(&url, &secret, "push", "one", body).await;
-    let other = other.unwrap();
+    let other = dev.push("one", &format!("{PUSH} ")).await;
     assert_eq!(other.status, StatusCode::ACCEPTED);
-    assert!(!other.headers.contains_key("idempotency-replayed"));
+    assert!(!other.is_replay());
     let counters = found("the status counts", async || {
-        dev.ingestor()
-            .await
-            .status
-            .and_then(|s| s.counters)
-            .filter(|c| c.observed == 2)
+        let counters = dev.ingestor().await.status?.counters;
+        counters.filter(|counters| counters.observed == 2)
     })
     .await;
     assert_eq!(counters.accepted, 2);
@@ -88,25 +67,11 @@ async fn it_prints_what_to_do_next() {
         "x-hub-signature-256",
         "kubectl --kubeconfig",
     ] {
-        assert!(
-            output.to_lowercase().contains(line),
-            "`{line}` is missing in:\n{output}"
-        );
+        assert_contains(&output.to_lowercase(), line);
     }
     // The curl line is ready to paste: run it as it is.
-    let curl = output
-        .lines()
-        .find(|line| line.trim_start().starts_with("curl"))
-        .unwrap()
-        .trim();
-    let ran = std::process::Command::new("sh")
-        .args(["-c", curl])
-        .output()
-        .unwrap();
-    let said = String::from_utf8_lossy(&ran.stdout);
-    assert!(
-        said.contains("accepted"),
-        "`{curl}` said: {said} {}",
-        String::from_utf8_lossy(&ran.stderr)
-    );
+    let mut lines = output.lines().map(str::trim);
+    let curl = lines.find(|line| line.starts_with("curl")).unwrap();
+    let answer = stdout_of(Command::new("sh").args(["-c", curl]));
+    assert_contains(&answer, "accepted");
 }

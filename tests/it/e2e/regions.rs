@@ -8,10 +8,12 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 use serde_json::json;
 use zen_fabric::api::{Ingestor, Observation, annotations::EVENT_ID};
 
-use super::dev::{Dev, Sender, found};
+use super::dev::Dev;
 use crate::{
-    command::zen_fabric,
-    common::{create, namespace},
+    command::{Output, zen_fabric},
+    common::{
+        api::ingestor_manifest, assert_contains, create, eventually, found, namespace, web::Sender,
+    },
 };
 
 const SECRET: &str = "0123456789abcdef";
@@ -24,7 +26,7 @@ async fn start(dir: &Path, region: &str) -> Dev {
 }
 
 /// Writes the regions file, which has the addresses of both regions.
-fn name(dir: &Path, addresses: [&str; 2]) {
+fn write_addresses(dir: &Path, addresses: [&str; 2]) {
     let lines = ["eu", "us"].into_iter().zip(addresses);
     let lines = lines.map(|(region, at)| {
         format!("{region}: {{ address: '{at}', ca: {region}/region/tls.crt }}\n")
@@ -38,18 +40,11 @@ async fn apply(dev: &Dev) {
     namespace(&client, "payments").await;
     let secret = json!({ "metadata": { "name": "hook" }, "stringData": { "secret": SECRET } });
     create::<Secret>(&client, "payments", secret).await;
-    let object = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-        "metadata": { "name": "github" },
-        "spec": {
-            "placement": { "regions": ["eu", "us"] },
-            "source": { "webhook": { "auth": [{ "github": { "secretRef": { "name": "hook" } } }] } },
-            "normalize": {
-                "category": { "value": "operations" }, "severity": { "value": "info" },
-                "eventType": { "value": "test" },
-            },
-        },
+    let auth = json!({ "github": { "secretRef": { "name": "hook" } } });
+    let spec = json!({
+        "placement": { "regions": ["eu", "us"] }, "source": { "webhook": { "auth": [auth] } },
     });
+    let object = ingestor_manifest("payments", "github", spec);
     create::<Ingestor>(&client, "payments", object).await;
     let ingestors = Api::namespaced(client, "payments");
     found("the Ingestor is served", async || {
@@ -61,20 +56,16 @@ async fn apply(dev: &Dev) {
 
 /// Sends an event to a region until it is accepted, since the webhook endpoint may not be ready yet.
 async fn send(to: &Dev, id: &str) {
-    let (sender, url) = (
-        Sender::new(),
-        format!("{}/hooks/payments/github", to.ready.gateway),
-    );
-    found("the event is accepted", async || {
-        let body = r#"{"n":1}"#.into();
-        let answer = sender.github(&url, SECRET, "push", id, body).await.ok()?;
-        (answer.status == 202).then_some(())
+    let url = format!("{}/hooks/payments/github", to.ready.gateway);
+    eventually("the event is accepted", async || {
+        let answer = Sender::new().push(&url, SECRET, id, r#"{"n":1}"#).await;
+        answer.is_ok_and(|answer| answer.status == 202)
     })
     .await;
 }
 
 /// Waits until the region has an Observation of the event.
-async fn seen(at: &Dev, id: &str) {
+async fn until_observed(at: &Dev, id: &str) {
     let all: Api<Observation> = Api::namespaced(at.client().await, "payments");
     let wanted = format!("github/{id}");
     found(&format!("{id} has its Observation there"), async || {
@@ -87,9 +78,9 @@ async fn seen(at: &Dev, id: &str) {
 
 /// Waits until the output of `zen-fabric region status` contains `wanted`.
 async fn status(at: &Dev, dir: &Path, wanted: &str) {
-    let args = ["region", "status", "--data-dir", dir.to_str().unwrap()];
+    let line = format!("region status --data-dir {}", dir.display());
     found(wanted, async || {
-        let (_, out, err) = zen_fabric(&args, &[], "").await;
+        let Output { out, err, .. } = zen_fabric(&line).await;
         assert_eq!(err, "", "{}", at.output());
         let out = out.split_whitespace().collect::<Vec<_>>().join(" ");
         out.contains(wanted).then_some(())
@@ -102,54 +93,36 @@ async fn events_go_to_the_next_region_while_one_is_drained_or_lost() {
     let dir = tempfile::tempdir().unwrap();
     let path = |region: &str| dir.path().join(region);
     // The file is read again once their addresses are known.
-    name(dir.path(), ["127.0.0.1:1", "127.0.0.1:1"]);
+    write_addresses(dir.path(), ["127.0.0.1:1", "127.0.0.1:1"]);
     let eu = start(dir.path(), "eu").await;
     let us = start(dir.path(), "us").await;
     let at = |dev: &Dev| dev.ready.regions.clone().unwrap();
-    name(dir.path(), [&at(&eu), &at(&us)]);
+    write_addresses(dir.path(), [&at(&eu), &at(&us)]);
     apply(&eu).await;
     apply(&us).await;
     status(&us, &path("us"), "eu yes").await;
     status(&eu, &path("eu"), "us yes").await;
     send(&us, "first").await;
-    seen(&eu, "first").await;
+    until_observed(&eu, "first").await;
 
-    let kubeconfig = eu.ready.kubeconfig.to_str().unwrap();
-    let region = async |what: &str| {
-        let args = ["region", what, "--kubeconfig", kubeconfig];
-        let (exit, out, err) = zen_fabric(&args, &[], "").await;
-        assert_eq!(exit, 0, "{out}{err}");
-        out
-    };
-    let drained = region("drain").await;
-    assert!(
-        drained.contains("no events are left of the 1 Ingestors"),
-        "{drained}"
-    );
-    assert!(
-        drained.contains("demo/github"),
-        "the sample has no other region: {drained}"
-    );
+    let drained = eu.run("region drain", "").await.ok();
+    assert_contains(&drained, "no events are left of the 1 Ingestors");
+    // The sample has no other region.
+    assert_contains(&drained, "demo/github");
     status(&us, &path("us"), "eu no: it is drained").await;
     send(&eu, "drained").await;
-    seen(&us, "drained").await;
-    region("undrain").await;
+    until_observed(&us, "drained").await;
+    eu.run("region undrain", "").await.ok();
     status(&us, &path("us"), "eu yes").await;
     send(&us, "back").await;
-    seen(&eu, "back").await;
+    until_observed(&eu, "back").await;
 
-    let other = us.ready.kubeconfig.to_str().unwrap();
-    let flags = [
-        "drill",
-        "--kind=region",
-        "--regions=eu,us",
-        "--calm=1s",
-        "--output=json",
-    ];
-    let places = ["--kubeconfig", kubeconfig, "--other-kubeconfig", other];
-    let args = [&flags[..], &places, &["--events-namespace=payments"]].concat();
-    let (exit, out, err) = zen_fabric(&args, &[], "").await;
-    assert_eq!(exit, 0, "{out}{err}");
+    let drill = format!(
+        "drill --kind=region --regions=eu,us --calm=1s --output=json \
+         --events-namespace=payments --other-kubeconfig {}",
+        us.ready.kubeconfig.display()
+    );
+    let out = eu.run(&drill, "").await.ok();
     let report: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(report["kind"], "region");
     for part in ["before", "during", "after"] {
@@ -158,6 +131,6 @@ async fn events_go_to_the_next_region_while_one_is_drained_or_lost() {
 
     eu.kill();
     send(&us, "lost").await;
-    seen(&us, "lost").await;
+    until_observed(&us, "lost").await;
     status(&us, &path("us"), "eu no: it doesn't answer").await;
 }

@@ -5,49 +5,35 @@
 
 use std::{collections::BTreeMap, path::Path, process::Command};
 
-use kube::{
-    Api, ResourceExt as _,
-    api::{ListParams, Patch, PatchParams},
-};
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use zen_fabric::api::{Ingestor, Observation, annotations::INGESTOR_UID};
 
-use super::dev::{Dev, found};
+use super::dev::Dev;
+use crate::common::{api::ApiExt as _, eventually, root, stdout_of};
 
 /// Unpacks the archived data of an earlier release into the layout of a data directory.
 fn unpack(archive: &str, into: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/data/released")
-        .join(archive);
+    let archive = root().join("tests/data/released").join(archive);
     std::fs::create_dir_all(into).unwrap();
-    let done = Command::new("tar")
-        .args(["-xzf".as_ref(), archive.as_os_str()])
-        .args(["-C".as_ref(), into.as_os_str()])
-        .status()
-        .unwrap();
-    assert!(done.success(), "{done}");
+    let mut tar = Command::new("tar");
+    stdout_of(tar.arg("-xzf").arg(archive).arg("-C").arg(into));
 }
 
 /// Returns the number of Observations for each Ingestor, with the number of accepted events in the Ingestor's
 /// status.
 async fn stored(dev: &Dev) -> BTreeMap<String, (usize, Option<i64>)> {
     let client = dev.client().await;
-    let all = ListParams::default();
-    let observations: Api<Observation> = Api::all(client.clone());
-    let observations = observations.list(&all).await.unwrap();
-    let ingestors: Api<Ingestor> = Api::all(client);
-    let ingestors = ingestors.list(&all).await.unwrap();
-    let of = |ingestor: &Ingestor| {
+    let observations: Vec<Observation> = Api::all(client.clone()).items().await;
+    let ingestors: Vec<Ingestor> = Api::all(client).items().await;
+    let counts = |ingestor: &Ingestor| {
         let (name, uid) = (ingestor.name_any(), ingestor.uid());
         let own = |one: &&Observation| one.annotations().get(INGESTOR_UID) == uid.as_ref();
         let count = observations.iter().filter(own).count();
-        let accepted = ingestor
-            .status
-            .as_ref()
-            .and_then(|status| status.counters.as_ref());
-        (name, (count, accepted.map(|counters| counters.accepted)))
+        let counters = ingestor.status.clone().and_then(|status| status.counters);
+        (name, (count, counters.map(|counters| counters.accepted)))
     };
-    ingestors.iter().map(of).collect()
+    ingestors.iter().map(counts).collect()
 }
 
 #[tokio::test]
@@ -68,20 +54,11 @@ async fn data_of_format_1_opens_whole() {
     ]
     .map(|(name, (observed, accepted))| (name.to_owned(), (observed, Some(accepted))))
     .into();
-    found("everything is there", async || {
-        (stored(&dev).await == expected).then_some(())
-    })
-    .await;
+    eventually("all is there", async || stored(&dev).await == expected).await;
 
     let ingestors: Api<Ingestor> = Api::namespaced(dev.client().await, "holdout");
     let go_on = json!({ "spec": { "output": { "observation": { "maxPerMinute": null } } } });
-    ingestors
-        .patch("waiting", &PatchParams::default(), &Patch::Merge(go_on))
-        .await
-        .unwrap();
+    ingestors.merge_patch("waiting", go_on).await;
     expected.insert("waiting".to_owned(), (50, Some(50)));
-    found("what waited is processed", async || {
-        (stored(&dev).await == expected).then_some(())
-    })
-    .await;
+    eventually("it is processed", async || stored(&dev).await == expected).await;
 }

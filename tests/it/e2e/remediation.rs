@@ -8,11 +8,14 @@ use zen_fabric::{
     testing::samples,
 };
 
-use super::dev::{Dev, Sender, found};
-use crate::{command::zen_fabric, common::create};
+use super::dev::Dev;
+use crate::{
+    command::zen_fabric_with,
+    common::{api::ApiExt as _, assert_contains, create, eventually, found},
+};
 
 async fn door(dev: &Dev) -> String {
-    let maps: Api<ConfigMap> = Api::namespaced(dev.client().await, "demo");
+    let maps = dev.api::<ConfigMap>().await;
     let data = maps.get("colors").await.unwrap().data.unwrap();
     data["door"].clone()
 }
@@ -32,39 +35,28 @@ async fn a_change_is_shown_approved_made_and_undone() {
         (status.phase == Some(Phase::Proposed)).then_some(())
     })
     .await;
-    let kubeconfig = dev.ready.kubeconfig.to_str().unwrap();
-    let approve = async |name: &str, flag: &str, input: &str| {
-        let args = ["approve", "--kubeconfig", kubeconfig, name];
-        let flag = (!flag.is_empty()).then_some(flag);
-        let args: Vec<&str> = args.into_iter().chain(flag).collect();
-        zen_fabric(&args, &[], input).await
+    let approve = async |flags: &str, input: &str| {
+        let line = format!("approve demo/paint-it-green {flags}");
+        dev.run(&line, input).await
     };
-
-    let name = "demo/paint-it-green";
-    let (code, out, _) = approve(name, "", "\n").await;
-    assert_eq!(code, 1, "{out}");
-    let patch = r#"{"data":{"door":"green"}}"#;
-    assert!(
-        out.contains("/data/door: … → …") && out.contains(patch),
-        "{out}"
-    );
-    assert!(out.contains("nothing is decided"), "{out}");
+    let undecided = approve("", "\n").await;
+    undecided.prints(1, "/data/door: … → …");
+    undecided.prints(1, r#"{"data":{"door":"green"}}"#);
+    undecided.prints(1, "nothing is decided");
     assert_eq!(door(&dev).await, "blue");
 
-    let (code, out, err) = approve(name, "", "y\n").await;
-    assert!(code == 0 && out.contains("Succeeded"), "{out}{err}");
+    approve("", "y\n").await.prints(0, "Succeeded");
     assert_eq!(door(&dev).await, "green");
-    let (code, _, err) = approve(name, "--yes", "").await;
-    assert!(code == 1 && err.contains("while it is Succeeded"), "{err}");
+    let again = approve("--yes", "").await;
+    again.complains(1, "while it is Succeeded");
 
-    let (code, out, err) = approve(name, "--undo", "yes\n").await;
-    assert!(code == 0 && out.contains("Undone"), "{out}{err}");
+    approve("--undo", "yes\n").await.prints(0, "Undone");
     assert_eq!(door(&dev).await, "blue");
 
-    let (code, _, err) = approve("paint-it-green", "", "").await;
-    assert!(code == 2 && err.contains("write NAMESPACE/NAME"), "{err}");
-    let (_, _, err) = approve("demo/other", "", "").await;
-    assert!(err.contains("\"other\" not found"), "{err}");
+    let no_namespace = dev.run("approve paint-it-green", "").await;
+    no_namespace.complains(2, "write NAMESPACE/NAME");
+    let unknown = dev.run("approve demo/other", "").await;
+    assert_contains(&unknown.err, "\"other\" not found");
 }
 
 /// An event arrives, a rule creates a remediation (a proposed change of an object), the Destination notifies
@@ -89,19 +81,11 @@ async fn an_event_changes_an_object_by_a_rule() {
         });
         create::<RemediationRule>(&client, "demo", rule).await;
     }
-    let (url, secret) = dev.sample().await;
-    let push = |id: &'static str| {
-        let (url, secret) = (url.clone(), secret.clone());
-        let body = r#"{"repository":{"full_name":"octo/hello"}}"#;
-        async move {
-            let sender = Sender::new();
-            let sent = sender.github(&url, &secret, "push", id, body.into()).await;
-            assert!(sent.unwrap().status.is_success());
-        }
-    };
+    let body = r#"{"repository":{"full_name":"octo/hello"}}"#;
+    let push = async |id: &str| assert_eq!(dev.push(id, body).await.status, 202);
     push("one").await;
     let phases = async || {
-        let all = remediations.list(&Default::default()).await.unwrap().items;
+        let all = remediations.items().await;
         let mut phases: Vec<(String, Phase)> = all
             .into_iter()
             .filter_map(|one| Some((one.spec.target.name, one.status?.phase?)))
@@ -113,21 +97,15 @@ async fn an_event_changes_an_object_by_a_rule() {
         ("colors".to_owned(), Phase::Proposed),
         ("others".to_owned(), Phase::Succeeded),
     ];
-    found("both rules have done their part", async || {
-        (phases().await == expected).then_some(())
-    })
-    .await;
+    eventually("both rules have acted", async || phases().await == expected).await;
     assert_eq!(door(&dev).await, "blue");
-    found("the sample Destination tells people", async || {
-        let output = dev.output();
-        let told = output.contains("remediation_proposed") && output.contains("zen-fabric approve");
-        told.then_some(())
-    })
-    .await;
+    // The sample Destination tells people.
+    dev.until_printed("remediation_proposed").await;
+    dev.until_printed("zen-fabric approve").await;
     // While a remediation of the target is unfinished, and soon after it, another event makes none.
     push("two").await;
     found("both rules have passed the event over", async || {
-        let all = rules.list(&Default::default()).await.unwrap().items;
+        let all = rules.items().await;
         let mut statuses = all.into_iter().map(|rule| rule.status.unwrap_or_default());
         statuses
             .all(|it| (it.made, it.passed_over) == (1, 1))
@@ -144,10 +122,9 @@ async fn a_wrong_patch_is_found_before_anybody_applies_it() {
             "apiVersion: zen.watcher.io/v1\nkind: ZenAgentRemediation\nmetadata: {{ name: a }}\nspec:\n  \
              target: {{ apiVersion: v1, kind: ConfigMap, name: b }}\n  action: {{ patch: \"{patch}\" }}\n"
         );
-        zen_fabric(&["validate", "-"], &[], &text).await
+        zen_fabric_with("validate -", &[], &text).await
     };
-    let (code, out, _) = validate("data: { a: b }").await;
-    assert_eq!((code, &*out), (0, "1 valid, 0 invalid\n"));
-    let (code, out, _) = validate("data: { a").await;
-    assert!(code == 1 && out.contains("is no YAML"), "{out}");
+    let valid = validate("data: { a: b }").await;
+    assert_eq!(valid.ok(), "1 valid, 0 invalid\n");
+    validate("data: { a").await.prints(1, "is no YAML");
 }

@@ -2,7 +2,8 @@
 
 use zen_fabric::testing::provided;
 
-use super::dev::{Dev, found};
+use super::dev::Dev;
+use crate::common::{found, stdout_of};
 
 #[tokio::test]
 #[ignore = "needs kubectl: make test-all"]
@@ -15,17 +16,12 @@ async fn the_commands_that_dev_prints_show_a_source() {
         let line = lines.find(|line| line.starts_with("kubectl") && line.contains(what));
         let words = line.unwrap().split(' ').skip(1);
         let mut command = std::process::Command::new(&kubectl);
-        let command = command.args(words).env("HOME", dir.path());
-        let done = command.output().unwrap();
-        assert!(done.status.success(), "{done:?}");
+        stdout_of(command.args(words).env("HOME", dir.path()));
     };
     run("apply -f");
     run("wait --for");
     run("create configmap");
-    let made = found("the change is observed", async || {
-        dev.observed().await.pop()
-    })
-    .await;
+    let made = found("it is observed", async || dev.observed().await.pop()).await;
     assert_eq!(made.spec.event_type, "config_changed");
     assert_eq!(made.spec.details["keys"], "color");
 }

@@ -8,38 +8,27 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::net::TcpListener;
-use tokio_rustls::TlsAcceptor;
 
-use super::dev::{Dev, Sender, found};
+use super::dev::Dev;
+use crate::common::{found, tls::tls_acceptor};
 
 /// Bytes that the test's OpenTelemetry collectors have received.
-type Got = Arc<Mutex<Vec<u8>>>;
+type Received = Arc<Mutex<Vec<u8>>>;
 
 /// Starts an OpenTelemetry collector for gRPC with TLS, and writes the CA of its certificate to the file
 /// `authority`.
-async fn collector(authority: &Path) -> (String, Got) {
-    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    fs::write(authority, made.cert.pem()).unwrap();
-    let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let mut config = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_no_client_auth()
-        .with_single_cert(vec![made.cert.der().clone()], key)
-        .unwrap();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    let acceptor = TlsAcceptor::from(Arc::new(config));
+async fn collector(authority: &Path) -> (String, Received) {
+    let (acceptor, certificate) = tls_acceptor(&["localhost"], b"h2");
+    fs::write(authority, certificate).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let got = Got::default();
-    let keep = Arc::clone(&got);
+    let received = Received::default();
+    let keep = Arc::clone(&received);
     tokio::spawn(async move {
         loop {
             let (stream, _) = listener.accept().await.unwrap();
@@ -55,15 +44,15 @@ async fn collector(authority: &Path) -> (String, Got) {
             });
         }
     });
-    (format!("https://localhost:{port}"), got)
+    (format!("https://localhost:{port}"), received)
 }
 
 async fn export(
     request: Request<Incoming>,
-    got: Got,
+    received: Received,
 ) -> Result<Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>>, Infallible> {
     let body = request.into_body().collect().await.unwrap().to_bytes();
-    got.lock().unwrap().extend_from_slice(&body);
+    received.lock().unwrap().extend_from_slice(&body);
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
     let body = Full::new(Bytes::from_static(&[0; 5]));
@@ -77,33 +66,26 @@ async fn export(
 async fn an_events_spans_reach_a_collector_behind_tls() {
     let dir = tempfile::tempdir().unwrap();
     let authority = dir.path().join("authority.pem");
-    let (endpoint, got) = collector(&authority).await;
+    let (endpoint, received) = collector(&authority).await;
     let mut dev = Dev::start_as(&dir.path().join("data"), |command| {
         command
             .args(["--otlp-endpoint", &endpoint])
             .env("SSL_CERT_FILE", &authority)
     })
     .await;
-    let (url, secret) = dev.sample().await;
-    let body = Bytes::from_static(br#"{"repository":{"full_name":"octo/hello"}}"#);
-    let answer = Sender::new()
-        .github(&url, &secret, "push", "traced", body)
-        .await
-        .unwrap();
-    assert_eq!(answer.status, StatusCode::ACCEPTED);
+    let body = r#"{"repository":{"full_name":"octo/hello"}}"#;
+    assert_eq!(dev.push("traced", body).await.status, 202);
     let ingestor = async || dev.ingestor().await.status?.counters;
     found("the Observation is made", async || {
         ingestor().await.filter(|counters| counters.observed == 1)
     })
     .await;
     // What is still queued is sent before the process ends.
-    dev.terminate();
-    let status = dev.ended().await;
-    assert!(status.success(), "{status}: {}", dev.output());
-    let got = got.lock().unwrap();
+    dev.stop().await;
+    let received = received.lock().unwrap();
     for name in ["request", "append", "decide", "write"] {
         let field = [&[0x2a, name.len() as u8], name.as_bytes()].concat();
-        let told = got.windows(field.len()).any(|window| window == field);
-        assert!(told, "no span `{name}`");
+        let is_there = received.windows(field.len()).any(|window| window == field);
+        assert!(is_there, "no span `{name}`");
     }
 }

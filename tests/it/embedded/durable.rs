@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, path::Path};
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
-    Api, Client, Config, ResourceExt,
-    api::{ListParams, PostParams, WatchEvent, WatchParams},
-    config::{KubeConfigOptions, Kubeconfig},
+    Api, Client, ResourceExt,
+    api::{PostParams, WatchEvent, WatchParams},
+    config::Kubeconfig,
 };
 use serde_json::json;
 use tempfile::tempdir;
@@ -16,7 +16,8 @@ use zen_fabric::{
     ops::{tasks::Tasks, time::SystemClock},
 };
 
-use super::{PATIENCE, status_of};
+use super::{config_map, status_of};
+use crate::common::{PATIENCE, api::ApiExt as _};
 
 struct Running {
     handle: Handle,
@@ -44,20 +45,15 @@ fn options(data_dir: &Path) -> Options {
 }
 
 async fn connect(kubeconfig: &str) -> Client {
-    let kubeconfig = Kubeconfig::from_yaml(kubeconfig).unwrap();
-    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
-        .await
-        .unwrap();
-    Client::try_from(config).unwrap()
-}
-
-fn map(name: &str) -> ConfigMap {
-    serde_json::from_value(json!({"metadata": {"name": name}, "data": {"k": "v"}})).unwrap()
+    Client::try_from(Kubeconfig::from_yaml(kubeconfig).unwrap()).unwrap()
 }
 
 async fn names(api: &Api<ConfigMap>) -> Vec<String> {
-    let list = api.list(&ListParams::default()).await.unwrap();
-    list.items.iter().map(ResourceExt::name_any).collect()
+    api.items()
+        .await
+        .iter()
+        .map(ResourceExt::name_any)
+        .collect()
 }
 
 #[tokio::test]
@@ -67,7 +63,10 @@ async fn objects_versions_certificate_and_token_outlive_a_restart() {
     let kubeconfig = running.handle.kubeconfig().unwrap();
     let address = running.handle.address().unwrap();
     let api: Api<ConfigMap> = Api::default_namespaced(connect(&kubeconfig).await);
-    let first = api.create(&PostParams::default(), &map("a")).await.unwrap();
+    let first = api
+        .create(&PostParams::default(), &config_map("a"))
+        .await
+        .unwrap();
     let version = first.resource_version().unwrap();
     running.stop().await;
 
@@ -79,16 +78,19 @@ async fn objects_versions_certificate_and_token_outlive_a_restart() {
     );
     let api: Api<ConfigMap> = Api::default_namespaced(connect(&kubeconfig).await);
     assert_eq!(names(&api).await, ["a"]);
-    let second = api.create(&PostParams::default(), &map("b")).await.unwrap();
+    let second = api
+        .create(&PostParams::default(), &config_map("b"))
+        .await
+        .unwrap();
     let number = |text: &str| text.parse::<u64>().unwrap();
     assert!(number(&second.resource_version().unwrap()) > number(&version));
 
     let late = WatchParams::default().timeout(200);
     let from = (number(&version) - 1).to_string();
     let mut watch = Box::pin(api.watch(&late, &from).await.unwrap());
-    let told = watch.next().await.unwrap().unwrap();
-    let WatchEvent::Error(status) = told else {
-        panic!("{told:?}");
+    let event = watch.next().await.unwrap().unwrap();
+    let WatchEvent::Error(status) = event else {
+        panic!("{event:?}");
     };
     assert_eq!((status.code, status.reason.as_str()), (410, "Expired"));
     running.stop().await;
@@ -99,20 +101,10 @@ async fn many_writers_at_once_lose_nothing_through_a_restart() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
-    let made: BTreeSet<String> = futures::stream::iter(0..400)
-        .map(|number| {
-            let api = api.clone();
-            async move {
-                let name = format!("m{number}");
-                api.create(&PostParams::default(), &map(&name))
-                    .await
-                    .unwrap();
-                name
-            }
-        })
-        .buffer_unordered(64)
-        .collect()
-        .await;
+    let made: BTreeSet<String> = (0..400).map(|number| format!("m{number}")).collect();
+    let create = async |name: &String| drop(api.create_from(json!(config_map(name))).await);
+    let writers = futures::stream::iter(&made);
+    writers.for_each_concurrent(64, create).await;
     running.stop().await;
     let running = Running::start(folder.path()).await;
     let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
@@ -128,7 +120,7 @@ async fn a_stopped_server_says_so_and_keeps_nobody_waiting() {
     let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
     running.stop().await;
     for _ in 0..2 {
-        let (post, object) = (PostParams::default(), map("a"));
+        let (post, object) = (PostParams::default(), config_map("a"));
         let refused = tokio::time::timeout(PATIENCE, api.create(&post, &object)).await;
         assert_eq!(status_of(refused.unwrap()).code, 500);
     }
@@ -174,7 +166,9 @@ async fn a_watch_ends_with_the_server_and_a_stop_waits_for_nobody() {
     let client = connect(&running.handle.kubeconfig().unwrap()).await;
     let api: Api<ConfigMap> = Api::default_namespaced(client);
     let mut watch = Box::pin(api.watch(&WatchParams::default(), "0").await.unwrap());
-    api.create(&PostParams::default(), &map("a")).await.unwrap();
+    api.create(&PostParams::default(), &config_map("a"))
+        .await
+        .unwrap();
     let added = tokio::time::timeout(PATIENCE, watch.next()).await.unwrap();
     assert!(matches!(added, Some(Ok(WatchEvent::Added(_)))));
     running.stop().await;

@@ -16,7 +16,7 @@ use kube::{
 };
 use serde_json::json;
 use zen_fabric::{
-    embedded::{LogMistake, LogSettings, Server},
+    embedded::{Error, Handle, LogMistake, LogSettings, Server},
     ops::{tasks::Tasks, time::SystemClock},
     testing::{
         disk::{Faults, SimDisk},
@@ -32,11 +32,11 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 /// For each ConfigMap of the test, by name: the highest number in its data that the API has shown to a client, in
 /// the answer to a write or a read. Clients only increase these numbers, so after a power cut the ConfigMap must
 /// have this number or a higher one.
-type Seen = Arc<Mutex<BTreeMap<String, u64>>>;
+type Shown = Arc<Mutex<BTreeMap<String, u64>>>;
 
-fn see(seen: &Seen, object: &ConfigMap) {
-    let mut seen = seen.lock().unwrap();
-    let at = seen.entry(object.name_any()).or_default();
+fn note_shown(shown: &Shown, object: &ConfigMap) {
+    let mut shown = shown.lock().unwrap();
+    let at = shown.entry(object.name_any()).or_default();
     *at = (*at).max(number(object));
 }
 
@@ -44,12 +44,17 @@ fn number(object: &ConfigMap) -> u64 {
     object.data.as_ref().unwrap()["n"].parse().unwrap()
 }
 
+fn start(disk: &SimDisk, settings: LogSettings, tasks: &Tasks) -> Result<Handle, Error> {
+    let disk = Arc::new(disk.clone());
+    Server::on_disk(disk, settings, Arc::new(SystemClock), tasks)
+}
+
 fn api(client: &Client) -> Api<ConfigMap> {
     Api::default_namespaced(client.clone())
 }
 
 /// Writes increasing numbers to the object `name` until the simulated disk fails.
-async fn write(client: Client, name: &'static str, seen: Seen) {
+async fn write(client: Client, name: &'static str, shown: Shown) {
     let api = api(&client);
     let Ok(there) = api.get_opt(name).await else {
         return;
@@ -67,16 +72,16 @@ async fn write(client: Client, name: &'static str, seen: Seen) {
         };
         let Ok(written) = written else { return };
         there = true;
-        see(&seen, &written);
+        note_shown(&shown, &written);
     }
 }
 
-async fn read(client: Client, seen: Seen) {
+async fn read(client: Client, shown: Shown) {
     let api = api(&client);
     while let Ok(list) = api.list(&ListParams::default()).await {
         for object in list.items.iter().filter(|one| one.data.is_some()) {
             if object.data.as_ref().unwrap().contains_key("n") {
-                see(&seen, object);
+                note_shown(&shown, object);
             }
         }
         tokio::task::yield_now().await;
@@ -93,7 +98,7 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
         compact_from: 3_000,
         mistake,
     };
-    let seen = Seen::default();
+    let shown = Shown::default();
     for _ in 0..4 {
         disk.set_faults(Faults {
             crash_after: Some(choices.below(90)),
@@ -104,17 +109,12 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
             ..Faults::default()
         });
         let tasks = Tasks::new();
-        let started = Server::on_disk(
-            Arc::new(disk.clone()),
-            settings,
-            Arc::new(SystemClock),
-            &tasks,
-        );
+        let started = start(&disk, settings, &tasks);
         if let Ok(server) = started {
             let client = server.client();
-            let writes = NAMES.map(|name| write(client.clone(), name, seen.clone()));
+            let writes = NAMES.map(|name| write(client.clone(), name, shown.clone()));
             let all = futures::future::join_all(writes);
-            tokio::join!(all, read(client.clone(), seen.clone()));
+            tokio::join!(all, read(client.clone(), shown.clone()));
         }
         tasks.stop(Duration::from_secs(30)).await.unwrap();
         disk.set_faults(Faults::default());
@@ -125,16 +125,10 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
     }
     disk.crash();
     let tasks = Tasks::new();
-    let server = Server::on_disk(
-        Arc::new(disk.clone()),
-        settings,
-        Arc::new(SystemClock),
-        &tasks,
-    )
-    .expect("the log opens");
+    let server = start(&disk, settings, &tasks).expect("the log opens");
     let api = api(&server.client());
-    let seen = seen.lock().unwrap().clone();
-    for (name, n) in seen {
+    let shown = shown.lock().unwrap().clone();
+    for (name, n) in shown {
         let object = api.get_opt(&name).await.unwrap();
         let there = object.as_ref().map_or(0, number);
         assert!(there >= n, "{name} was shown with {n}, and is {there}");
@@ -170,8 +164,8 @@ async fn without_room_to_compact_writes_go_on_and_without_any_the_failure_is_tol
         compact_from: 6_000,
         mistake: None,
     };
-    let (clock, tasks) = (Arc::new(SystemClock), Tasks::new());
-    let server = Server::on_disk(Arc::new(disk.clone()), settings, clock.clone(), &tasks).unwrap();
+    let tasks = Tasks::new();
+    let server = start(&disk, settings, &tasks).unwrap();
     let api = api(&server.client());
     let files = || disk.files().into_iter().map(|(name, _)| name);
     let size = || {
@@ -209,7 +203,7 @@ async fn without_room_to_compact_writes_go_on_and_without_any_the_failure_is_tol
     disk.set_faults(Faults::default());
     disk.crash();
     let tasks = Tasks::new();
-    let server = Server::on_disk(Arc::new(disk.clone()), settings, clock, &tasks).unwrap();
+    let server = start(&disk, settings, &tasks).unwrap();
     let api = self::api(&server.client());
     assert!(number(&api.get("a").await.unwrap()) >= 79);
     tasks.stop(Duration::from_secs(30)).await.unwrap();

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use proptest::{prelude::*, test_runner::TestCaseResult};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 use zen_fabric::{
     api::annotations,
     embedded::faults::{Fault, Verb},
@@ -12,7 +13,11 @@ use zen_fabric::{
     journal::{IngestorUid, Journal as _, Millis, Tally},
 };
 
-use super::rig::{Rig, observations, uid};
+use super::rig::{Rig, event, observations};
+use crate::common::{
+    api::{ApiExt as _, uid_of},
+    journal::accepted,
+};
 
 const NAME: &str = "github";
 
@@ -133,7 +138,7 @@ async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
     let mut run = Run {
         rig,
         engines,
-        uid: uid(&ingestor),
+        uid: uid_of(&ingestor),
         at: Millis(1_767_225_600_000),
         deleted: false,
         over: None,
@@ -163,20 +168,19 @@ impl Run {
     async fn accept(&mut self, input: &Input) {
         let specs = specs();
         let ingestor = self.rig.edit(NAME, &specs[input.spec]).await;
-        let digest = self.rig.accept_under(&ingestor, &self.uid).await;
+        let digest = self.rig.put_spec(&ingestor).await;
         let id = format!("e{}", input.event_id);
         // Disturbances stretch the simulated time. When an event was accepted is part of the
         // outcome, so it doesn't follow that clock.
         self.at.0 += 250;
-        self.rig
-            .append_at(self.at, &self.uid, digest, &id, &body(input))
-            .await;
+        let event = event(self.at, &self.uid, digest, &id, &body(input));
+        accepted(self.rig.journal.append(event).await);
     }
 
     async fn disturb(&mut self, what: &Disturbance) {
         match what {
             Disturbance::Wait(millis) => {
-                tokio::time::sleep(Duration::from_millis(u64::from(*millis))).await;
+                sleep(Duration::from_millis(u64::from(*millis))).await;
             }
             Disturbance::Crash => {
                 self.stop_engines();
@@ -195,8 +199,7 @@ impl Run {
             Disturbance::SecondOwner => self.engines.push(self.rig.engine().await),
             Disturbance::Delete if self.deleted => {}
             Disturbance::Delete => {
-                let ingestors = self.rig.ingestors();
-                ingestors.delete(NAME, &Default::default()).await.unwrap();
+                self.rig.ingestors().delete_named(NAME).await;
                 // The gateway does this, too. Records keep the specs that they name.
                 self.rig.journal.forget(&self.uid).await.unwrap();
                 self.deleted = true;
@@ -223,7 +226,8 @@ impl Run {
             self.engines.push(self.rig.engine().await);
         }
         let tally = self.rig.finished(&self.uid).await;
-        let tally = self.over.unwrap_or(tally);
+        let mut tally = self.over.unwrap_or(tally);
+        tally.last_accepted_at = None;
         let mut objects = BTreeMap::new();
         for object in self.rig.observations().await {
             let made_by =
@@ -243,13 +247,7 @@ impl Run {
             assert!(self.rig.journal.spec_in_force(&self.uid).is_none());
         }
         self.rig.close().await;
-        (
-            objects,
-            Tally {
-                last_accepted_at: None,
-                ..tally
-            },
-        )
+        (objects, tally)
     }
 }
 

@@ -4,30 +4,25 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::join_all};
-use k8s_openapi::api::events::v1::Event as Told;
+use k8s_openapi::api::events::v1::Event;
 use kube::{
-    Api, ResourceExt as _,
-    api::{ListParams, Patch, PatchParams, WatchEvent, WatchParams},
+    ResourceExt as _,
+    api::{WatchEvent, WatchParams},
 };
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use zen_fabric::{
-    api::{IngestorStatus, Owner, SpecDigest, annotations},
+    api::{Ingestor, IngestorStatus, Owner, SpecDigest, annotations},
     embedded::faults::{Fault, On, Verb},
     engine::start::Notice,
-    journal::{Bucket, Epoch, IngestorUid, Journal as _, Tally},
+    journal::{Bucket, Epoch, IngestorUid, Journal as _},
 };
 
 use super::{
     replica::Replica,
-    rig::{Rig, local, uid},
+    rig::{Rig, local},
 };
-
-/// Asserts that the journal's counters include each accepted event exactly once, as processed or as waiting.
-fn adds_up(tally: &Tally) {
-    let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-    assert_eq!(tally.requests, ends + tally.backlog, "{tally:?}");
-}
+use crate::common::{api::ApiExt as _, journal::assert_tally_adds_up};
 
 fn replica(rig: &mut Rig, name: &str) -> Replica {
     let replica = Replica::new(rig, name);
@@ -35,21 +30,20 @@ fn replica(rig: &mut Rig, name: &str) -> Replica {
     replica
 }
 
-/// An Ingestor whose bucket the test moves between several replicas.
-struct One {
+/// An Ingestor whose bucket the test moves between several replicas, with the number of its events.
+struct Traffic {
     uid: IngestorUid,
     bucket: Bucket,
     spec: SpecDigest,
     accepted: u64,
 }
 
-impl One {
+impl Traffic {
     async fn new(rig: &Rig, name: &str, spec: Value) -> Self {
-        let ingestor = rig.ingestor(name, spec).await;
-        let uid = uid(&ingestor);
+        let (uid, spec) = rig.accepting(name, spec).await;
         Self {
             bucket: Bucket::of(&uid),
-            spec: rig.accept_under(&ingestor, &uid).await,
+            spec,
             uid,
             accepted: 0,
         }
@@ -77,7 +71,7 @@ async fn buckets_that_go_to_and_fro_under_load_lose_and_double_nothing() {
             1 => json!({ "strategy": "fingerprint", "fields": ["eventType"], "window": "24h" }),
             _ => json!({ "strategy": "aggregate", "fields": ["eventType"], "window": "24h" }),
         };
-        ones.push(One::new(&rig, &format!("i{n}"), json!({ "dedup": dedup })).await);
+        ones.push(Traffic::new(&rig, &format!("i{n}"), json!({ "dedup": dedup })).await);
     }
     let mut pair = [replica(&mut rig, "a#1"), replica(&mut rig, "b#1")];
     let mut owner = BTreeMap::new();
@@ -117,18 +111,14 @@ async fn buckets_that_go_to_and_fro_under_load_lose_and_double_nothing() {
         }
         owner.insert(bucket, (1 - from, epoch));
         for one in &ones {
-            adds_up(&rig.journal.tally(&one.uid));
+            assert_tally_adds_up(&rig.journal.tally(&one.uid));
         }
     }
     let mut made = BTreeMap::new();
     for one in &ones {
         let tally = rig.finished(&one.uid).await;
-        adds_up(&tally);
-        assert_eq!(
-            (tally.requests, tally.dead_lettered),
-            (one.accepted, 0),
-            "{tally:?}"
-        );
+        assert_tally_adds_up(&tally);
+        assert_eq!((tally.requests, tally.dead_lettered), (one.accepted, 0));
         made.insert(one.uid.0.to_string(), (tally, 0_u64, 0_u64));
     }
     for object in rig.observations().await {
@@ -171,17 +161,14 @@ async fn until_owned_by(rig: &Rig, name: &str, holder: &str, epoch: i64) {
         pod_uid: "the-pods-uid".to_owned(),
         epoch,
     };
-    rig.until("the status has its owner", || async {
-        let status = rig.status(name).await;
-        status.and_then(|status| status.owner) == Some(expected.clone())
-    })
-    .await;
+    let is_owned = |status: &IngestorStatus| status.owner.as_ref() == Some(&expected);
+    rig.until_status(name, is_owned).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_status_is_written_by_its_owner_alone_and_never_without_owner() {
     let mut rig = Rig::new().await;
-    let mut one = One::new(&rig, "one", json!({})).await;
+    let mut one = Traffic::new(&rig, "one", json!({})).await;
     let _idle = replica(&mut rig, "b#1");
     sleep(Duration::from_mins(1)).await;
     assert_eq!(rig.status("one").await, None, "nobody owns it");
@@ -196,10 +183,7 @@ async fn a_status_is_written_by_its_owner_alone_and_never_without_owner() {
         }
     };
     let (seen, ()) = futures::future::join(watching, working).await;
-    let written: Vec<_> = seen
-        .iter()
-        .filter_map(|(_, status)| status.as_ref())
-        .collect();
+    let written: Vec<_> = seen.into_iter().filter_map(|(_, status)| status).collect();
     assert!(written.len() >= 4, "{written:?}");
     for status in written {
         let owner = status.owner.as_ref().unwrap();
@@ -209,11 +193,8 @@ async fn a_status_is_written_by_its_owner_alone_and_never_without_owner() {
 }
 
 async fn versions(rig: &Rig) -> BTreeMap<String, Option<String>> {
-    let all = rig.ingestors().list(&ListParams::default()).await.unwrap();
-    let versions = all.items.iter();
-    versions
-        .map(|one| (one.name_any(), one.resource_version()))
-        .collect()
+    let version = |one: &Ingestor| (one.name_any(), one.resource_version());
+    rig.ingestors().items().await.iter().map(version).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,7 +202,7 @@ async fn taking_over_writes_nothing_by_itself() {
     let mut rig = Rig::new().await;
     let mut ones = Vec::new();
     for n in 0..40 {
-        let mut one = One::new(&rig, &format!("i{n}"), json!({})).await;
+        let mut one = Traffic::new(&rig, &format!("i{n}"), json!({})).await;
         one.append(&rig, 3).await;
         ones.push(one);
     }
@@ -236,7 +217,7 @@ async fn taking_over_writes_nothing_by_itself() {
     }
     sleep(Duration::from_mins(2)).await;
     assert_eq!(versions(&rig).await, before);
-    assert_eq!(second.told().await, []);
+    assert_eq!(second.notices().await, []);
     ones[7].append(&rig, 1).await;
     until_owned_by(&rig, "i7", "b#1", 2).await;
     let counters = rig.status("i7").await.unwrap().counters.unwrap();
@@ -251,18 +232,14 @@ async fn taking_over_writes_nothing_by_itself() {
 /// mistake.
 async fn claim_status(rig: &Rig, name: &str, holder: &str, epoch: i64) {
     let owner = json!({ "holder": holder, "podUID": "p", "epoch": epoch });
-    let patch = Patch::Merge(json!({ "status": { "owner": owner } }));
-    let params = PatchParams::default();
-    rig.ingestors()
-        .patch_status(name, &params, &patch)
-        .await
-        .unwrap();
+    let status = json!({ "owner": owner });
+    rig.ingestors().merge_status(name, status).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_owner_whose_status_is_anothers_tells_it_once_and_leaves_it_alone() {
     let mut rig = Rig::new().await;
-    let mut one = One::new(&rig, "one", json!({})).await;
+    let mut one = Traffic::new(&rig, "one", json!({})).await;
     let mut owner = replica(&mut rig, "a#1");
     owner.own_all(5);
     one.append(&rig, 1).await;
@@ -275,7 +252,7 @@ async fn an_owner_whose_status_is_anothers_tells_it_once_and_leaves_it_alone() {
     sleep(Duration::from_mins(2)).await;
     let now = rig.ingestors().get("one").await.unwrap();
     assert_eq!(now.resource_version(), version);
-    assert_eq!(owner.told().await, [], "once");
+    assert_eq!(owner.notices().await, [], "once");
     // The bucket is issued again, under a higher epoch.
     owner.engine.own(&[(one.bucket, Epoch(10))]);
     until_owned_by(&rig, "one", "a#1", 10).await;
@@ -286,7 +263,7 @@ async fn an_owner_whose_status_is_anothers_tells_it_once_and_leaves_it_alone() {
 async fn a_stale_owner_whose_watch_is_blind_finds_out_by_its_refusal() {
     for refusal in [Fault::Conflict, Fault::Forbidden, Fault::Invalid] {
         let mut rig = Rig::new().await;
-        let mut one = One::new(&rig, "one", json!({})).await;
+        let mut one = Traffic::new(&rig, "one", json!({})).await;
         // The engine lists the Ingestors once, and its watch never works.
         let watch = On::verb(Verb::Watch).resource("ingestors");
         rig.fail(watch, Fault::InternalError);
@@ -303,16 +280,13 @@ async fn a_stale_owner_whose_watch_is_blind_finds_out_by_its_refusal() {
         owner.own_all(5);
         one.append(&rig, 1).await;
         let fence = owner.fence().await;
-        assert_eq!(
-            fence,
-            (one.bucket, Epoch(9), "other#3".to_owned()),
-            "{refusal:?}"
-        );
+        let expected = (one.bucket, Epoch(9), "other#3".to_owned());
+        assert_eq!(fence, expected, "{refusal:?}");
         sleep(Duration::from_mins(5)).await;
         let status = rig.status("one").await.unwrap();
         assert_eq!(status.owner.unwrap().holder, "other#3");
         assert_eq!(status.counters, None);
-        assert_eq!(owner.told().await, Vec::<Notice>::new(), "once");
+        assert_eq!(owner.notices().await, Vec::<Notice>::new(), "once");
         rig.close().await;
     }
 }
@@ -320,10 +294,10 @@ async fn a_stale_owner_whose_watch_is_blind_finds_out_by_its_refusal() {
 #[tokio::test(start_paused = true)]
 async fn a_status_whose_epoch_nobody_can_pass_is_told_beside_the_object() {
     let mut rig = Rig::new().await;
-    let mut one = One::new(&rig, "one", json!({})).await;
-    One::new(&rig, "other", json!({})).await;
+    let mut one = Traffic::new(&rig, "one", json!({})).await;
+    Traffic::new(&rig, "other", json!({})).await;
     // Somebody has edited the epoch alone.
-    One::new(&rig, "edited", json!({})).await;
+    Traffic::new(&rig, "edited", json!({})).await;
     claim_status(&rig, "one", "other#3", (1 << 52) - 1).await;
     claim_status(&rig, "other", "other#3", 4).await;
     claim_status(&rig, "edited", "a#1", (1 << 52) - 1).await;
@@ -332,10 +306,9 @@ async fn a_status_whose_epoch_nobody_can_pass_is_told_beside_the_object() {
     one.append(&rig, 3).await;
     assert_eq!(rig.finished(&one.uid).await.observed, 3, "its events go on");
     sleep(Duration::from_mins(10)).await;
-    let all: Api<Told> = Api::namespaced(rig.client.clone(), "team");
-    let told = async || {
-        let told = all.list(&ListParams::default()).await.unwrap().items;
-        let brief = told.into_iter().map(|event| {
+    let events = async || {
+        let events = rig.api::<Event>().items().await;
+        let brief = events.into_iter().map(|event| {
             let about = event.regarding.unwrap_or_default();
             (event.reason.unwrap(), about.name.unwrap(), about.uid)
         });
@@ -343,7 +316,7 @@ async fn a_status_whose_epoch_nobody_can_pass_is_told_beside_the_object() {
         brief.sort();
         brief
     };
-    let first = told().await;
+    let first = events().await;
     let names = first.iter().map(|(reason, name, _)| (&**reason, &**name));
     assert_eq!(
         names.collect::<Vec<_>>(),
@@ -352,10 +325,7 @@ async fn a_status_whose_epoch_nobody_can_pass_is_told_beside_the_object() {
     );
     assert_eq!(first[1].2.as_deref(), Some(&*one.uid.0));
     sleep(Duration::from_hours(1)).await;
-    assert_eq!(
-        told().await.len(),
-        4,
-        "again, before the API server forgets it"
-    );
+    let count = events().await.len();
+    assert_eq!(count, 4, "again, before the API server forgets it");
     rig.close().await;
 }

@@ -8,7 +8,7 @@ use zen_fabric::journal::{
 };
 
 use super::rig::local;
-use crate::interceptor::{Call, Way, behind};
+use crate::interceptor::{Call, Interceptor, intercept};
 
 /// Wraps a journal, and calls a function before each read of events. The function gets the Ingestor, and the
 /// position in the journal after which the read begins.
@@ -24,7 +24,7 @@ pub(super) fn tapped(
     journal: &Arc<Wal>,
     on_fetch: impl Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static,
 ) -> Arc<dyn Source> {
-    behind(local(Arc::clone(journal) as _), Tap(on_fetch))
+    intercept(local(Arc::clone(journal) as _), Tap(on_fetch))
 }
 
 /// Returns a journal that delays the result of each read of events. It calls `until` after the read, and waits for
@@ -33,7 +33,7 @@ pub(super) fn delayed(
     journal: &Arc<Wal>,
     until: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
 ) -> Arc<dyn Source> {
-    behind(local(Arc::clone(journal) as _), Delay(until))
+    intercept(local(Arc::clone(journal) as _), Delay(until))
 }
 
 impl<F> fmt::Debug for Tap<F> {
@@ -48,7 +48,7 @@ impl<F> fmt::Debug for Delay<F> {
     }
 }
 
-impl<F: Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static> Way for Tap<F> {
+impl<F: Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static> Interceptor for Tap<F> {
     fn pass(&self, call: Call<'_>) -> BoxFuture<'_, Result<(), SubscriptionError>> {
         if let Call::Fetch(ingestor, after) = call {
             (self.0)(ingestor, after);
@@ -57,7 +57,7 @@ impl<F: Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static> Way for Tap<
     }
 }
 
-impl<F: Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static> Way for Delay<F> {
+impl<F: Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static> Interceptor for Delay<F> {
     fn fetched(&self, _holder: &Holder, _fetched: &Fetched) -> BoxFuture<'_, ()> {
         (self.0)()
     }

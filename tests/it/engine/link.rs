@@ -10,13 +10,16 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
-use tokio::sync::watch;
+use tokio::{sync::watch, time::sleep};
 use zen_fabric::journal::{Source, SubscriptionError};
 
-use crate::interceptor::{Call, Way, behind};
+use crate::interceptor::{Call, Interceptor, intercept};
 
 /// Name of the gateway's Pod to which the simulated connection leads.
 pub(super) const GATEWAY: &str = "gateway-1";
+
+/// State of a connection that works without delay.
+pub(super) const UP: State = State::Up(Duration::ZERO);
 
 /// State of the simulated connection between a core and a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +34,7 @@ pub(super) enum State {
 
 /// Number of calls that have reached the gateway over the simulated connection, by kind.
 #[derive(Debug, Default)]
-pub(super) struct Passed {
+pub(super) struct CallCounts {
     pub(super) opens: AtomicUsize,
     pub(super) claims: AtomicUsize,
     pub(super) commits: AtomicUsize,
@@ -42,7 +45,7 @@ pub(super) struct Passed {
 pub(super) struct Link {
     source: Arc<dyn Source>,
     state: watch::Sender<State>,
-    passed: Arc<Passed>,
+    calls: Arc<CallCounts>,
     /// Whether the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
     is_old: bool,
 }
@@ -51,8 +54,8 @@ impl Link {
     pub(super) fn to(source: Arc<dyn Source>) -> Self {
         Self {
             source,
-            state: watch::Sender::new(State::Up(Duration::ZERO)),
-            passed: Arc::default(),
+            state: watch::Sender::new(UP),
+            calls: Arc::default(),
             is_old: false,
         }
     }
@@ -65,15 +68,15 @@ impl Link {
 
     /// Returns the gateway's journal as a core reaches it over this simulated connection.
     pub(super) fn source(&self) -> Arc<dyn Source> {
-        behind(Arc::clone(&self.source), self.clone())
+        intercept(Arc::clone(&self.source), self.clone())
     }
 
     pub(super) fn set(&self, state: State) {
         self.state.send_replace(state);
     }
 
-    pub(super) fn passed(&self) -> &Passed {
-        &self.passed
+    pub(super) fn calls(&self) -> &CallCounts {
+        &self.calls
     }
 
     async fn cross(&self) -> Result<(), SubscriptionError> {
@@ -83,7 +86,7 @@ impl Link {
             match now {
                 State::Up(Duration::ZERO) => return Ok(()),
                 State::Up(delay) => {
-                    tokio::time::sleep(delay).await;
+                    sleep(delay).await;
                     return Ok(());
                 }
                 State::Broken => {
@@ -95,13 +98,13 @@ impl Link {
     }
 }
 
-impl Way for Link {
+impl Interceptor for Link {
     fn pass(&self, call: Call<'_>) -> BoxFuture<'_, Result<(), SubscriptionError>> {
         let counter = match call {
-            Call::Open => Some(&self.passed.opens),
-            Call::Claim => Some(&self.passed.claims),
-            Call::Commit => Some(&self.passed.commits),
-            Call::Spec => Some(&self.passed.specs),
+            Call::Open => Some(&self.calls.opens),
+            Call::Claim => Some(&self.calls.claims),
+            Call::Commit => Some(&self.calls.commits),
+            Call::Spec => Some(&self.calls.specs),
             Call::Append | Call::Ready | Call::Fetch(..) | Call::Oldest => None,
         };
         async move {

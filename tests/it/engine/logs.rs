@@ -3,36 +3,34 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::{api::Ingestor, ops::time::Clock as _};
 
-use super::{
-    pods::Pods,
-    rig::{Rig, uid},
-};
+use super::{pods::Pods, rig::Rig};
+use crate::common::api::uid_of;
 
 async fn follower(rig: &Rig) -> Ingestor {
-    rig.ingestor(
-        "lines",
-        json!({
-            "source": { "webhook": null, "logs": { "podSelector": "app=web" } },
-            "normalize": {
-                "eventType": { "value": "line", "expression": null },
-                "resource": { "name": { "expression": "headers.pod" } },
-                "details": { "line": { "expression": "body" } },
-            },
-        }),
-    )
-    .await
+    let spec = json!({
+        "source": { "webhook": null, "logs": { "podSelector": "app=web" } },
+        "normalize": {
+            "eventType": { "value": "line", "expression": null },
+            "resource": { "name": { "expression": "headers.pod" } },
+            "details": { "line": { "expression": "body" } },
+        },
+    });
+    rig.ingestor("lines", spec).await
 }
 
-async fn until(rig: &Rig, kind: &str, reason: &str, says: &str) {
-    rig.until(says, || async {
-        let status = rig.status("lines").await.unwrap_or_default();
-        let mut conditions = status.conditions.iter();
-        conditions
-            .any(|one| one.type_ == kind && one.reason == reason && one.message.contains(says))
-    })
-    .await;
+/// Returns a rig whose API server shows Pods, of which the Pod `a` runs.
+async fn with_pod() -> (Rig, Pods) {
+    let (mut rig, pods) = (Rig::new().await, Pods::default());
+    rig.client = pods.client(rig.client.clone());
+    pods.start("a");
+    (rig, pods)
+}
+
+async fn until_ready(rig: &Rig, reason: &str, text: &str) {
+    rig.until_condition("lines", "Ready", reason, text).await;
 }
 
 async fn until_observed(rig: &Rig, written: &BTreeSet<String>) {
@@ -50,23 +48,14 @@ async fn until_observed(rig: &Rig, written: &BTreeSet<String>) {
 
 #[tokio::test(start_paused = true)]
 async fn each_line_is_told_once_whoever_starts_again() {
-    let mut rig = Rig::new().await;
-    let pods = Pods::default();
-    rig.client = pods.client(rig.client.clone());
-    pods.start("a");
+    let (mut rig, pods) = with_pod().await;
     pods.log("a", rig.clock.now(), "from before");
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    sleep(Duration::from_secs(5)).await;
     let ingestor = follower(&rig).await;
-    let uid = uid(&ingestor);
+    let uid = uid_of(&ingestor);
     let mut engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid).await;
-    until(
-        &rig,
-        "Ready",
-        "AsExpected",
-        "the logs of pods in namespace team",
-    )
-    .await;
+    rig.put_spec(&ingestor).await;
+    until_ready(&rig, "AsExpected", "the logs of pods in namespace team").await;
     let mut written = BTreeSet::new();
     pods.start("b");
     for round in 0..9 {
@@ -76,12 +65,12 @@ async fn each_line_is_told_once_whoever_starts_again() {
                 pods.log(pod, rig.clock.now(), &text);
                 written.insert(text);
             }
-            tokio::time::sleep(Duration::from_millis(70)).await;
+            sleep(Duration::from_millis(70)).await;
         }
         match round % 3 {
             0 => {
                 pods.end("b");
-                tokio::time::sleep(Duration::from_secs(2)).await;
+                sleep(Duration::from_secs(2)).await;
                 pods.start("b");
             }
             1 => {
@@ -102,66 +91,49 @@ async fn each_line_is_told_once_whoever_starts_again() {
 
 #[tokio::test(start_paused = true)]
 async fn lines_that_were_rotated_away_unread_are_told() {
-    let mut rig = Rig::new().await;
-    let pods = Pods::default();
-    rig.client = pods.client(rig.client.clone());
-    pods.start("a");
+    let (mut rig, pods) = with_pod().await;
     let ingestor = follower(&rig).await;
     let engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid(&ingestor)).await;
-    until(&rig, "Ready", "AsExpected", "the logs of pods").await;
+    rig.put_spec(&ingestor).await;
+    until_ready(&rig, "AsExpected", "the logs of pods").await;
     pods.log("a", rig.clock.now(), "first");
     until_observed(&rig, &["first".to_owned()].into()).await;
     // The cursor is kept before nobody reads any more.
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    sleep(Duration::from_secs(10)).await;
     engine.stopped().cancel();
     pods.log("a", rig.clock.now(), "lost");
     pods.rotate("a");
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    sleep(Duration::from_secs(1)).await;
     pods.log("a", rig.clock.now(), "last");
     let _engine = rig.engine().await;
     until_observed(&rig, &["first", "last"].map(str::to_owned).into()).await;
-    until(
-        &rig,
-        "Degraded",
-        "ChangesMissed",
-        "before all lines were read",
-    )
-    .await;
+    let text = "before all lines were read";
+    rig.until_condition("lines", "Degraded", "ChangesMissed", text)
+        .await;
     let series =
         r#"source_missed_timestamp_seconds{ingestor="lines",missed="lines",namespace="team"}"#;
     assert!(rig.metric(series).is_some());
     // After ten minutes that is old.
-    tokio::time::sleep(Duration::from_secs(10 * 60 + 15)).await;
-    let conditions = rig.status("lines").await.unwrap().conditions;
-    let degraded = conditions.iter().find(|one| one.type_ == "Degraded");
+    sleep(Duration::from_secs(10 * 60 + 15)).await;
+    let degraded = rig.condition("lines", "Degraded").await;
     assert_eq!(degraded.unwrap().reason, "AsExpected");
     rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_right_to_logs_is_told_with_what_grants_it() {
-    let mut rig = Rig::new().await;
-    let pods = Pods::default();
-    rig.client = pods.client(rig.client.clone());
-    pods.start("a");
+    let (mut rig, pods) = with_pod().await;
     pods.deny(true);
     let ingestor = follower(&rig).await;
     let _engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid(&ingestor)).await;
-    until(
-        &rig,
-        "Ready",
-        "Forbidden",
-        "resources: [pods/log], verbs: [get]",
-    )
-    .await;
+    rig.put_spec(&ingestor).await;
+    until_ready(&rig, "Forbidden", "resources: [pods/log], verbs: [get]").await;
     pods.deny(false);
     pods.log("a", rig.clock.now(), "now");
     until_observed(&rig, &["now".to_owned()].into()).await;
-    until(&rig, "Ready", "AsExpected", "the logs of pods").await;
+    until_ready(&rig, "AsExpected", "the logs of pods").await;
     // One that is open outlives the right to it, but not for long.
     pods.deny(true);
-    until(&rig, "Ready", "Forbidden", "pods/log").await;
+    until_ready(&rig, "Forbidden", "pods/log").await;
     rig.close().await;
 }

@@ -1,94 +1,48 @@
 //! Tests gateways that disappear and leave unprocessed events in their journals.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::time::Duration;
 
 use kube::ResourceExt as _;
-use serde_json::json;
+use serde_json::Value;
+use tokio::time::sleep;
 use zen_fabric::{
-    api::{Ingestor, IngestorStatus, SpecDigest, ingestor::Missing},
+    api::{IngestorStatus, ingestor::Missing},
     engine::start::Handle,
-    journal::{IngestorUid, Journal as _, wal::Wal},
     kube::status::{Target, abandon},
-    ops::time::Clock as _,
 };
 
 use super::{
-    link::{GATEWAY, Link, State},
-    rig::{Rig, event, local, uid},
+    gateways::Gateways,
+    link::{GATEWAY, State, UP},
+    rig::Rig,
+    specs::paced,
 };
 
-/// A gateway whose journal has seven events of a paused Ingestor, and an engine (the event processing of a core)
-/// that is connected to it.
-struct Bench {
-    rig: Rig,
-    journal: Arc<Wal>,
-    link: Link,
-    engine: Handle,
-    ingestor: Ingestor,
-    spec: SpecDigest,
+/// Starts a gateway whose journal has seven events of a paused Ingestor, and an engine that is connected to it.
+async fn seven_waiting() -> (Gateways, Handle) {
+    let mut bench = Gateways::new(1, paced(0)).await;
+    let engine = bench.sole_engine().await;
+    bench.accept_many(0, "e", 7).await;
+    until_backlog_in_status(&bench, 7).await;
+    (bench, engine)
 }
 
-impl Bench {
-    async fn new() -> Self {
-        let mut rig = Rig::new().await;
-        let paused = json!({ "output": { "observation": { "maxPerMinute": 0 } } });
-        let ingestor = rig.ingestor("github", paused).await;
-        let uid = uid(&ingestor);
-        let journal = rig.another_journal(11);
-        let link = Link::to(local(Arc::clone(&journal) as _));
-        let engine = rig.idle_engine();
-        engine.attach(link.source());
-        engine.alone("core").await;
-        let spec = rig.accept_in(&journal, &ingestor, &uid).await;
-        let bench = Self {
-            rig,
-            journal,
-            link,
-            engine,
-            ingestor,
-            spec,
-        };
-        bench.send(0..7).await;
-        bench.until(|status| status.backlog == Some(7)).await;
-        bench
-    }
-
-    async fn send(&self, events: Range<u32>) {
-        for n in events {
-            let body = json!({ "kind": "push" });
-            let now = self.rig.clock.now();
-            let event = event(now, &self.uid(), self.spec, &format!("e{n}"), &body);
-            self.rig.append_in(&self.journal, event).await;
-        }
-    }
-
-    fn uid(&self) -> IngestorUid {
-        uid(&self.ingestor)
-    }
-
-    async fn status(&self) -> IngestorStatus {
-        self.rig.status("github").await.unwrap_or_default()
-    }
-
-    async fn until(&self, holds: impl Fn(&IngestorStatus) -> bool) {
-        let what = "the status says so";
-        self.rig
-            .until(what, || async { holds(&self.status().await) })
-            .await;
-    }
-
-    /// Replaces the engine (the event processing of the core) by a new one, which doesn't know the gateway yet.
-    async fn replace_engine(&mut self) {
-        self.engine.stopped().cancel();
-        self.engine = self.rig.idle_engine();
-        self.engine.alone("other").await;
-    }
+async fn until_backlog_in_status(rig: &Rig, events: i64) {
+    let holds = |status: &IngestorStatus| status.backlog == Some(events);
+    rig.until_status("github", holds).await;
 }
 
-/// Returns the reason of the condition `Degraded` in an Ingestor's status.
-fn degraded(status: &IngestorStatus) -> &str {
-    let found = status.conditions.iter().find(|one| one.type_ == "Degraded");
-    found.map_or("", |one| &one.reason)
+async fn until_degraded(rig: &Rig, reason: &str) {
+    rig.until_condition("github", "Degraded", reason, "").await;
+}
+
+async fn status(rig: &Rig) -> IngestorStatus {
+    rig.status("github").await.unwrap()
+}
+
+/// Returns the reason of the Ingestor's condition `Degraded`.
+async fn degraded(rig: &Rig) -> String {
+    rig.condition("github", "Degraded").await.unwrap().reason
 }
 
 fn events(missing: &[Missing]) -> Vec<(&str, i64)> {
@@ -98,36 +52,32 @@ fn events(missing: &[Missing]) -> Vec<(&str, i64)> {
 
 #[tokio::test(start_paused = true)]
 async fn events_of_a_gateway_that_is_gone_stay_in_view_until_they_are_given_up() {
-    let mut bench = Bench::new().await;
-    assert_eq!(degraded(&bench.status().await), "Paused");
-    assert_eq!(bench.status().await.waiting[0].gateway, GATEWAY);
-    assert_eq!(bench.engine.backlog(), 7);
+    let (mut bench, engine) = seven_waiting().await;
+    assert_eq!(degraded(&bench).await, "Paused");
+    assert_eq!(status(&bench).await.waiting[0].gateway, GATEWAY);
+    assert_eq!(engine.backlog(), 7);
 
-    bench.engine.detach(bench.link.source().log());
-    tokio::time::sleep(Duration::from_mins(1)).await;
-    assert_eq!(bench.status().await.backlog, Some(7));
-    assert_eq!(
-        degraded(&bench.status().await),
-        "Paused",
-        "it may be restarting"
-    );
-    assert_eq!(bench.engine.backlog(), 7);
-    tokio::time::sleep(Duration::from_mins(1)).await;
-    bench
-        .until(|status| degraded(status) == "GatewayMissing")
-        .await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(events(&bench.engine.missing()), [(GATEWAY, 7)]);
-    assert_eq!(bench.engine.backlog(), 0, "each event is told once");
+    engine.detach(bench.links[0].source().log());
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(status(&bench).await.backlog, Some(7));
+    assert_eq!(degraded(&bench).await, "Paused", "it may be restarting");
+    assert_eq!(engine.backlog(), 7);
+    sleep(Duration::from_mins(1)).await;
+    until_degraded(&bench, "GatewayMissing").await;
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
+    assert_eq!(engine.backlog(), 0, "each event is told once");
 
     // The core that knew the gateway is gone, too.
-    let told = bench.status().await;
-    bench.replace_engine().await;
-    tokio::time::sleep(Duration::from_mins(3)).await;
-    let status = bench.status().await;
-    assert_eq!((&status.waiting, status.backlog), (&told.waiting, Some(7)));
-    assert_eq!(degraded(&status), "GatewayMissing");
-    assert_eq!(events(&bench.engine.missing()), [(GATEWAY, 7)]);
+    let before = status(&bench).await;
+    engine.stopped().cancel();
+    let engine = bench.rig.idle_engine();
+    engine.alone("other").await;
+    sleep(Duration::from_mins(3)).await;
+    let now = status(&bench).await;
+    assert_eq!((&now.waiting, now.backlog), (&before.waiting, Some(7)));
+    assert_eq!(degraded(&bench).await, "GatewayMissing");
+    assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
 
     let stored = bench.rig.ingestors().get("github").await.unwrap();
     let target = Target {
@@ -137,57 +87,47 @@ async fn events_of_a_gateway_that_is_gone_stay_in_view_until_they_are_given_up()
         resource_version: stored.resource_version().unwrap(),
     };
     abandon(&bench.rig.client, &target, &[], 0).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(30)).await;
-    let status = bench.status().await;
-    assert_eq!((status.waiting.len(), status.backlog), (0, Some(0)));
-    assert_eq!(degraded(&status), "Paused");
-    assert_eq!(bench.engine.missing(), []);
+    sleep(Duration::from_secs(30)).await;
+    let now = status(&bench).await;
+    assert_eq!((now.waiting.len(), now.backlog), (0, Some(0)));
+    assert_eq!(degraded(&bench).await, "Paused");
+    assert_eq!(engine.missing(), []);
 
     // It comes back all the same.
-    bench.engine.attach(bench.link.source());
-    bench.until(|status| status.backlog == Some(7)).await;
-    assert_eq!(bench.journal.tally(&bench.uid()).backlog, 7);
+    engine.attach(bench.links[0].source());
+    until_backlog_in_status(&bench, 7).await;
+    assert_eq!(bench.backlog(0), 7);
     bench.rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_that_does_not_answer_is_missing_until_it_does() {
-    let bench = Bench::new().await;
-    bench.link.set(State::Broken);
-    tokio::time::sleep(Duration::from_mins(2)).await;
-    bench
-        .until(|status| degraded(status) == "GatewayMissing")
-        .await;
-    assert_eq!(bench.status().await.backlog, Some(7));
-    tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(events(&bench.engine.missing()), [(GATEWAY, 7)]);
+    let (bench, engine) = seven_waiting().await;
+    bench.links[0].set(State::Broken);
+    sleep(Duration::from_mins(2)).await;
+    until_degraded(&bench, "GatewayMissing").await;
+    assert_eq!(status(&bench).await.backlog, Some(7));
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
     // A gateway that comes back names the queues that have events.
-    bench.link.set(State::Up(Duration::ZERO));
-    bench.send(7..8).await;
-    bench.until(|status| degraded(status) == "Paused").await;
-    let status = bench.status().await;
-    assert_eq!(
-        (status.backlog, &status.waiting[0].missing_since),
-        (Some(8), &None)
-    );
+    bench.links[0].set(UP);
+    bench.accept_many(0, "f", 1).await;
+    until_degraded(&bench, "Paused").await;
+    let now = status(&bench).await;
+    assert_eq!(now.backlog, Some(8));
+    assert_eq!(now.waiting[0].missing_since, None);
     bench.rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_that_goes_without_events_is_not_missed() {
-    let bench = Bench::new().await;
-    bench
-        .rig
-        .edit(
-            "github",
-            &json!({ "output": { "observation": { "maxPerMinute": null } } }),
-        )
-        .await;
-    bench.until(|status| status.backlog == Some(0)).await;
-    bench.engine.detach(bench.link.source().log());
-    tokio::time::sleep(Duration::from_mins(3)).await;
-    let status = bench.status().await;
-    assert_eq!(degraded(&status), "AsExpected");
-    assert_eq!(status.waiting, []);
+    let (bench, engine) = seven_waiting().await;
+    bench.edit("github", &paced(Value::Null)).await;
+    until_backlog_in_status(&bench, 0).await;
+    engine.detach(bench.links[0].source().log());
+    sleep(Duration::from_mins(3)).await;
+    let now = status(&bench).await;
+    assert_eq!(degraded(&bench).await, "AsExpected");
+    assert_eq!(now.waiting, []);
     bench.rig.close().await;
 }

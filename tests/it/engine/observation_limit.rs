@@ -3,19 +3,23 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use kube::{Api, ResourceExt as _, api::ListParams};
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::{
     api::{DecisionSpec, Ingestor, Observation},
     journal::Journal as _,
 };
 
-use super::rig::{Rig, uid};
-use crate::common::{create, namespace};
+use super::rig::{Rig, within};
+use crate::common::{
+    api::{ApiExt as _, ingestor_manifest, uid_of},
+    create, namespace,
+};
 
 async fn stored(rig: &Rig) -> Vec<Observation> {
     let api: Api<Observation> = Api::all(rig.client.clone());
-    api.list(&ListParams::default()).await.unwrap().items
+    api.items().await
 }
 
 #[tokio::test(start_paused = true)]
@@ -27,30 +31,22 @@ async fn who_floods_the_cluster_waits_alone_and_loses_nothing() {
     }
     rig.max_observations = 2_000;
     let engine = rig.engine().await;
-    rig.until("the condition says what to do", || async {
-        let degraded = rig.degraded("mad").await;
-        degraded
-            .is_some_and(|it| it.reason == "WritesHeld" && it.message.contains("max-observations"))
-    })
-    .await;
+    let advice = "max-observations";
+    rig.until_condition("mad", "Degraded", "WritesHeld", advice)
+        .await;
 
     let other = namespace(&rig.client, "other").await;
-    let object = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-        "metadata": { "name": "quiet", "namespace": "other" }, "spec": rig.ingestors().get("mad").await.unwrap().spec,
-    });
+    let object = ingestor_manifest("other", "quiet", json!({}));
     let quiet: Ingestor = create(&rig.client, "other", object).await;
-    let text = DecisionSpec::of(&quiet, &other.uid().unwrap())
-        .to_text()
-        .unwrap();
-    let quiet = uid(&quiet);
+    let spec = DecisionSpec::of(&quiet, &other.uid().unwrap());
+    let text = spec.to_text().unwrap();
+    let quiet = uid_of(&quiet);
     let others = rig.journal.put_spec(&quiet, text.into()).await.unwrap();
     for id in 0..5 {
         rig.push(&quiet, others, &id.to_string()).await;
-        let finished = tokio::time::timeout(Duration::from_secs(1), rig.finished(&quiet));
-        assert_eq!(finished.await.unwrap().observed, id + 1);
+        assert_eq!(within(1_000, rig.finished(&quiet)).await.observed, id + 1);
     }
-    tokio::time::sleep(Duration::from_mins(10)).await;
+    sleep(Duration::from_mins(10)).await;
     let count = stored(&rig).await.len();
     assert!((2_000..=2_200).contains(&count), "{count}");
 

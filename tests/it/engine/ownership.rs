@@ -1,264 +1,159 @@
 //! Tests one core that is given buckets and gives them up, with the journals of several gateways.
 
-use std::{
-    ops::RangeInclusive,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{ops::RangeInclusive, sync::atomic::Ordering, time::Duration};
 
-use futures::future::join_all;
+use futures::future::join;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use zen_fabric::{
-    api::Ingestor,
     embedded::faults::{Fault, Verb},
     engine::start::Notice,
-    journal::{BUCKETS, Bucket, Epoch, IngestorUid, Journal as _, wal::Wal},
-    ops::time::Clock as _,
+    journal::{BUCKETS, Bucket, Epoch, Journal as _},
 };
 
 use super::{
-    link::{Link, State},
+    gateways::Gateways,
+    link::{Link, State, UP},
     replica::Replica,
-    rig::{Rig, event, local, observations, uid},
+    rig::{Rig, observations, within},
+    specs::{counting, expiring, paced},
 };
 
-const UP: State = State::Up(Duration::ZERO);
-
-fn all() -> impl Iterator<Item = Bucket> {
-    (0..BUCKETS).map(Bucket)
+/// Starts three gateways, and a replica that owns all buckets at epoch 1.
+async fn owning_all(spec: Value) -> (Gateways, Replica) {
+    let mut bench = Gateways::new(3, spec).await;
+    let replica = bench.replica("a#1");
+    replica.own_all(1);
+    (bench, replica)
 }
 
-fn push() -> Value {
-    json!({ "kind": "push" })
+/// Lets a replica give up the Ingestor's bucket at epoch 1, and waits until it has.
+async fn release(bench: &Gateways, replica: &mut Replica) {
+    replica.engine.release(&[(bench.bucket, Epoch(1))]);
+    assert_eq!(replica.released().await, (bench.bucket, Epoch(1)));
 }
 
-fn counting() -> Value {
-    json!({ "dedup": { "strategy": "aggregate", "fields": ["eventType"], "window": "24h" } })
+/// Waits until some of the `events` in the first gateway are processed, but not all.
+async fn until_at_work(bench: &Gateways, events: u64) {
+    let is_at_work = async || (1..events).contains(&bench.backlog(0));
+    bench.until("it is at work", is_at_work).await;
 }
 
-/// Returns an Ingestor's spec with a maximum number of Observations per minute. The limit slows the core down, so
-/// that a test can act while events still wait.
-fn paced(per_minute: u32) -> Value {
-    json!({ "output": { "observation": { "maxPerMinute": per_minute } } })
+/// Returns the sum of the field `count` over all Observations.
+async fn counted(rig: &Rig) -> u64 {
+    let all = rig.observations().await;
+    all.iter().map(|one| one.spec.count as u64).sum()
 }
 
-/// Appends `count` events of an Ingestor to a journal at once. Their ids begin with `id`.
-async fn append(rig: &Rig, journal: &Wal, ingestor: &Ingestor, id: &str, count: usize) {
-    let uid = uid(ingestor);
-    let spec = rig.accept_in(journal, ingestor, &uid).await;
-    let one = |n: usize| {
-        let id = format!("{id}{n}");
-        rig.append_in(journal, event(rig.clock.now(), &uid, spec, &id, &push()))
-    };
-    join_all((0..count).map(one)).await;
-}
-
-async fn done(rig: &Rig, journal: &Wal, uid: &IngestorUid) {
-    rig.until("the backlog is finished", || async {
-        journal.tally(uid).backlog == 0
-    })
-    .await;
-}
-
-/// Test environment with three journals, whose connections a test can break, and an Ingestor whose events replicas
-/// process.
-struct Bench {
-    rig: Rig,
-    journals: [Arc<Wal>; 3],
-    links: [Link; 3],
-    ingestor: Ingestor,
-    uid: IngestorUid,
-    bucket: Bucket,
-}
-
-impl Bench {
-    async fn new(spec: Value) -> Self {
-        let rig = Rig::new().await;
-        let journals = [
-            Arc::clone(&rig.journal),
-            rig.another_journal(11),
-            rig.another_journal(12),
-        ];
-        let links = journals
-            .each_ref()
-            .map(|journal| Link::to(local(Arc::clone(journal) as _)));
-        let ingestor = rig.ingestor("github", spec).await;
-        let uid = uid(&ingestor);
-        let bucket = Bucket::of(&uid);
-        Self {
-            rig,
-            journals,
-            links,
-            ingestor,
-            uid,
-            bucket,
-        }
-    }
-
-    fn replica(&mut self, name: &str) -> Replica {
-        let replica = Replica::new(&mut self.rig, name);
-        for link in &self.links {
-            replica.engine.attach(link.source());
-        }
-        replica
-    }
-
-    async fn append(&self, log: usize, id: &str, count: usize) {
-        append(&self.rig, &self.journals[log], &self.ingestor, id, count).await;
-    }
-
-    async fn done(&self, log: usize) {
-        done(&self.rig, &self.journals[log], &self.uid).await;
-    }
-
-    fn backlog(&self, log: usize) -> u64 {
-        self.journals[log].tally(&self.uid).backlog
-    }
-
-    /// Returns the sum of the field `count` over all Observations.
-    async fn counted(&self) -> u64 {
-        let all = self.rig.observations().await;
-        let counts = all.iter().map(|one| u64::try_from(one.spec.count).unwrap());
-        counts.sum()
-    }
-
-    fn ends(&self) -> u64 {
-        let tallies = self.journals.iter().map(|one| one.tally(&self.uid));
-        tallies
-            .map(|tally| tally.observed + tally.deduplicated)
-            .sum()
-    }
+/// Returns the number of processed events in all three gateways.
+fn processed(bench: &Gateways) -> u64 {
+    let tallies = (0..3).map(|gateway| bench.tally(gateway));
+    tallies.map(|it| it.observed + it.deduplicated).sum()
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_log_that_hangs_or_is_gone_delays_no_other() {
     for state in [State::Hung, State::Broken] {
-        let mut bench = Bench::new(json!({})).await;
-        let replica = bench.replica("a#1");
-        replica.own_all(1);
+        let (bench, _replica) = owning_all(json!({})).await;
         for log in 0..3 {
-            bench.append(log, &format!("first{log}-"), 10).await;
+            bench.accept_many(log, &format!("first{log}-"), 10).await;
             bench.done(log).await;
         }
         bench.links[1].set(state);
         for log in 0..3 {
-            bench.append(log, &format!("second{log}-"), 300).await;
+            bench.accept_many(log, &format!("second{log}-"), 300).await;
         }
-        let since = Instant::now();
-        bench.done(0).await;
-        bench.done(2).await;
-        let took = since.elapsed();
-        assert!(took < Duration::from_secs(2), "{state:?}: {took:?}");
+        within(2_000, join(bench.done(0), bench.done(2))).await;
         sleep(Duration::from_secs(20)).await;
         assert_eq!(bench.backlog(1), 300, "{state:?}");
         bench.links[1].set(UP);
-        let since = Instant::now();
-        bench.done(1).await;
-        let took = since.elapsed();
-        assert!(took < Duration::from_secs(3), "{state:?}: {took:?}");
-        assert_eq!(bench.rig.observations().await.len(), 930);
-        bench.rig.close().await;
+        within(3_000, bench.done(1)).await;
+        assert_eq!(bench.observations().await.len(), 930);
+        bench.close().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_log_that_comes_later_is_worked_on_and_one_that_goes_is_let_go_of() {
-    let mut bench = Bench::new(json!({})).await;
+    let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = Replica::new(&mut bench.rig, "a#1");
     replica.own_all(1);
-    bench.append(0, "e", 5).await;
+    bench.accept_many(0, "e", 5).await;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(bench.backlog(0), 5);
     replica.engine.attach(bench.links[0].source());
     bench.done(0).await;
     replica.engine.detach(bench.journals[0].log());
-    bench.append(0, "f", 5).await;
+    bench.accept_many(0, "f", 5).await;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(bench.backlog(0), 5);
     replica.engine.attach(bench.links[0].source());
     bench.done(0).await;
-    assert_eq!(replica.told().await, []);
-    bench.rig.close().await;
+    assert_eq!(replica.notices().await, []);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_release_finishes_what_it_has_and_starts_nothing_more() {
-    let mut bench = Bench::new(counting()).await;
+    let mut bench = Gateways::new(3, counting()).await;
     let mut replica = bench.replica("a#1");
     // Calls take so long that much is in memory, and in flight, when the bucket is released.
     for link in &bench.links {
         link.set(State::Up(Duration::from_millis(40)));
     }
     for log in 0..3 {
-        bench.append(log, &format!("e{log}-"), 2_000).await;
+        bench.accept_many(log, &format!("e{log}-"), 2_000).await;
     }
     replica.own_all(1);
-    bench
-        .rig
-        .until("it is being worked on", || async { bench.ends() > 100 })
-        .await;
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    assert_eq!(replica.released().await, (bench.bucket, Epoch(1)));
-    let ends = bench.ends();
+    let has_begun = async || processed(&bench) > 100;
+    bench.until("it is being worked on", has_begun).await;
+    release(&bench, &mut replica).await;
+    let ends = processed(&bench);
     assert!(ends < 6_000, "the rest stays in the journals");
-    assert_eq!(bench.counted().await, ends, "what is written is committed");
+    assert_eq!(counted(&bench).await, ends, "what is written is committed");
     sleep(Duration::from_secs(20)).await;
-    assert_eq!((bench.counted().await, bench.ends()), (ends, ends));
-    assert_eq!(replica.told().await, [], "once");
+    assert_eq!((counted(&bench).await, processed(&bench)), (ends, ends));
+    assert_eq!(replica.notices().await, [], "once");
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
     for log in 0..3 {
         bench.done(log).await;
     }
-    assert_eq!(bench.counted().await, 6_000);
-    bench.rig.close().await;
+    assert_eq!(counted(&bench).await, 6_000);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_release_waits_for_what_is_in_flight_and_not_for_what_waits_for_a_slow_server() {
-    let mut bench = Bench::new(json!({})).await;
+    let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = bench.replica("a#1");
     let slow = Fault::Slow(Duration::from_secs(1));
-    bench.rig.fail(observations(Verb::Create), slow);
+    bench.fail(observations(Verb::Create), slow);
     replica.own_all(1);
-    bench.append(0, "e", 500).await;
-    bench
-        .rig
-        .until("it is at work", || async { bench.backlog(0) < 500 })
-        .await;
-    let since = Instant::now();
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    assert_eq!(replica.released().await, (bench.bucket, Epoch(1)));
-    let took = since.elapsed();
-    assert!(took < Duration::from_millis(1_500), "{took:?}");
+    bench.accept_many(0, "e", 500).await;
+    until_at_work(&bench, 500).await;
+    within(1_500, release(&bench, &mut replica)).await;
     assert!(bench.backlog(0) > 0, "the rest stays in the journal");
-    bench.rig.faults().clear();
+    bench.faults().clear();
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
     bench.done(0).await;
-    assert_eq!(bench.rig.observations().await.len(), 500);
-    bench.rig.close().await;
+    assert_eq!(bench.observations().await.len(), 500);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_release_waits_for_no_records_that_are_being_read() {
-    let mut bench = Bench::new(json!({})).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
+    let (bench, mut replica) = owning_all(json!({})).await;
     sleep(Duration::from_secs(1)).await;
     // Every call to the log takes this long: the fetch, and the release itself.
     bench.links[0].set(State::Up(Duration::from_millis(900)));
-    bench.append(0, "e", 5).await;
+    bench.accept_many(0, "e", 5).await;
     sleep(Duration::from_millis(100)).await;
-    let since = Instant::now();
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    assert_eq!(replica.released().await, (bench.bucket, Epoch(1)));
-    let took = since.elapsed();
-    assert!(took < Duration::from_millis(1_100), "{took:?}");
+    within(1_100, release(&bench, &mut replica)).await;
     assert_eq!(bench.backlog(0), 5, "the next owner reads them");
     bench.links[0].set(UP);
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
     bench.done(0).await;
-    bench.rig.close().await;
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -275,25 +170,20 @@ async fn a_release_waits_two_seconds_for_a_log_that_does_not_answer() {
 /// Checks that a replica needs `expected` milliseconds to give up a bucket while one of its three connections to
 /// journals is disturbed. `away` is the state of this connection.
 async fn a_release_ends_without(away: State, expected: RangeInclusive<u128>) {
-    let mut bench = Bench::new(json!({})).await;
+    let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = bench.replica("a#1");
     for link in &bench.links {
         link.set(State::Up(Duration::from_millis(100)));
     }
     replica.own_all(1);
-    bench.append(1, "e", 300).await;
-    bench
-        .rig
-        .until("some are there", || async {
-            !bench.rig.observations().await.is_empty()
-        })
-        .await;
+    bench.accept_many(1, "e", 300).await;
+    let has_begun = async || !bench.observations().await.is_empty();
+    bench.until("some are there", has_begun).await;
     bench.links[1].set(away);
     // By then the calls under way have noticed it.
     sleep(Duration::from_millis(300)).await;
     let since = Instant::now();
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    replica.released().await;
+    release(&bench, &mut replica).await;
     let took = since.elapsed().as_millis();
     assert!(expected.contains(&took), "{took} ms");
     assert!(bench.backlog(1) > 0, "it stays in the journal");
@@ -302,165 +192,139 @@ async fn a_release_ends_without(away: State, expected: RangeInclusive<u128>) {
     assert!(bench.backlog(1) > 0, "and is nobody's");
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
     bench.done(1).await;
-    assert_eq!(bench.rig.observations().await.len(), 300);
-    assert_eq!(bench.journals[1].tally(&bench.uid).observed, 300);
-    bench.rig.close().await;
+    assert_eq!(bench.observations().await.len(), 300);
+    assert_eq!(bench.tally(1).observed, 300);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_is_dropped_is_abandoned_at_once_and_tells_nothing() {
-    let mut bench = Bench::new(json!({})).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
-    bench.rig.fail(observations(Verb::Create), Fault::Silence);
-    bench.append(0, "e", 50).await;
+    let (bench, mut replica) = owning_all(json!({})).await;
+    bench.fail(observations(Verb::Create), Fault::Silence);
+    bench.accept_many(0, "e", 50).await;
     sleep(Duration::from_secs(2)).await;
     replica.engine.release(&[(bench.bucket, Epoch(1))]);
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(replica.told().await, [], "writes are under way");
+    assert_eq!(replica.notices().await, [], "writes are under way");
     replica.engine.drop_buckets(&[bench.bucket]);
-    bench.rig.faults().clear();
+    bench.faults().clear();
     sleep(Duration::from_secs(20)).await;
-    assert_eq!(replica.told().await, []);
-    assert_eq!(
-        (bench.backlog(0), bench.rig.observations().await.len()),
-        (50, 0)
-    );
+    assert_eq!(replica.notices().await, []);
+    assert_eq!(bench.backlog(0), 50);
+    assert!(bench.observations().await.is_empty());
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
     bench.done(0).await;
-    assert_eq!(bench.rig.observations().await.len(), 50);
-    bench.rig.close().await;
+    assert_eq!(bench.observations().await.len(), 50);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_gate_that_is_shut_starts_nothing_and_what_waited_goes_on() {
-    let mut bench = Bench::new(paced(6_000)).await;
+    let mut bench = Gateways::new(3, paced(6_000)).await;
     let replica = bench.replica("a#1");
     replica.engine.gate(false);
     replica.own_all(1);
-    bench.append(0, "e", 20).await;
+    bench.accept_many(0, "e", 20).await;
     sleep(Duration::from_secs(20)).await;
-    let passed = |call: fn(&Link) -> usize| bench.links.each_ref().map(call);
-    let claims = |link: &Link| link.passed().claims.load(Ordering::SeqCst);
-    let commits = |link: &Link| link.passed().commits.load(Ordering::SeqCst);
+    let passed = |call: fn(&Link) -> usize| [0, 1, 2].map(|n| call(&bench.links[n]));
+    let claims = |link: &Link| link.calls().claims.load(Ordering::SeqCst);
+    let commits = |link: &Link| link.calls().commits.load(Ordering::SeqCst);
     assert_eq!(passed(claims), [0, 0, 0]);
-    assert_eq!(bench.rig.status("github").await, None);
+    assert_eq!(bench.status("github").await, None);
     replica.engine.gate(true);
     bench.done(0).await;
-    bench
-        .rig
-        .until("it has a status", || async {
-            bench.rig.status("github").await.is_some()
-        })
-        .await;
+    bench.until_status("github", |_| true).await;
     // Shut while it is at work: what is under way ends, and nothing else begins.
-    bench.append(0, "f", 500).await;
-    bench
-        .rig
-        .until("it is at work", || async {
-            let backlog = bench.backlog(0);
-            backlog > 0 && backlog < 500
-        })
-        .await;
+    bench.accept_many(0, "f", 500).await;
+    until_at_work(&bench, 500).await;
     replica.engine.gate(false);
     sleep(Duration::from_secs(1)).await;
-    let made = bench.rig.observations().await.len();
-    let before = (passed(commits), bench.rig.status("github").await);
+    let made = bench.observations().await.len();
+    let before = (passed(commits), bench.status("github").await);
     assert!(made < 520);
     sleep(Duration::from_secs(20)).await;
-    assert_eq!(bench.rig.observations().await.len(), made);
-    assert_eq!((passed(commits), bench.rig.status("github").await), before);
+    assert_eq!(bench.observations().await.len(), made);
+    assert_eq!((passed(commits), bench.status("github").await), before);
     replica.engine.gate(true);
     bench.done(0).await;
-    assert_eq!(bench.rig.observations().await.len(), 520);
-    bench.rig.close().await;
+    assert_eq!(bench.observations().await.len(), 520);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_release_under_a_shut_gate_waits_for_nothing_that_it_may_not_start() {
-    let mut bench = Bench::new(json!({})).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
-    bench.append(0, "e", 500).await;
-    bench
-        .rig
-        .until("it is at work", || async { bench.backlog(0) < 500 })
-        .await;
+    let (bench, mut replica) = owning_all(json!({})).await;
+    bench.accept_many(0, "e", 500).await;
+    until_at_work(&bench, 500).await;
     replica.engine.gate(false);
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    let since = Instant::now();
-    replica.released().await;
-    assert!(since.elapsed() < Duration::from_secs(1));
-    let made = bench.rig.observations().await.len();
+    within(1_000, release(&bench, &mut replica)).await;
+    let made = bench.observations().await.len();
     sleep(Duration::from_secs(20)).await;
-    assert_eq!(bench.rig.observations().await.len(), made);
-    bench.rig.close().await;
+    assert_eq!(bench.observations().await.len(), made);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_life_has_nothing_until_it_is_given_something() {
-    let mut bench = Bench::new(json!({})).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
-    bench.append(0, "e", 5).await;
+    let (bench, mut replica) = owning_all(json!({})).await;
+    bench.accept_many(0, "e", 5).await;
     bench.done(0).await;
     replica.became("a#2");
-    bench.append(0, "f", 5).await;
+    bench.accept_many(0, "f", 5).await;
     sleep(Duration::from_secs(20)).await;
     assert_eq!(bench.backlog(0), 5);
-    let opens = |link: &Link| link.passed().opens.load(Ordering::SeqCst);
-    assert_eq!(bench.links.each_ref().map(opens), [2, 2, 2]);
+    let opens = |link: &Link| link.calls().opens.load(Ordering::SeqCst);
+    assert!(bench.links.iter().map(opens).eq([2, 2, 2]));
     // Epoch 1 belongs to another holder now: the name that this replica had before.
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
     let fence = replica.fence().await;
     assert_eq!(fence, (bench.bucket, Epoch(1), "a#1".to_owned()));
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
     bench.done(0).await;
-    bench.rig.close().await;
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_has_its_specs_compiled() {
     for warm in [true, false] {
-        let mut bench = Bench::new(json!({})).await;
+        let mut bench = Gateways::new(3, json!({})).await;
         let replica = bench.replica("a#1");
-        let buckets = all().filter(|bucket| warm && *bucket == bench.bucket);
-        replica.engine.standby(buckets.collect());
+        replica
+            .engine
+            .standby(Vec::from_iter(warm.then_some(bench.bucket)));
         sleep(Duration::from_secs(30)).await;
-        bench.append(0, "e", 5).await;
+        bench.accept_many(0, "e", 5).await;
         replica.own_all(1);
         bench.done(0).await;
-        let asked = bench.links[0].passed().specs.load(Ordering::SeqCst);
+        let asked = bench.links[0].calls().specs.load(Ordering::SeqCst);
         assert_eq!(asked == 0, warm, "asked for {asked} specs");
-        bench.rig.close().await;
+        bench.close().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_follows_a_change_although_its_buckets_change_too() {
-    let mut bench = Bench::new(json!({})).await;
+    let mut bench = Gateways::new(3, json!({})).await;
     let replica = bench.replica("a#1");
     replica.engine.standby(vec![bench.bucket]);
     sleep(Duration::from_secs(30)).await;
-    bench.ingestor = bench.rig.edit("github", &counting()).await;
+    bench.ingestor = bench.edit("github", &counting()).await;
     sleep(Duration::from_secs(1)).await;
     let other = Bucket((bench.bucket.0 + 1) % BUCKETS);
     replica.engine.standby(vec![bench.bucket, other]);
     sleep(Duration::from_secs(30)).await;
-    bench.append(0, "e", 5).await;
+    bench.accept_many(0, "e", 5).await;
     replica.own_all(1);
     bench.done(0).await;
-    assert_eq!(bench.links[0].passed().specs.load(Ordering::SeqCst), 0);
-    bench.rig.close().await;
+    assert_eq!(bench.links[0].calls().specs.load(Ordering::SeqCst), 0);
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_load_of_owned_buckets_is_told() {
-    let mut bench = Bench::new(json!({})).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
-    let load = |told: Vec<Notice>, of: Bucket| {
-        let loads = told.into_iter().filter_map(|notice| match notice {
+    let (bench, mut replica) = owning_all(json!({})).await;
+    let load = |notices: Vec<Notice>, of: Bucket| {
+        let loads = notices.into_iter().filter_map(|notice| match notice {
             Notice::Load(loads) => Some(loads),
             Notice::Released { .. } | Notice::Fenced { .. } => None,
         });
@@ -471,48 +335,39 @@ async fn the_load_of_owned_buckets_is_told() {
             .map(|(_, load)| *load)
     };
     sleep(Duration::from_secs(40)).await;
-    assert_eq!(load(replica.told_all().await, bench.bucket), Some(1));
+    assert_eq!(
+        load(replica.notices_with_loads().await, bench.bucket),
+        Some(1)
+    );
     for round in 0..60 {
-        bench.append(0, &format!("e{round}-"), 50).await;
+        bench.accept_many(0, &format!("e{round}-"), 50).await;
         sleep(Duration::from_secs(1)).await;
     }
-    let load = load(replica.told_all().await, bench.bucket);
+    let load = load(replica.notices_with_loads().await, bench.bucket);
     assert!((38..=50).contains(&load.unwrap()), "{load:?}");
-    bench.rig.close().await;
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_owner_removes_what_is_over() {
-    let short = json!({ "output": { "observation": { "ttlSecondsAfterCreation": 60 } } });
-    let mut bench = Bench::new(short).await;
-    let mut replica = bench.replica("a#1");
-    replica.own_all(1);
-    bench.append(0, "e", 3).await;
+    let (bench, mut replica) = owning_all(expiring()).await;
+    bench.accept_many(0, "e", 3).await;
     bench.done(0).await;
-    replica.engine.release(&[(bench.bucket, Epoch(1))]);
-    replica.released().await;
+    release(&bench, &mut replica).await;
     sleep(Duration::from_mins(2)).await;
-    assert_eq!(bench.rig.observations().await.len(), 3, "nobody's");
+    assert_eq!(bench.observations().await.len(), 3, "nobody's");
     bench.links[2].set(State::Broken);
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
     sleep(Duration::from_mins(2)).await;
-    assert_eq!(
-        bench.rig.observations().await.len(),
-        3,
-        "that log may have a record of theirs"
-    );
+    let kept = bench.observations().await.len();
+    assert_eq!(kept, 3, "that log may have a record of theirs");
     let log = bench.journals[0].log();
     replica.engine.detach(log);
     bench.links[2].set(UP);
     sleep(Duration::from_mins(2)).await;
-    let kept = bench.rig.observations().await.len();
+    let kept = bench.observations().await.len();
     assert_eq!(kept, 3, "their log may be back, and have them still");
     replica.engine.attach(bench.links[0].source());
-    bench
-        .rig
-        .until("they are removed", || async {
-            bench.rig.observations().await.is_empty()
-        })
-        .await;
-    bench.rig.close().await;
+    bench.until_observations(0).await;
+    bench.close().await;
 }

@@ -12,18 +12,21 @@ use bytes::Bytes;
 use futures::stream;
 use http::{Request, Response};
 use http_body::Frame;
-use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
+use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
 use jiff::Timestamp;
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::{
+    sync::mpsc::{UnboundedSender, unbounded_channel},
+    time::sleep,
+};
 use zen_fabric::journal::Millis;
 
 /// Body of the simulated API server's answer: complete, or a stream of lines.
 type Content = UnsyncBoxBody<Bytes, tower::BoxError>;
 
 /// Interval at which a streamed answer of the simulated API server looks for new content, in simulated time.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Time after which the simulated API server ends a watch.
 const WATCH: Duration = Duration::from_secs(55);
@@ -82,13 +85,13 @@ where
     Response::builder().status(status).body(body).unwrap()
 }
 
-/// Returns an HTTP answer whose body is sent line by line. The function `tell` gets the sender for these lines.
-fn streamed<F>(tell: impl FnOnce(UnboundedSender<String>) -> F) -> Response<Content>
+/// Returns an HTTP answer whose body is sent line by line. The function `produce` gets the sender for these lines.
+fn streamed<F>(produce: impl FnOnce(UnboundedSender<String>) -> F) -> Response<Content>
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let (told, mut lines) = unbounded_channel();
-    tokio::spawn(tell(told));
+    let (sender, mut lines) = unbounded_channel();
+    tokio::spawn(produce(sender));
     let frames = stream::poll_fn(move |context| {
         let line = lines.poll_recv(context);
         line.map(|line| {
@@ -203,13 +206,13 @@ impl Pods {
         // A list says one more than its newest object has, so that nothing is shown twice.
         let mut version: u64 = from.unwrap().parse::<u64>().unwrap() - 1;
         streamed(async move |lines| {
-            for _ in 0..WATCH.as_millis() / LOOK.as_millis() {
+            for _ in 0..WATCH.as_millis() / POLL_INTERVAL.as_millis() {
                 let (new, newest) = pods.since(version);
                 version = newest;
                 for line in new {
                     lines.send(line).ok();
                 }
-                tokio::time::sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         })
     }
@@ -251,20 +254,20 @@ impl Pods {
             if !follow || is_over || lines.iter().any(|(time, _)| *time >= since) {
                 break;
             }
-            tokio::time::sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         let (pods, name) = (self.clone(), name.to_owned());
-        streamed(async move |told| {
-            while !told.is_closed() {
+        streamed(async move |sender| {
+            while !sender.is_closed() {
                 let (lines, is_over) = pods.lines(&name, start, at);
                 at += lines.len();
                 for (time, text) in lines.into_iter().filter(|(time, _)| *time >= since) {
-                    told.send(format!("{time} {text}\n")).ok();
+                    sender.send(format!("{time} {text}\n")).ok();
                 }
                 if !follow || is_over {
                     break;
                 }
-                tokio::time::sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         })
     }

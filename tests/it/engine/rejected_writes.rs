@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use kube::ResourceExt as _;
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::{
     embedded::faults::{Fault, Verb},
     journal::Journal as _,
 };
 
-use super::rig::{Rig, observations};
+use super::{
+    rig::{Rig, observations},
+    specs::counting,
+};
 
 fn refuse(rig: &Rig, times: usize, verb: Verb) {
     rig.faults().plan(times, observations(verb), Fault::Invalid);
@@ -53,12 +57,10 @@ async fn held_by(fault: Fault) {
     for id in ["e1", "e2"] {
         rig.push(&uid, spec, id).await;
     }
-    rig.until("the status says so", || async {
-        let degraded = rig.degraded("github").await;
-        degraded.is_some_and(|it| it.reason == "WritesHeld")
-    })
-    .await;
-    tokio::time::sleep(Duration::from_mins(5)).await;
+    rig.until_condition("github", "Degraded", "WritesHeld", "")
+        .await;
+
+    sleep(Duration::from_mins(5)).await;
     let tally = rig.journal.tally(&uid);
     assert_eq!((tally.backlog, tally.dead_lettered), (2, 0));
     rig.faults().clear();
@@ -69,9 +71,7 @@ async fn held_by(fault: Fault) {
 #[tokio::test(start_paused = true)]
 async fn of_an_aggregate_the_bad_item_alone_is_a_dead_letter() {
     let mut rig = Rig::new().await;
-    let counting =
-        json!({ "dedup": { "strategy": "aggregate", "fields": ["eventType"], "window": "24h" } });
-    let (uid, spec) = rig.accepting("alerts", counting).await;
+    let (uid, spec) = rig.accepting("alerts", counting()).await;
     let down = json!({ "kind": "down" });
     let engine = rig.engine().await;
     rig.append(&uid, spec, "e1", &down).await;

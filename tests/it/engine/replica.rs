@@ -19,7 +19,7 @@ pub(super) struct Replica {
     pub(super) engine: Handle,
     notices: mpsc::Receiver<Vec<Notice>>,
     /// Notices of the engine, such as "this bucket is released", that the test has received but not examined yet.
-    told: VecDeque<Notice>,
+    unread: VecDeque<Notice>,
 }
 
 impl Replica {
@@ -32,7 +32,7 @@ impl Replica {
         let replica = Self {
             engine,
             notices,
-            told: VecDeque::new(),
+            unread: VecDeque::new(),
         };
         replica.became(name);
         replica
@@ -49,11 +49,11 @@ impl Replica {
 
     async fn next(&mut self) -> Notice {
         loop {
-            match self.told.pop_front() {
+            match self.unread.pop_front() {
                 None => {
                     let next = tokio::time::timeout(PATIENCE, self.notices.recv()).await;
                     let next = next.expect("nothing is told").expect("the engine is gone");
-                    self.told.extend(next);
+                    self.unread.extend(next);
                 }
                 Some(Notice::Load(_)) => {}
                 Some(notice) => return notice,
@@ -83,22 +83,20 @@ impl Replica {
         }
     }
 
-    /// Returns the reports of this core's event processing (the engine) that the test has not examined yet: which
-    /// buckets it has released, which ones another core has taken over, and the load of its buckets.
-    pub(super) async fn told_all(&mut self) -> Vec<Notice> {
-        let mut told: Vec<Notice> = self.told.drain(..).collect();
+    /// Returns the notices of the engine that the test has not examined yet.
+    pub(super) async fn notices_with_loads(&mut self) -> Vec<Notice> {
+        let mut notices: Vec<Notice> = self.unread.drain(..).collect();
         let soon = Duration::from_millis(1);
         while let Ok(notice) = tokio::time::timeout(soon, self.notices.recv()).await {
-            told.extend(notice.expect("the engine is gone"));
+            notices.extend(notice.expect("the engine is gone"));
         }
-        told
+        notices
     }
 
-    /// Returns the reports of this core's event processing (the engine) that the test has not examined yet: which
-    /// buckets it has released, and which ones another core has taken over. Reports about the load are left out.
-    pub(super) async fn told(&mut self) -> Vec<Notice> {
-        let mut told = self.told_all().await;
-        told.retain(|notice| !matches!(notice, Notice::Load(_)));
-        told
+    /// Returns the unexamined notices about released and lost buckets, without those about the load.
+    pub(super) async fn notices(&mut self) -> Vec<Notice> {
+        let mut notices = self.notices_with_loads().await;
+        notices.retain(|notice| !matches!(notice, Notice::Load(_)));
+        notices
     }
 }

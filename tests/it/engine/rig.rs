@@ -4,7 +4,7 @@
 //! UIDs follow from the order of requests: two rigs that are asked the same have the same.
 
 use std::{
-    fmt,
+    panic::Location,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -12,14 +12,12 @@ use std::{
     time::Duration,
 };
 
+use futures::future::join_all;
 use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Condition};
-use kube::{
-    Api, Client, ResourceExt as _,
-    api::{DeleteParams, Patch, PatchParams},
-};
+use kube::{Api, Client, ResourceExt as _};
 use prometheus::Registry;
 use serde_json::{Value, json};
-use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use zen_fabric::{
     api::{DecisionSpec, Ingestor, IngestorStatus, Observation, SpecDigest},
@@ -29,8 +27,7 @@ use zen_fabric::{
     },
     engine::start::{Engine, Handle, Options, Ports},
     journal::{
-        Appended, Event, IngestorUid, Journal, Local, Millis, RecordId, Source, Tally,
-        facts::{FactSource, Facts},
+        Event, IngestorUid, Journal, Local, Millis, Source, Tally,
         wal::{self, Wal},
     },
     ops::{ready::Readiness, tasks::Tasks, time::Clock},
@@ -41,7 +38,12 @@ use zen_fabric::{
     },
 };
 
-use crate::common::{self, create, install};
+use crate::common::{
+    self,
+    api::{ApiExt as _, Namespaced, ingestor_manifest, uid_of},
+    create, install,
+    journal::{FakeFacts, accepted},
+};
 
 /// Maximum time that a test waits for a condition. It can be an hour, since time is simulated.
 const PATIENCE: Duration = Duration::from_hours(1);
@@ -69,47 +71,14 @@ fn open(disk: &SimDisk, clock: &Arc<RuntimeClock>, seed: u64) -> Arc<Wal> {
         segment_bytes: 1 << 20,
         ..wal::Options::default()
     };
-    Wal::open_manual(
-        Arc::new(disk.clone()),
-        options,
-        Arc::clone(clock) as _,
-        seed,
-    )
-    .unwrap()
-}
-
-#[derive(Debug)]
-struct Serving(watch::Sender<u64>);
-
-impl FactSource for Serving {
-    fn facts(&self, _: &IngestorUid) -> Option<Facts> {
-        Some(Facts {
-            generation: Some(1),
-            serving: true,
-            ..Facts::default()
-        })
-    }
-
-    fn all(&self) -> Vec<(IngestorUid, Facts)> {
-        Vec::new()
-    }
-
-    fn changes(&self) -> watch::Receiver<u64> {
-        self.0.subscribe()
-    }
+    let (disk, clock) = (Arc::new(disk.clone()), Arc::clone(clock));
+    Wal::open_manual(disk, options, clock, seed).unwrap()
 }
 
 /// Returns the journal with the interface through which a core in the same process reads events. That interface
 /// also tells the core about the gateway, which is simulated here and accepts events for all Ingestors.
 pub(super) fn local(journal: Arc<dyn Journal>) -> Arc<dyn Source> {
-    let facts = Serving(watch::Sender::new(0));
-    Arc::new(Local::new(journal, Arc::new(facts)))
-}
-
-impl fmt::Debug for Rig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Rig").finish_non_exhaustive()
-    }
+    Arc::new(Local::new(journal, Arc::new(FakeFacts::serving_all())))
 }
 
 impl Rig {
@@ -150,10 +119,10 @@ impl Rig {
     /// Starts the task that commits writes to the journal. It ends with the test or when the power is cut.
     fn commit(&mut self) {
         self.committing = self.tasks.token().child_token();
-        self.moves(Arc::clone(&self.journal), self.committing.clone());
+        self.drive(Arc::clone(&self.journal), self.committing.clone());
     }
 
-    fn moves(&self, journal: Arc<Wal>, stop: CancellationToken) {
+    fn drive(&self, journal: Arc<Wal>, stop: CancellationToken) {
         self.tasks.spawn("journal", async move {
             // Simulated hours pass in some tests, and every look costs time that is real.
             let mut idle = 0;
@@ -169,7 +138,7 @@ impl Rig {
     /// Creates the journal of another gateway on its own simulated disk.
     pub(super) fn another_journal(&self, seed: u64) -> Arc<Wal> {
         let journal = open(&SimDisk::new(seed), &self.clock, seed);
-        self.moves(Arc::clone(&journal), self.tasks.token());
+        self.drive(Arc::clone(&journal), self.tasks.token());
         journal
     }
 
@@ -201,10 +170,8 @@ impl Rig {
     }
 
     async fn let_go_by_all_but(&self, holders: usize) {
-        self.until("the journal is let go of", || async {
-            Arc::strong_count(&self.journal) <= holders
-        })
-        .await;
+        let is_let_go = async || Arc::strong_count(&self.journal) <= holders;
+        self.until("the journal is let go of", is_let_go).await;
     }
 
     pub(super) fn faults(&self) -> Faults {
@@ -219,8 +186,7 @@ impl Rig {
     /// Deletes an Observation, and lets the creation of one with its name fail.
     pub(super) async fn poison(&self, made: &Observation, fault: Fault) {
         let name = made.name_any();
-        let api: Api<Observation> = Api::namespaced(self.client.clone(), "team");
-        api.delete(&name, &DeleteParams::default()).await.unwrap();
+        self.api::<Observation>().delete_named(&name).await;
         self.fail(observations(Verb::Create).name(&name), fault);
     }
 
@@ -237,10 +203,8 @@ impl Rig {
         let before = self.journal.highest_epoch();
         engine.attach(log);
         engine.alone("core").await;
-        self.until("everything is claimed", || async {
-            self.journal.highest_epoch() > before
-        })
-        .await;
+        let is_claimed = async || self.journal.highest_epoch() > before;
+        self.until("everything is claimed", is_claimed).await;
         engine
     }
 
@@ -271,17 +235,9 @@ impl Rig {
     }
 
     pub(super) async fn ingestor(&self, name: &str, spec: Value) -> Ingestor {
-        let mut object = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": { "name": name, "namespace": "team" },
-            "spec": {
-                "source": { "webhook": { "auth": [{ "none": {} }] } },
-                "normalize": {
-                    "category": { "value": "security" }, "severity": { "value": "low" },
-                    "eventType": { "expression": "body.kind" },
-                },
-            },
-        });
+        let kind = json!({ "value": null, "expression": "body.kind" });
+        let mut object =
+            ingestor_manifest("team", name, json!({ "normalize": { "eventType": kind } }));
         json_patch::merge(&mut object["spec"], &spec);
         create(&self.client, "team", object).await
     }
@@ -289,59 +245,39 @@ impl Rig {
     /// Deletes the Ingestors' namespace, and creates another one with the same name.
     pub(super) async fn replace_namespace(&mut self) {
         let api: Api<Namespace> = Api::all(self.client.clone());
-        api.delete("team", &DeleteParams::default()).await.unwrap();
-        self.until("the namespace is gone", || async {
-            api.get_opt("team").await.unwrap().is_none()
-        })
-        .await;
+        api.delete_named("team").await;
+        let is_gone = async || api.get_opt("team").await.unwrap().is_none();
+        self.until("the namespace is gone", is_gone).await;
         common::namespace(&self.client, "team").await;
     }
 
     /// Changes the spec of an Ingestor, as a user would.
     pub(super) async fn edit(&self, name: &str, spec: &Value) -> Ingestor {
-        let patch = Patch::Merge(json!({ "spec": spec }));
-        let params = PatchParams::default();
-        let edited = self.ingestors().patch(name, &params, &patch).await;
-        edited.unwrap()
+        let patch = json!({ "spec": spec });
+        self.ingestors().merge_patch(name, patch).await
     }
 
     /// Creates an Ingestor, and stores its current spec in the journal, so that events can refer to it. Returns the
     /// Ingestor's UID and the spec's digest.
     pub(super) async fn accepting(&self, name: &str, spec: Value) -> (IngestorUid, SpecDigest) {
         let ingestor = self.ingestor(name, spec).await;
-        let uid = IngestorUid(ingestor.uid().unwrap().into());
-        let spec = self.accept_under(&ingestor, &uid).await;
-        (uid, spec)
+        (uid_of(&ingestor), self.put_spec(&ingestor).await)
     }
 
-    /// Stores the spec of `ingestor` in the journal, but under the UID `uid`. Returns the digest of the spec, with
-    /// which events refer to it.
-    pub(super) async fn accept_under(&self, ingestor: &Ingestor, uid: &IngestorUid) -> SpecDigest {
-        self.accept_in(&self.journal, ingestor, uid).await
+    /// Stores the spec of an Ingestor in the journal. Returns the digest with which events refer to it.
+    pub(super) async fn put_spec(&self, ingestor: &Ingestor) -> SpecDigest {
+        self.put_spec_in(&self.journal, ingestor).await
     }
 
-    pub(super) async fn accept_in(
-        &self,
-        journal: &Wal,
-        ingestor: &Ingestor,
-        uid: &IngestorUid,
-    ) -> SpecDigest {
-        let namespace = self.namespace.uid().unwrap();
-        let mut spec = DecisionSpec::of(ingestor, &namespace);
-        spec.ingestor.uid = uid.0.to_string();
-        let text = spec.to_text().unwrap();
-        journal.put_spec(uid, text.into()).await.unwrap()
+    pub(super) async fn put_spec_in(&self, journal: &Wal, ingestor: &Ingestor) -> SpecDigest {
+        let spec = DecisionSpec::of(ingestor, &self.namespace.uid().unwrap());
+        let (uid, text) = (uid_of(ingestor), spec.to_text().unwrap());
+        journal.put_spec(&uid, text.into()).await.unwrap()
     }
 
-    pub(super) async fn append(
-        &self,
-        uid: &IngestorUid,
-        spec: SpecDigest,
-        event_id: &str,
-        body: &Value,
-    ) -> RecordId {
-        self.append_at(self.clock.now(), uid, spec, event_id, body)
-            .await
+    pub(super) async fn append(&self, uid: &IngestorUid, spec: SpecDigest, id: &str, body: &Value) {
+        let event = event(self.clock.now(), uid, spec, id, body);
+        accepted(self.journal.append(event).await);
     }
 
     /// Appends an event whose body says that it is a push.
@@ -350,35 +286,56 @@ impl Rig {
             .await;
     }
 
-    pub(super) async fn append_at(
-        &self,
-        accepted_at: Millis,
-        uid: &IngestorUid,
-        spec: SpecDigest,
-        event_id: &str,
-        body: &Value,
-    ) -> RecordId {
-        let event = event(accepted_at, uid, spec, event_id, body);
-        self.append_in(&self.journal, event).await
+    /// Appends `count` events at once. Their ids begin with `id` and end with a number.
+    pub(super) async fn push_many(&self, ingestor: &Ingestor, id: &str, count: usize) {
+        let body = json!({ "kind": "push" });
+        self.append_many(ingestor, id, count, &body).await;
     }
 
-    pub(super) async fn append_in(&self, journal: &Wal, event: Event) -> RecordId {
-        match journal.append(event).await.unwrap() {
-            Appended::Accepted(id) => id,
-            Appended::Replayed(seen) => panic!("no key was given: {seen:?}"),
-        }
+    pub(super) async fn append_many(
+        &self,
+        ingestor: &Ingestor,
+        id: &str,
+        count: usize,
+        body: &Value,
+    ) {
+        let (uid, spec) = (uid_of(ingestor), self.put_spec(ingestor).await);
+        let ids: Vec<String> = (0..count).map(|n| format!("{id}{n}")).collect();
+        join_all(ids.iter().map(|id| self.append(&uid, spec, id, body))).await;
     }
 
     /// Waits until every event of the Ingestor `uid` is processed, and returns the journal's counters for it.
     pub(super) async fn finished(&self, uid: &IngestorUid) -> Tally {
-        self.until("the backlog is finished", || async {
-            self.journal.tally(uid).backlog == 0
-        })
-        .await;
+        self.until_backlog(uid, 0).await;
         self.journal.tally(uid)
     }
 
-    pub(super) async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) {
+    pub(super) async fn until_backlog(&self, uid: &IngestorUid, events: u64) {
+        let holds = async || self.journal.tally(uid).backlog == events;
+        self.until(&format!("{events} events wait"), holds).await;
+    }
+
+    pub(super) async fn until_observations(&self, count: usize) {
+        let holds = async || self.observations().await.len() == count;
+        self.until(&format!("{count} Observations"), holds).await;
+    }
+
+    /// Waits until `holds` accepts the status of an Ingestor.
+    pub(super) async fn until_status(&self, name: &str, holds: impl Fn(&IngestorStatus) -> bool) {
+        let holds = async || self.status(name).await.as_ref().is_some_and(&holds);
+        self.until(&format!("a status of {name}"), holds).await;
+    }
+
+    /// Waits until an Ingestor has the condition `kind` with this reason, and with `text` in its message.
+    pub(super) async fn until_condition(&self, name: &str, kind: &str, reason: &str, text: &str) {
+        let holds = async || {
+            let found = self.condition(name, kind).await;
+            found.is_some_and(|it| it.reason == reason && it.message.contains(text))
+        };
+        self.until(&format!("{kind} {reason}: {text}"), holds).await;
+    }
+
+    pub(super) async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let waiting = async {
             while !holds().await {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -389,26 +346,27 @@ impl Rig {
             .unwrap_or_else(|_| panic!("never came: {what}; tallies {:?}", self.journal.tallies()));
     }
 
-    pub(super) fn ingestors(&self) -> Api<Ingestor> {
+    /// Returns the API of a kind in the namespace `team`.
+    pub(super) fn api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), "team")
+    }
+
+    pub(super) fn ingestors(&self) -> Api<Ingestor> {
+        self.api()
     }
 
     pub(super) async fn status(&self, name: &str) -> Option<IngestorStatus> {
         self.ingestors().get(name).await.unwrap().status
     }
 
-    /// Returns the condition `Degraded` in the status of an Ingestor.
-    pub(super) async fn degraded(&self, name: &str) -> Option<Condition> {
+    /// Returns a condition in the status of an Ingestor, such as `Degraded`.
+    pub(super) async fn condition(&self, name: &str, kind: &str) -> Option<Condition> {
         let conditions = self.status(name).await?.conditions;
-        conditions.into_iter().find(|one| one.type_ == "Degraded")
+        conditions.into_iter().find(|one| one.type_ == kind)
     }
 
     pub(super) async fn observations(&self) -> Vec<Observation> {
-        let api: Api<Observation> = Api::namespaced(self.client.clone(), "team");
-        api.list(&kube::api::ListParams::default())
-            .await
-            .unwrap()
-            .items
+        self.api().items().await
     }
 
     pub(super) async fn close(self) {
@@ -419,10 +377,6 @@ impl Rig {
 /// Returns requests of this kind for Observations, on which a test plans faults.
 pub(super) fn observations(verb: Verb) -> On {
     On::verb(verb).resource("observations")
-}
-
-pub(super) fn uid(of: &Ingestor) -> IngestorUid {
-    IngestorUid(of.uid().unwrap().into())
 }
 
 pub(super) fn event(
@@ -436,6 +390,18 @@ pub(super) fn event(
         event_id: event_id.into(),
         accepted_at,
         headers: vec![("content-type".into(), "application/json".into())],
-        ..common::event(uid, spec, body.to_string())
+        ..common::journal::event(uid, spec, body.to_string())
+    }
+}
+
+/// Awaits a future, and asserts that it took less than so many milliseconds of simulated time.
+#[track_caller]
+pub(super) fn within<T>(millis: u128, future: impl Future<Output = T>) -> impl Future<Output = T> {
+    let (caller, since) = (Location::caller(), Instant::now());
+    async move {
+        let value = future.await;
+        let took = since.elapsed();
+        assert!(took.as_millis() < millis, "{caller}: it took {took:?}");
+        value
     }
 }

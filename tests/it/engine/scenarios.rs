@@ -2,10 +2,16 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::{api::IngestorStatus, embedded::faults::Fault, journal::Journal as _};
 
-use super::rig::{Rig, uid};
+use super::{
+    rig::{Rig, within},
+    specs::{dropping_all, paced},
+};
+use crate::common::api::{ApiExt as _, uid_of};
 
 #[tokio::test(start_paused = true)]
 async fn an_accepted_event_becomes_an_observation_and_is_counted() {
@@ -28,23 +34,17 @@ async fn an_accepted_event_becomes_an_observation_and_is_counted() {
 #[tokio::test(start_paused = true)]
 async fn a_paused_ingestor_waits_beside_one_that_flows_and_goes_on_when_told() {
     let mut rig = Rig::new().await;
-    let still = json!({ "output": { "observation": { "maxPerMinute": 0 } } });
-    let paused = rig.ingestor("paused", still).await;
+    let paused = rig.ingestor("paused", paced(0)).await;
     let flowing = rig.ingestor("flowing", json!({})).await;
     let _engine = rig.engine().await;
     for ingestor in [&paused, &flowing] {
-        let uid = uid(ingestor);
-        let spec = rig.accept_under(ingestor, &uid).await;
-        for n in 0..30 {
-            rig.push(&uid, spec, &format!("e{n}")).await;
-        }
+        rig.push_many(ingestor, "e", 30).await;
     }
-    rig.finished(&uid(&flowing)).await;
-    assert_eq!(rig.journal.tally(&uid(&paused)).backlog, 30);
-    let pace = json!({ "output": { "observation": { "maxPerMinute": 60 } } });
+    rig.finished(&uid_of(&flowing)).await;
+    assert_eq!(rig.journal.tally(&uid_of(&paused)).backlog, 30);
     let before = tokio::time::Instant::now();
-    rig.edit("paused", &pace).await;
-    assert_eq!(rig.finished(&uid(&paused)).await.observed, 30);
+    rig.edit("paused", &paced(60)).await;
+    assert_eq!(rig.finished(&uid_of(&paused)).await.observed, 30);
     let took = before.elapsed();
     assert!(
         took >= Duration::from_secs(28),
@@ -58,8 +58,7 @@ async fn the_backlog_of_a_deleted_ingestor_is_finished() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     rig.push(&uid, spec, "e1").await;
-    let deleted = rig.ingestors().delete("github", &Default::default()).await;
-    deleted.unwrap();
+    rig.ingestors().delete_named("github").await;
     // The gateway does this, too. The record keeps the spec that it names.
     rig.journal.forget(&uid).await.unwrap();
     let _engine = rig.engine().await;
@@ -106,19 +105,13 @@ async fn a_providers_id_with_another_payload_is_another_event() {
 #[tokio::test(start_paused = true)]
 async fn counters_of_many_busy_ingestors_are_all_written_in_turn() {
     let mut rig = Rig::new().await;
-    // What is filtered costs no write but the status's.
-    let quiet = json!({ "filters": [{ "name": "none", "keepIf": "false" }] });
     let mut busy = Vec::new();
     for n in 0..500 {
-        let ingestor = rig.ingestor(&format!("busy{n}"), quiet.clone()).await;
-        let uid = uid(&ingestor);
-        let spec = rig.accept_under(&ingestor, &uid).await;
-        busy.push((uid, spec));
+        busy.push(rig.accepting(&format!("busy{n}"), dropping_all()).await);
     }
     let _engine = rig.engine().await;
     let statuses = || async {
-        let all = rig.ingestors().list(&Default::default()).await.unwrap();
-        let all = all.items.into_iter();
+        let all = rig.ingestors().items().await.into_iter();
         all.map(|ingestor| ingestor.status.unwrap_or_default())
             .collect::<Vec<_>>()
     };
@@ -131,19 +124,15 @@ async fn counters_of_many_busy_ingestors_are_all_written_in_turn() {
     // something new every five seconds.
     for round in 0..16 {
         let id = format!("e{round}");
-        let event = json!({ "kind": "push" });
-        let appends = busy
-            .iter()
-            .map(|(uid, spec)| rig.append(uid, *spec, &id, &event));
-        futures::future::join_all(appends).await;
-        tokio::time::sleep(Duration::from_secs(5)).await;
+        join_all(busy.iter().map(|(uid, spec)| rig.push(uid, *spec, &id))).await;
+        sleep(Duration::from_secs(5)).await;
     }
-    let told = |status: &IngestorStatus| {
+    let has_counters = |status: &IngestorStatus| {
         let counters = status.counters.as_ref();
         counters.is_some_and(|counters| counters.accepted > 0)
     };
     let all = statuses().await;
-    let starved = all.iter().filter(|status| !told(status)).count();
+    let starved = all.iter().filter(|status| !has_counters(status)).count();
     assert_eq!((all.len(), starved), (500, 0));
     rig.close().await;
 }
@@ -154,29 +143,21 @@ async fn counters_of_many_busy_ingestors_are_all_written_in_turn() {
 async fn a_held_name_stops_no_other(pace: serde_json::Value, each: Duration) {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", pace).await;
-    let event = json!({ "kind": "push" });
-    rig.append(&uid, spec, "e0", &event).await;
+    rig.push(&uid, spec, "e0").await;
     let _engine = rig.engine().await;
     rig.finished(&uid).await;
     let made = rig.observations().await.remove(0);
     rig.poison(&made, Fault::InternalError).await;
     for _ in 0..1_500 {
-        rig.append(&uid, spec, "e0", &event).await;
+        rig.push(&uid, spec, "e0").await;
     }
     for round in 0..5 {
         for n in 0..4 {
-            rig.append(&uid, spec, &format!("good{round}-{n}"), &event)
-                .await;
+            rig.push(&uid, spec, &format!("good{round}-{n}")).await;
         }
-        let since = tokio::time::Instant::now();
-        rig.until("the others are written", || async {
-            rig.journal.tally(&uid).backlog == 1_500
-        })
-        .await;
-        let took = since.elapsed();
-        assert!(took < each, "round {round}: {took:?}");
+        within(each.as_millis(), rig.until_backlog(&uid, 1_500)).await;
         // Long enough for the queue to have nothing to do but wait.
-        tokio::time::sleep(Duration::from_secs(100)).await;
+        sleep(Duration::from_secs(100)).await;
     }
     rig.faults().clear();
     let tally = rig.finished(&uid).await;
@@ -188,6 +169,5 @@ async fn a_held_name_stops_no_other(pace: serde_json::Value, each: Duration) {
 #[tokio::test(start_paused = true)]
 async fn held_name_stops_no_other() {
     a_held_name_stops_no_other(json!({}), Duration::from_secs(10)).await;
-    let pace = json!({ "output": { "observation": { "maxPerMinute": 120 } } });
-    a_held_name_stops_no_other(pace, Duration::from_mins(5)).await;
+    a_held_name_stops_no_other(paced(120), Duration::from_mins(5)).await;
 }

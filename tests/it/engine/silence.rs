@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::ops::time::Clock as _;
 
 use super::rig::Rig;
 
 /// Returns for each Observation about a silent sender whether it says that the silence is over.
-async fn told(rig: &Rig) -> Vec<bool> {
+async fn silences(rig: &Rig) -> Vec<bool> {
     let all = rig.observations().await.into_iter();
     let about = all.filter(|one| one.spec.event_type == "sender_silent");
     about.filter_map(|one| one.spec.ended).collect()
@@ -22,34 +23,36 @@ async fn people_hear_that_a_sender_is_silent_and_that_it_is_back() {
     let engine = rig.engine().await;
     for number in 0..4 {
         rig.push(&uid, spec, &format!("e{number}")).await;
-        tokio::time::sleep(Duration::from_secs(30)).await;
+        sleep(Duration::from_secs(30)).await;
     }
-    assert!(told(&rig).await.is_empty());
+    assert!(silences(&rig).await.is_empty());
 
     let last = rig.clock.now().0 - 30_000;
-    rig.until("it is silent", || async { !told(&rig).await.is_empty() })
-        .await;
+    rig.until("it is silent", || async {
+        !silences(&rig).await.is_empty()
+    })
+    .await;
     let after = rig.clock.now().0 - last;
     assert!((60_000..65_000).contains(&after), "{after} ms");
 
     // Another core goes on.
     engine.stopped().cancel();
     let engine = rig.engine().await;
-    tokio::time::sleep(Duration::from_mins(3)).await;
-    assert_eq!(told(&rig).await, [false]);
+    sleep(Duration::from_mins(3)).await;
+    assert_eq!(silences(&rig).await, [false]);
     rig.push(&uid, spec, "back").await;
     let back = rig.clock.now().0;
-    rig.until("it is back", || async { told(&rig).await.len() > 1 })
+    rig.until("it is back", || async { silences(&rig).await.len() > 1 })
         .await;
     assert!(rig.clock.now().0 - back < 5_000);
 
     // Nobody runs for some minutes, and the sender is back soon after that.
     engine.stopped().cancel();
-    tokio::time::sleep(Duration::from_mins(5)).await;
+    sleep(Duration::from_mins(5)).await;
     let _engine = rig.engine().await;
-    tokio::time::sleep(Duration::from_secs(50)).await;
+    sleep(Duration::from_secs(50)).await;
     rig.push(&uid, spec, "again").await;
-    tokio::time::sleep(Duration::from_secs(50)).await;
-    assert_eq!(told(&rig).await.len(), 2);
+    sleep(Duration::from_secs(50)).await;
+    assert_eq!(silences(&rig).await.len(), 2);
     rig.close().await;
 }

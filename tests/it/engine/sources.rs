@@ -8,84 +8,70 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{
-    Api, ResourceExt as _,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 use zen_fabric::{
-    api::{Ingestor, IngestorStatus},
+    api::{IngestorStatus, ingestor::Followed},
     embedded::faults::{Fault, On, Verb},
     engine::start::Handle,
-    journal::{Journal as _, wal::Wal},
+    journal::IngestorUid,
 };
 
 use super::{
-    link::{Link, State},
-    rig::{Rig, local, uid},
+    gateways::Gateways,
+    link::{Link, State, UP},
+    rig::{Rig, local},
 };
-use crate::common::create;
+use crate::common::{
+    api::{ApiExt as _, uid_of},
+    assert_contains,
+};
 
-/// Creates an Ingestor that watches `ConfigMap`s.
-async fn follower(rig: &Rig, informer: Value) -> Ingestor {
+/// Returns the spec of an Ingestor that watches `ConfigMap`s. `informer` is a merge patch for its source.
+fn following(informer: Value) -> Value {
     let mut source = json!({ "version": "v1", "resource": "configmaps" });
     json_patch::merge(&mut source, &informer);
-    rig.ingestor(
-        "follower",
-        json!({
-            "source": { "webhook": null, "informer": source },
-            "normalize": {
-                "eventType": { "expression": "'changed_' + body.kind.lowerAscii()" },
-                "resource": { "name": { "expression": "body.metadata.name" } },
-                "details": { "value": { "expression": "body.?data.?value" } },
-            },
-        }),
-    )
-    .await
-}
-
-async fn status(rig: &Rig) -> IngestorStatus {
-    rig.status("follower").await.unwrap_or_default()
-}
-
-/// Returns reason and message of a condition in an Ingestor's status.
-fn condition(status: &IngestorStatus, kind: &str) -> (String, String) {
-    let found = status.conditions.iter().find(|one| one.type_ == kind);
-    found
-        .map(|one| (one.reason.clone(), one.message.clone()))
-        .unwrap_or_default()
-}
-
-async fn until(rig: &Rig, what: &str, holds: impl Fn(&IngestorStatus) -> bool) {
-    rig.until(what, || async { holds(&status(rig).await) })
-        .await;
-}
-
-async fn begun(rig: &Rig) {
-    until(rig, "the source has begun", |status| {
-        let source = status.source.as_ref();
-        source.is_some_and(|source| source.version.is_some())
+    json!({
+        "source": { "webhook": null, "informer": source },
+        "normalize": {
+            "eventType": { "expression": "'changed_' + body.kind.lowerAscii()" },
+            "resource": { "name": { "expression": "body.metadata.name" } },
+            "details": { "value": { "expression": "body.?data?.value" } },
+        },
     })
-    .await;
+}
+
+/// Creates such an Ingestor, starts an engine, and lets the gateway know the Ingestor.
+async fn follow(rig: &mut Rig, informer: Value) -> (IngestorUid, Handle) {
+    let ingestor = rig.ingestor("github", following(informer)).await;
+    let engine = rig.engine().await;
+    rig.put_spec(&ingestor).await;
+    (uid_of(&ingestor), engine)
+}
+
+async fn source_status(rig: &Rig) -> Followed {
+    rig.status("github").await.unwrap().source.unwrap()
+}
+
+async fn until_source(rig: &Rig, holds: impl Fn(&Followed) -> bool) {
+    let holds = |status: &IngestorStatus| status.source.as_ref().is_some_and(&holds);
+    rig.until_status("github", holds).await;
+}
+
+async fn until_begun(rig: &Rig) {
+    until_source(rig, |source| source.version.is_some()).await;
+}
+
+async fn until_ready(rig: &Rig, reason: &str, text: &str) {
+    rig.until_condition("github", "Ready", reason, text).await;
 }
 
 /// Creates or changes the `ConfigMap` of this name, and returns the id of the event that the Ingestor's watch must
 /// make of this change.
 async fn write(rig: &Rig, name: &str, value: usize) -> String {
-    let api: Api<ConfigMap> = Api::namespaced(rig.client.clone(), "team");
     let data = json!({ "data": { "value": value.to_string() } });
-    let written = match api.get_opt(name).await.unwrap() {
-        Some(_) => {
-            let params = PatchParams::default();
-            let patched = api.patch(name, &params, &Patch::Merge(data)).await;
-            patched.unwrap()
-        }
-        None => {
-            let mut object = data;
-            object["metadata"] = json!({ "name": name });
-            create(&rig.client, "team", object).await
-        }
-    };
+    let written = rig.api::<ConfigMap>().upsert(name, data).await;
     let version = written.resource_version().unwrap();
     format!("object/{}/{version}", written.uid().unwrap())
 }
@@ -114,17 +100,14 @@ async fn until_observed(rig: &Rig, newest: &BTreeMap<String, String>) -> BTreeSe
 async fn whoever_follows_objects_tells_each_newest_version_once() {
     let mut rig = Rig::new().await;
     write(&rig, "before", 0).await;
-    let ingestor = follower(&rig, json!({})).await;
-    let uid = uid(&ingestor);
-    let mut engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid).await;
-    begun(&rig).await;
+    let (uid, mut engine) = follow(&mut rig, json!({})).await;
+    until_begun(&rig).await;
     let mut newest = BTreeMap::new();
     for round in 0..12 {
         for n in 0..20 {
             let name = format!("object-{}", (round + n) % 7);
             newest.insert(name.clone(), write(&rig, &name, n).await);
-            tokio::time::sleep(Duration::from_millis(37)).await;
+            sleep(Duration::from_millis(37)).await;
         }
         if round % 3 == 1 {
             // A core dies, and another goes on from what the status says.
@@ -135,22 +118,12 @@ async fn whoever_follows_objects_tells_each_newest_version_once() {
     let observed = until_observed(&rig, &newest).await;
     assert_eq!(observed.len(), 240, "nothing was replaced meanwhile");
     let tally = rig.finished(&uid).await;
-    assert_eq!(
-        (tally.requests, tally.observed),
-        (240, 240),
-        "none is told twice"
-    );
-    until(&rig, "the status tells what was seen", |status| {
-        let source = status.source.clone().unwrap();
-        source.seen >= 240 && source.gaps == 0 && source.behind_since.is_none()
-    })
-    .await;
-    let (reason, message) = condition(&status(&rig).await, "Ready");
-    assert_eq!(reason, "AsExpected");
-    assert!(
-        message.contains("configmaps in namespace team"),
-        "{message}"
-    );
+    assert_eq!((tally.requests, tally.observed), (240, 240), "none twice");
+    let is_current = |it: &Followed| it.seen >= 240 && it.gaps == 0 && it.behind_since.is_none();
+    until_source(&rig, is_current).await;
+    let ready = rig.condition("github", "Ready").await.unwrap();
+    assert_eq!(ready.reason, "AsExpected");
+    assert_contains(&ready.message, "configmaps in namespace team");
     drop(engine);
     rig.close().await;
 }
@@ -163,91 +136,57 @@ async fn existing_objects_count_where_that_is_asked_for() {
         let name = format!("object-{n}");
         newest.insert(name.clone(), write(&rig, &name, n).await);
     }
-    let ingestor = follower(&rig, json!({ "initial": "Emit" })).await;
-    let _engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid(&ingestor)).await;
+    let _running = follow(&mut rig, json!({ "initial": "Emit" })).await;
     let observed = until_observed(&rig, &newest).await;
     assert_eq!(observed.len(), 40);
     // Other fields are another source, which begins anew; the journal knows what the first has told.
     let informer = json!({ "source": { "informer": { "labelSelector": "!absent" } } });
-    rig.edit("follower", &informer).await;
+    rig.edit("github", &informer).await;
     newest.insert("object-1".into(), write(&rig, "object-1", 41).await);
     assert_eq!(until_observed(&rig, &newest).await.len(), 41);
     rig.close().await;
 }
 
-/// Starts an engine, the event processing of a core, that is connected to two gateways.
-async fn two_gateways(rig: &mut Rig) -> (Handle, [Arc<Wal>; 2], [Link; 2]) {
-    let journals = [Arc::clone(&rig.journal), rig.another_journal(11)];
-    let links = journals
-        .each_ref()
-        .map(|journal| Link::to(local(Arc::clone(journal) as _)));
-    let engine = rig.idle_engine();
-    for link in &links {
-        engine.attach(link.source());
-    }
-    engine.alone("core").await;
-    (engine, journals, links)
-}
-
 #[tokio::test(start_paused = true)]
 async fn events_go_to_one_gateway_and_to_another_once_that_is_gone() {
-    let mut rig = Rig::new().await;
-    let ingestor = follower(&rig, json!({})).await;
-    let uid = uid(&ingestor);
-    let (_engine, journals, links) = two_gateways(&mut rig).await;
-    for journal in &journals {
-        rig.accept_in(journal, &ingestor, &uid).await;
+    let mut rig = Gateways::new(2, following(json!({}))).await;
+    let _engine = rig.sole_engine().await;
+    for journal in &rig.journals {
+        rig.put_spec_in(journal, &rig.ingestor).await;
     }
-    begun(&rig).await;
+    until_begun(&rig).await;
     let mut newest = BTreeMap::new();
     for n in 0..10 {
         let name = format!("object-{n}");
         newest.insert(name.clone(), write(&rig, &name, n).await);
     }
     until_observed(&rig, &newest).await;
-    let requests = || {
-        journals
-            .each_ref()
-            .map(|journal| journal.tally(&uid).requests)
-    };
+    let requests = || [0, 1].map(|gateway| rig.tally(gateway).requests);
     let first = requests().iter().position(|count| *count == 10).unwrap();
     assert_eq!(requests()[1 - first], 0, "one journal has all");
-    links[first].set(State::Broken);
+    rig.links[first].set(State::Broken);
     newest.insert("object-0".into(), write(&rig, "object-0", 99).await);
     until_observed(&rig, &newest).await;
-    assert_eq!(
-        requests()[1 - first],
-        1,
-        "what the first has isn't sent again"
-    );
-    links[first].set(State::Up(Duration::ZERO));
+    assert_eq!(requests()[1 - first], 1, "nothing is sent again");
+    rig.links[first].set(UP);
     rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_of_an_earlier_release_is_named_and_a_newer_one_takes_over() {
     let mut rig = Rig::new().await;
-    let ingestor = follower(&rig, json!({})).await;
-    let uid = uid(&ingestor);
+    let ingestor = rig.ingestor("github", following(json!({}))).await;
     let engine = rig.idle_engine();
     let old = Link::to(local(rig.another_journal(11) as _)).of_earlier_release();
     engine.attach(old.source());
     engine.alone("core").await;
-    begun(&rig).await;
+    until_begun(&rig).await;
     let id = write(&rig, "object", 1).await;
-    until(&rig, "the status says why nothing comes", |status| {
-        let (reason, message) = condition(status, "Ready");
-        reason == "GatewayUnavailable" && message.contains("update it")
-    })
-    .await;
+    until_ready(&rig, "GatewayUnavailable", "update it").await;
     engine.attach(local(Arc::clone(&rig.journal) as _));
-    rig.accept_under(&ingestor, &uid).await;
+    rig.put_spec(&ingestor).await;
     until_observed(&rig, &BTreeMap::from([("object".to_owned(), id)])).await;
-    until(&rig, "all is well", |status| {
-        condition(status, "Ready").0 == "AsExpected"
-    })
-    .await;
+    until_ready(&rig, "AsExpected", "").await;
     rig.close().await;
 }
 
@@ -255,36 +194,27 @@ async fn a_gateway_of_an_earlier_release_is_named_and_a_newer_one_takes_over() {
 async fn a_kind_that_is_missing_is_named_and_followed_once_it_is_there() {
     let mut rig = Rig::new().await;
     let informer = json!({ "group": "example.com", "version": "v1", "resource": "widgets" });
-    let ingestor = follower(&rig, informer).await;
-    let engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid(&ingestor)).await;
-    until(&rig, "the status names the kind", |status| {
-        let (reason, message) = condition(status, "Ready");
-        reason == "KindMissing" && message.contains("widgets.example.com")
-    })
-    .await;
-    let behind = |status: &IngestorStatus| status.source.clone()?.behind_since;
-    until(&rig, "the status says since when", |status| {
-        behind(status).is_some()
-    })
-    .await;
-    let since = behind(&status(&rig).await);
-    tokio::time::sleep(Duration::from_secs(60)).await;
+    let (_, engine) = follow(&mut rig, informer).await;
+    until_ready(&rig, "KindMissing", "widgets.example.com").await;
+    until_source(&rig, |source| source.behind_since.is_some()).await;
+    let since = source_status(&rig).await.behind_since;
+    sleep(Duration::from_secs(60)).await;
     engine.stopped().cancel();
     let _engine = rig.engine().await;
     rig.until("another core knows for how long", || async {
-        let series = r#"source_behind_seconds{ingestor="follower",namespace="team"}"#;
+        let series = r#"source_behind_seconds{ingestor="github",namespace="team"}"#;
         let seconds = rig.metric(series);
         seconds.is_some_and(|text| text.parse::<f64>().unwrap() >= 60.0)
     })
     .await;
-    assert_eq!(behind(&status(&rig).await), since);
+    assert_eq!(source_status(&rig).await.behind_since, since);
     let informer = json!({ "source": { "informer": {
         "group": null, "resource": "namespaces", "allNamespaces": false,
     } } });
-    rig.edit("follower", &informer).await;
-    until(&rig, "the status says what to set", |status| {
-        condition(status, "Ready").1.contains("allNamespaces")
+    rig.edit("github", &informer).await;
+    rig.until("the status says what to set", async || {
+        let ready = rig.condition("github", "Ready").await.unwrap();
+        ready.message.contains("allNamespaces")
     })
     .await;
     rig.close().await;
@@ -293,11 +223,8 @@ async fn a_kind_that_is_missing_is_named_and_followed_once_it_is_there() {
 #[tokio::test(start_paused = true)]
 async fn an_api_server_that_is_away_costs_no_newest_version() {
     let mut rig = Rig::new().await;
-    let ingestor = follower(&rig, json!({})).await;
-    let uid = uid(&ingestor);
-    let _engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid).await;
-    begun(&rig).await;
+    let _running = follow(&mut rig, json!({})).await;
+    until_begun(&rig).await;
     let mut newest = BTreeMap::new();
     newest.insert("a".into(), write(&rig, "a", 1).await);
     until_observed(&rig, &newest).await;
@@ -306,25 +233,19 @@ async fn an_api_server_that_is_away_costs_no_newest_version() {
         let asking = On::verb(verb).resource("configmaps");
         away.plan(usize::MAX, asking, Fault::InternalError);
     }
-    tokio::time::sleep(Duration::from_secs(90)).await;
+    sleep(Duration::from_secs(90)).await;
     newest.insert("b".into(), write(&rig, "b", 2).await);
-    until(&rig, "the status says since when", |status| {
-        status.source.clone().unwrap().behind_since.is_some()
-            && condition(status, "Ready").0 == "SourceUnavailable"
-    })
-    .await;
+    until_source(&rig, |source| source.behind_since.is_some()).await;
+    until_ready(&rig, "SourceUnavailable", "").await;
     let metric = |name: &str| {
-        let series = format!(r#"source_{name}{{ingestor="follower",namespace="team"}}"#);
+        let series = format!(r#"source_{name}{{ingestor="github",namespace="team"}}"#);
         rig.metric(&series).unwrap()
     };
     assert!(metric("behind_seconds").parse::<f64>().unwrap() >= 5.0);
     assert_eq!(metric("seen_total"), "1");
     away.clear();
     assert_eq!(until_observed(&rig, &newest).await.len(), 2);
-    until(&rig, "it follows again", |status| {
-        status.source.clone().unwrap().behind_since.is_none()
-    })
-    .await;
+    until_source(&rig, |source| source.behind_since.is_none()).await;
     assert_eq!(metric("behind_seconds"), "0");
     rig.close().await;
 }
@@ -334,19 +255,15 @@ async fn a_right_that_is_missing_is_told_with_what_grants_it() {
     let mut rig = Rig::new().await;
     let refused = On::verb(Verb::List).resource("configmaps");
     rig.faults().plan(usize::MAX, refused, Fault::Forbidden);
-    let ingestor = follower(&rig, json!({})).await;
-    let _engine = rig.engine().await;
-    rig.accept_under(&ingestor, &uid(&ingestor)).await;
-    until(&rig, "the right is named", |status| {
-        let (reason, message) = condition(status, "Ready");
-        reason == "Forbidden" && message.contains("may not list configmaps in namespace team")
-    })
+    let _running = follow(&mut rig, json!({})).await;
+    until_ready(
+        &rig,
+        "Forbidden",
+        "may not list configmaps in namespace team",
+    )
     .await;
     rig.faults().clear();
-    begun(&rig).await;
-    until(&rig, "all is well", |status| {
-        condition(status, "Ready").0 == "AsExpected"
-    })
-    .await;
+    until_begun(&rig).await;
+    until_ready(&rig, "AsExpected", "").await;
     rig.close().await;
 }

@@ -6,24 +6,24 @@ use zen_fabric::{
     journal::{IngestorUid, Journal as _},
 };
 
-use super::rig::{Rig, observations, uid};
+use super::rig::{Rig, observations};
+
+fn namespaces(verb: Verb) -> On {
+    On::verb(verb).resource("namespaces")
+}
 
 async fn gets_nothing(rig: &Rig, uid: &IngestorUid) {
     assert_eq!(rig.finished(uid).await.dead_lettered, 1);
-    assert_eq!(
-        &*rig.journal.letters(None, 1).await[0].letter.reason,
-        "NamespaceReplaced"
-    );
+    let letters = rig.journal.letters(None, 1).await;
+    assert_eq!(&*letters[0].letter.reason, "NamespaceReplaced");
     assert!(rig.observations().await.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_namespace_of_the_same_name_gets_nothing() {
     let mut rig = Rig::new().await;
-    let ingestor = rig.ingestor("github", json!({})).await;
-    let uid = uid(&ingestor);
     rig.namespace.metadata.uid = Some("the-one-before".into());
-    let spec = rig.accept_under(&ingestor, &uid).await;
+    let (uid, spec) = rig.accepting("github", json!({})).await;
     rig.push(&uid, spec, "e1").await;
     let _engine = rig.engine().await;
     gets_nothing(&rig, &uid).await;
@@ -51,17 +51,11 @@ async fn one_that_a_failing_watch_does_not_show_gets_nothing() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     // The namespaces are listed, but their watch never works.
-    rig.fail(
-        On::verb(Verb::Watch).resource("namespaces"),
-        Fault::InternalError,
-    );
+    rig.fail(namespaces(Verb::Watch), Fault::InternalError);
     let _engine = rig.engine().await;
     rig.push(&uid, spec, "e1").await;
     rig.finished(&uid).await;
-    rig.fail(
-        On::verb(Verb::List).resource("namespaces"),
-        Fault::InternalError,
-    );
+    rig.fail(namespaces(Verb::List), Fault::InternalError);
     rig.replace_namespace().await;
     rig.push(&uid, spec, "e2").await;
     gets_nothing(&rig, &uid).await;

@@ -1,83 +1,57 @@
 //! Tests alerts that end and fire again within one dedup window: each change is an Observation, once.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use serde_json::json;
+use tokio::time::sleep;
 use zen_fabric::{
-    api::SpecDigest,
     embedded::faults::{Fault, Verb},
     engine::start::Handle,
-    journal::{IngestorUid, Journal as _, Millis, wal::Wal},
+    journal::Millis,
     ops::time::Clock as _,
     testing::seeded::Seeded,
 };
 
-use super::rig::{Rig, event, local, observations, uid};
+use super::{gateways::Gateways, rig::observations};
 
 /// Two gateways with a journal each, and an Ingestor for alerts whose events a core processes.
 struct Alerts {
-    rig: Rig,
-    journals: [Arc<Wal>; 2],
-    uid: IngestorUid,
-    specs: [SpecDigest; 2],
-    core: Option<Handle>,
+    bench: Gateways,
+    core: Handle,
     start: Millis,
 }
 
 impl Alerts {
     async fn new() -> Self {
-        let rig = Rig::new().await;
-        let journals = [Arc::clone(&rig.journal), rig.another_journal(11)];
         let spec = json!({
             "normalize": { "ended": { "expression": "body.ended" } },
             "dedup": { "strategy": "fingerprint", "fields": ["eventType"], "window": "24h" },
         });
-        let ingestor = rig.ingestor("alertmanager", spec).await;
-        let uid = uid(&ingestor);
-        let specs = [
-            rig.accept_in(&journals[0], &ingestor, &uid).await,
-            rig.accept_in(&journals[1], &ingestor, &uid).await,
-        ];
-        let mut alerts = Self {
-            start: rig.clock.now(),
-            rig,
-            journals,
-            uid,
-            specs,
-            core: None,
-        };
-        alerts.start_core().await;
-        alerts
+        let mut bench = Gateways::new(2, spec).await;
+        let (start, core) = (bench.clock.now(), bench.sole_engine().await);
+        Self { bench, core, start }
     }
 
-    /// Starts a core, after the one before has ended if there is one.
-    async fn start_core(&mut self) {
-        if let Some(core) = self.core.take() {
-            core.stopped().cancel();
-        }
-        let core = self.rig.idle_engine();
-        for journal in &self.journals {
-            core.attach(local(Arc::clone(journal) as _));
-        }
-        core.alone("core").await;
-        self.core = Some(core);
+    /// Ends the core, and starts another one.
+    async fn replace_core(&mut self) {
+        self.core.stopped().cancel();
+        self.core = self.bench.sole_engine().await;
     }
 
     /// Lets a gateway accept an event this many seconds after the start of the test.
     async fn accept(&self, gateway: usize, second: i64, ended: bool) {
-        let at = Millis(self.start.0 + second * 1_000);
         let body = json!({ "kind": "alert", "ended": ended });
-        let event = event(at, &self.uid, self.specs[gateway], "e", &body);
-        self.rig.append_in(&self.journals[gateway], event).await;
+        let mut event = self.bench.event(gateway, "e", &body).await;
+        event.accepted_at = Millis(self.start.0 + second * 1_000);
+        self.bench.accept(gateway, event).await;
     }
 
     /// Waits until all events are processed. Returns the field `ended` of the Observations in the order in which
     /// they were made.
-    async fn told(&self) -> Vec<bool> {
-        let backlog = |journal: &Arc<Wal>| journal.tally(&self.uid).backlog;
-        let done = || async { self.journals.iter().map(backlog).sum::<u64>() == 0 };
-        self.rig.until("all is processed", done).await;
-        let mut all = self.rig.observations().await;
+    async fn changes(&self) -> Vec<bool> {
+        self.bench.done(0).await;
+        self.bench.done(1).await;
+        let mut all = self.bench.observations().await;
         all.sort_by_key(|one| {
             let version = one.metadata.resource_version.as_ref();
             version.unwrap().parse::<u64>().unwrap()
@@ -91,18 +65,16 @@ async fn an_alert_that_fires_again_is_no_duplicate() {
     let alerts = Alerts::new().await;
     let history = [false, false, true, true, false, true, false, false];
     for (second, ended) in (0..).zip(history) {
-        alerts
-            .accept(usize::from(second % 2 == 1), second, ended)
-            .await;
-        alerts.told().await;
+        alerts.accept(second as usize % 2, second, ended).await;
+        alerts.changes().await;
     }
-    assert_eq!(alerts.told().await, [false, true, false, true, false]);
+    assert_eq!(alerts.changes().await, [false, true, false, true, false]);
     // Another gateway was away, and brings what has been overtaken.
     alerts.accept(1, 3, true).await;
-    assert_eq!(alerts.told().await.len(), 5);
+    assert_eq!(alerts.changes().await.len(), 5);
     alerts.accept(0, 48 * 3_600, false).await;
-    assert_eq!(alerts.told().await.len(), 6, "another window");
-    alerts.rig.close().await;
+    assert_eq!(alerts.changes().await.len(), 6, "another window");
+    alerts.bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,22 +86,22 @@ async fn each_change_is_told_once_whatever_ends_or_comes_twice() {
         for second in 0..15 {
             let (gateway, ended) = (random.index(2), random.below(2) == 1);
             let verb = [Verb::Create, Verb::Get][random.index(2)];
-            let faults = alerts.rig.faults();
+            let faults = alerts.bench.faults();
             faults.plan(random.index(3), observations(verb), Fault::AnswerLost);
             alerts.accept(gateway, second, ended).await;
             if random.below(3) == 0 {
                 alerts.accept(1 - gateway, second, ended).await;
             }
             if random.below(3) == 0 {
-                tokio::time::sleep(Duration::from_millis(random.below(40))).await;
-                alerts.start_core().await;
+                sleep(Duration::from_millis(random.below(40))).await;
+                alerts.replace_core().await;
             }
             if expected.last() != Some(&ended) {
                 expected.push(ended);
             }
-            assert_eq!(alerts.told().await, expected, "seed {seed}");
+            assert_eq!(alerts.changes().await, expected, "seed {seed}");
         }
-        alerts.rig.close().await;
+        alerts.bench.close().await;
     }
 }
 
@@ -139,6 +111,6 @@ async fn an_alert_that_never_settles_makes_101_observations_in_a_window() {
     for second in 0..105 {
         alerts.accept(0, second, second % 2 == 1).await;
     }
-    assert_eq!(alerts.told().await.len(), 101);
-    alerts.rig.close().await;
+    assert_eq!(alerts.changes().await.len(), 101);
+    alerts.bench.close().await;
 }

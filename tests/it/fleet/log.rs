@@ -21,7 +21,7 @@ use zen_fabric::{
 const FINISHING: Duration = Duration::from_millis(3);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum Action {
     Became,
     Own(Bucket, Epoch),
     Release(Bucket),
@@ -35,7 +35,7 @@ pub(super) enum What {
 pub(super) struct Entry {
     pub(super) at: Instant,
     pub(super) by: Holder,
-    pub(super) what: What,
+    pub(super) action: Action,
 }
 
 /// Record of what the simulated workers of all replicas have done, in order.
@@ -51,9 +51,9 @@ pub(super) struct Recorder {
 }
 
 impl Log {
-    fn add(&self, by: Holder, what: What) {
+    fn add(&self, by: Holder, action: Action) {
         let at = Instant::now();
-        self.0.lock().unwrap().push(Entry { at, by, what });
+        self.0.lock().unwrap().push(Entry { at, by, action });
     }
 
     pub(super) fn entries(&self) -> Vec<Entry> {
@@ -68,20 +68,20 @@ impl Log {
     /// number that rises when another replica gets the bucket.
     pub(super) fn owners(&self) -> BTreeMap<Bucket, (Holder, Epoch)> {
         let mut owners: BTreeMap<Bucket, (Holder, Epoch)> = BTreeMap::new();
-        for Entry { by, what, .. } in self.0.lock().unwrap().iter() {
-            match what {
-                What::Own(bucket, epoch) => {
+        for Entry { by, action, .. } in self.0.lock().unwrap().iter() {
+            match action {
+                Action::Own(bucket, epoch) => {
                     let before = owners.get(bucket);
                     if before.is_none_or(|(_, before)| before <= epoch) {
                         owners.insert(*bucket, (by.clone(), *epoch));
                     }
                 }
-                What::Drop(bucket) => {
+                Action::Drop(bucket) => {
                     if owners.get(bucket).is_some_and(|(owner, _)| owner == by) {
                         owners.remove(bucket);
                     }
                 }
-                What::Became | What::Release(_) | What::Stopped(_) | What::Gate(_) => {}
+                Action::Became | Action::Release(_) | Action::Stopped(_) | Action::Gate(_) => {}
             }
         }
         owners
@@ -111,8 +111,8 @@ impl Log {
     pub(super) fn check(&self, cut_off: &[&str]) {
         let mut issued: BTreeMap<(Bucket, Epoch), Holder> = BTreeMap::new();
         let mut newest: BTreeMap<Bucket, Epoch> = BTreeMap::new();
-        for Entry { by, what, .. } in self.entries() {
-            let What::Own(bucket, epoch) = what else {
+        for Entry { by, action, .. } in self.entries() {
+            let Action::Own(bucket, epoch) = action else {
                 continue;
             };
             let first = issued.entry((bucket, epoch)).or_insert_with(|| by.clone());
@@ -135,9 +135,9 @@ impl Log {
         let mut stopped: BTreeMap<Bucket, Option<Instant>> = BTreeMap::new();
         let mut owner: BTreeMap<Bucket, Holder> = BTreeMap::new();
         let mut gaps = Vec::new();
-        for (n, Entry { at, by, what }) in self.entries().into_iter().enumerate() {
-            match what {
-                What::Own(bucket, _) => {
+        for (n, Entry { at, by, action }) in self.entries().into_iter().enumerate() {
+            match action {
+                Action::Own(bucket, _) => {
                     let before = owner.insert(bucket, by.clone());
                     let stop = stopped.remove(&bucket).flatten();
                     if n < since || before.is_none_or(|before| before == by) {
@@ -147,10 +147,10 @@ impl Log {
                         stop.unwrap_or_else(|| panic!("{bucket:?} starts at {by} unstopped"));
                     gaps.push(at.duration_since(stop));
                 }
-                What::Stopped(bucket) => {
+                Action::Stopped(bucket) => {
                     stopped.insert(bucket, Some(at));
                 }
-                What::Became | What::Release(_) | What::Drop(_) | What::Gate(_) => {}
+                Action::Became | Action::Release(_) | Action::Drop(_) | Action::Gate(_) => {}
             }
         }
         gaps.sort();
@@ -160,7 +160,7 @@ impl Log {
     pub(super) fn lives(&self) -> BTreeSet<Holder> {
         let became = self.entries().into_iter();
         became
-            .filter(|entry| entry.what == What::Became)
+            .filter(|entry| entry.action == Action::Became)
             .map(|entry| entry.by)
             .collect()
     }
@@ -168,10 +168,10 @@ impl Log {
     /// Returns the names of the Pods whose workers may currently start writes.
     pub(super) fn open_gates(&self) -> BTreeSet<String> {
         let mut open = BTreeSet::new();
-        for Entry { by, what, .. } in self.entries() {
-            match what {
-                What::Gate(true) => drop(open.insert(by.pod.to_string())),
-                What::Gate(false) => drop(open.remove(&by.pod.to_string())),
+        for Entry { by, action, .. } in self.entries() {
+            match action {
+                Action::Gate(true) => drop(open.insert(by.pod.to_string())),
+                Action::Gate(false) => drop(open.remove(&by.pod.to_string())),
                 _ => {}
             }
         }
@@ -193,9 +193,9 @@ impl Recorder {
         self.handle.set(handle).unwrap();
     }
 
-    fn add(&self, what: What) {
+    fn add(&self, action: Action) {
         let holder = self.holder.lock().unwrap().clone();
-        self.log.add(holder.expect("only holders work"), what);
+        self.log.add(holder.expect("only holders work"), action);
     }
 }
 
@@ -206,22 +206,22 @@ pub(super) struct Workers(pub(super) Arc<Recorder>);
 impl Work for Workers {
     fn became(&self, holder: Holder) {
         *self.0.holder.lock().unwrap() = Some(holder);
-        self.0.add(What::Became);
+        self.0.add(Action::Became);
     }
 
     fn own(&self, buckets: &[(Bucket, Epoch)]) {
         for (bucket, epoch) in buckets {
-            self.0.add(What::Own(*bucket, *epoch));
+            self.0.add(Action::Own(*bucket, *epoch));
         }
     }
 
     fn release(&self, buckets: &[(Bucket, Epoch)]) {
         for (bucket, epoch) in buckets.iter().copied() {
-            self.0.add(What::Release(bucket));
+            self.0.add(Action::Release(bucket));
             let recorder = Arc::clone(&self.0);
             tokio::spawn(async move {
                 tokio::time::sleep(FINISHING).await;
-                recorder.add(What::Stopped(bucket));
+                recorder.add(Action::Stopped(bucket));
                 let handle = recorder.handle.get().unwrap();
                 handle.input(Input::Released { bucket, epoch });
             });
@@ -230,14 +230,14 @@ impl Work for Workers {
 
     fn drop_buckets(&self, buckets: &[Bucket]) {
         for bucket in buckets {
-            self.0.add(What::Drop(*bucket));
+            self.0.add(Action::Drop(*bucket));
         }
     }
 
     fn gate(&self, open: bool) {
         // A gate shuts also after a life has ended.
         if self.0.holder.lock().unwrap().is_some() {
-            self.0.add(What::Gate(open));
+            self.0.add(Action::Gate(open));
         }
     }
 

@@ -18,20 +18,14 @@ async fn a_drained_replica_hands_everything_over_and_ends() {
     fleet.start_all(3).await;
     for victim in ["core-1".to_owned(), fleet.leader().unwrap()] {
         let since = fleet.log.len();
-        let handle = fleet.of(&victim).handle.clone();
+        let handle = fleet.replica(&victim).handle.clone();
         handle.input(Input::Drain);
         let ended = handle.ended();
         let took = fleet.until("it ends", || ended.is_cancelled()).await;
-        let others: Vec<_> = fleet
-            .pods()
-            .into_iter()
-            .filter(|pod| **pod != *victim)
-            .collect();
+        let mut others = fleet.pods();
+        others.retain(|pod| **pod != *victim);
         // The drained replica may read the map before those to whom its buckets are given.
-        let log = fleet.log.clone();
-        fleet
-            .until("the others have everything", || log.covered_by(&others))
-            .await;
+        fleet.until_covered_by(&others).await;
         let gaps = fleet.log.gaps(since);
         assert!(gaps.len() > 200, "{}", gaps.len());
         let (half, most) = (percentile(&gaps, 50), percentile(&gaps, 99));
@@ -42,7 +36,7 @@ async fn a_drained_replica_hands_everything_over_and_ends() {
         assert!(most < Duration::from_secs(12), "{most:?}");
         fleet.kill(&victim);
         fleet.start(&victim).await;
-        fleet.settled().await;
+        fleet.until_settled().await;
     }
     fleet.log.check(&[]);
 }

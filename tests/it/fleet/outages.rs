@@ -10,7 +10,7 @@ async fn while_the_api_server_is_away_gates_are_shut_and_nobody_dies() {
     let (lives, owners) = (fleet.log.lives(), fleet.log.owners());
     assert_eq!(fleet.log.open_gates().len(), 3);
     for replica in fleet.replicas.values() {
-        replica.api(false);
+        replica.api.set_connected(false);
     }
     let took = fleet
         .until("all gates shut", || fleet.log.open_gates().is_empty())
@@ -18,13 +18,13 @@ async fn while_the_api_server_is_away_gates_are_shut_and_nobody_dies() {
     println!("gates shut after {took:?}");
     tokio::time::sleep(std::time::Duration::from_secs(8)).await;
     for replica in fleet.replicas.values() {
-        replica.api(true);
+        replica.api.set_connected(true);
     }
     let took = fleet
         .until("all gates open", || fleet.log.open_gates().len() == 3)
         .await;
     println!("gates open again after {took:?}");
-    fleet.settled().await;
+    fleet.until_settled().await;
     assert_eq!(fleet.log.lives(), lives, "nobody died");
     assert_eq!(fleet.log.owners(), owners, "nothing moved");
     fleet.log.check(&[]);

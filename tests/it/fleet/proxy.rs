@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
     sync::watch,
 };
 
@@ -18,14 +21,14 @@ impl Proxy {
     pub(super) async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (cut, whole) = watch::channel(false);
+        let (cut, is_cut) = watch::channel(false);
         tokio::spawn(async move {
             loop {
                 let (from, _) = listener.accept().await.unwrap();
-                let whole = whole.clone();
+                let is_cut = is_cut.clone();
                 tokio::spawn(async move {
                     if let Ok(to) = TcpStream::connect(target).await {
-                        join(from, to, whole).await;
+                        join(from, to, is_cut).await;
                     }
                 });
             }
@@ -45,31 +48,24 @@ impl Proxy {
 
 /// Copies the data of a connection in both directions. While the test interrupts the proxy, bytes wait, as they
 /// would in the kernels of both ends.
-async fn join(from: TcpStream, to: TcpStream, whole: watch::Receiver<bool>) {
-    let (mut from_read, mut from_write) = from.into_split();
-    let (mut to_read, mut to_write) = to.into_split();
-    let there = copy(&mut from_read, &mut to_write, whole.clone());
-    let back = copy(&mut to_read, &mut from_write, whole);
+async fn join(from: TcpStream, to: TcpStream, is_cut: watch::Receiver<bool>) {
+    let ((from_read, from_write), (to_read, to_write)) = (from.into_split(), to.into_split());
     tokio::select! {
-        () = there => {}
-        () = back => {}
+        () = copy(from_read, to_write, is_cut.clone()) => {}
+        () = copy(to_read, from_write, is_cut) => {}
     }
 }
 
-async fn copy(
-    from: &mut (impl tokio::io::AsyncRead + Unpin),
-    to: &mut (impl tokio::io::AsyncWrite + Unpin),
-    mut whole: watch::Receiver<bool>,
-) {
+async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut is_cut: watch::Receiver<bool>) {
     let mut buffer = vec![0; 16 * 1024];
     loop {
-        if whole.wait_for(|cut| !cut).await.is_err() {
+        if is_cut.wait_for(|cut| !cut).await.is_err() {
             return;
         }
         let Ok(count @ 1..) = from.read(&mut buffer).await else {
             return;
         };
-        if whole.wait_for(|cut| !cut).await.is_err() {
+        if is_cut.wait_for(|cut| !cut).await.is_err() {
             return;
         }
         if to.write_all(&buffer[..count]).await.is_err() {

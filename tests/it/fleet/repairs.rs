@@ -1,36 +1,30 @@
 //! Tests that cores repair a ShardMap and Leases that people have deleted or edited, and that no bucket gets two
 //! owners at one epoch meanwhile.
 
-use std::time::{Duration, Instant};
-
-use kube::{
-    ResourceExt as _,
-    api::{DeleteParams, Patch, PatchParams, PostParams},
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
 };
+
+use kube::{ResourceExt as _, api::PostParams};
 use serde_json::json;
-use zen_fabric::{api::ShardMap, journal::Epoch};
+use zen_fabric::{api::ShardMap, coordination::names::Holder, journal::Epoch};
 
 use super::world::{Fleet, World};
-use crate::common::found;
+use crate::common::{api::ApiExt as _, found};
 
 /// Returns the version of the ShardMap that the core `core-0` has received.
 fn version(fleet: &Fleet<'_>) -> u64 {
-    fleet.of("core-0").handle.snapshot().version
+    fleet.replica("core-0").handle.snapshot().version
 }
 
 async fn healed(fleet: &Fleet<'_>, what: &str, before: u64) {
     let begun = Instant::now();
     let gates = || fleet.log.open_gates().len() == fleet.replicas.len();
-    let newer = || {
-        let shots = fleet
-            .replicas
-            .values()
-            .map(|replica| replica.handle.snapshot());
-        shots.into_iter().all(|shot| shot.version > before)
-    };
+    let newer = || fleet.snapshots().iter().all(|shot| shot.version > before);
     fleet.until("a newer map is followed", newer).await;
     let took = begun.elapsed();
-    fleet.settled().await;
+    fleet.until_settled().await;
     println!("{what}: healed after {took:?}");
     // It takes two seconds on a machine of its own.
     assert!(took < Duration::from_secs(15), "{what}: {took:?}");
@@ -48,23 +42,20 @@ async fn a_lost_or_old_map_is_made_again_above_what_anybody_remembers() {
     let old = maps.get("maps").await.unwrap();
 
     let before = version(&fleet);
-    maps.delete("maps", &DeleteParams::default()).await.unwrap();
+    maps.delete_named("maps").await;
     healed(&fleet, "ShardMap deleted", before.max(5_000)).await;
 
     let before = version(&fleet);
-    maps.delete("maps", &DeleteParams::default()).await.unwrap();
+    maps.delete_named("maps").await;
     let restored = ShardMap::new("maps", old.spec.clone());
     // The leader may make a new map first; then the backup is refused.
     drop(maps.create(&PostParams::default(), &restored).await);
     healed(&fleet, "old ShardMap restored", before).await;
 
     let before = version(&fleet);
-    maps.delete("maps", &DeleteParams::default()).await.unwrap();
+    maps.delete_named("maps").await;
     let leases = world.leases();
-    leases
-        .delete("maps-leader", &DeleteParams::default())
-        .await
-        .unwrap();
+    leases.delete_named("maps-leader").await;
     healed(&fleet, "ShardMap and leader Lease deleted", before).await;
 }
 
@@ -76,10 +67,7 @@ async fn a_deleted_leader_lease_is_taken_again_and_nothing_moves() {
     let owners = fleet.log.owners();
     let leases = world.leases();
     let uid = leases.get("leases-leader").await.unwrap().uid();
-    leases
-        .delete("leases-leader", &DeleteParams::default())
-        .await
-        .unwrap();
+    leases.delete_named("leases-leader").await;
     let begun = Instant::now();
     found("the leader Lease is taken again", async || {
         let lease = leases.get_opt("leases-leader").await.unwrap()?;
@@ -87,16 +75,9 @@ async fn a_deleted_leader_lease_is_taken_again_and_nothing_moves() {
     })
     .await;
     println!("leader Lease deleted: taken after {:?}", begun.elapsed());
-    fleet.settled().await;
-    let pods = |owners: std::collections::BTreeMap<
-        _,
-        (zen_fabric::coordination::names::Holder, Epoch),
-    >| {
-        owners
-            .into_values()
-            .map(|(owner, _)| owner)
-            .collect::<Vec<_>>()
-    };
+    fleet.until_settled().await;
+    let pods =
+        |owners: BTreeMap<_, (Holder, Epoch)>| Vec::from_iter(owners.into_values().map(|it| it.0));
     assert_eq!(pods(fleet.log.owners()), pods(owners));
     fleet.log.check(&[]);
 }
@@ -108,36 +89,22 @@ async fn one_whose_lease_names_a_foreign_incarnation_goes_on_as_the_next() {
     fleet.start_all(3).await;
     let leases = world.leases();
     let edit = json!({"spec": {"holderIdentity": "core-1#7"}});
-    leases
-        .patch(
-            "foreign-member-core-1",
-            &PatchParams::default(),
-            &Patch::Merge(&edit),
-        )
-        .await
-        .unwrap();
+    leases.merge_patch("foreign-member-core-1", edit).await;
     let next = "core-1#8".parse().unwrap();
     let took = fleet
         .until("it goes on", || fleet.log.lives().contains(&next))
         .await;
     println!("member Lease edited: the next incarnation after {took:?}");
-    fleet.settled().await;
+    fleet.until_settled().await;
 
     // A Lease that can't be read is replaced.
     let edit = json!({"metadata": {"annotations": {"zen.io/life": "Undead"}}});
-    leases
-        .patch(
-            "foreign-member-core-2",
-            &PatchParams::default(),
-            &Patch::Merge(&edit),
-        )
-        .await
-        .unwrap();
+    leases.merge_patch("foreign-member-core-2", edit).await;
     found("it is replaced", async || {
         let lease = leases.get("foreign-member-core-2").await.unwrap();
         (lease.annotations()["zen.io/life"] == "Live").then_some(())
     })
     .await;
-    fleet.settled().await;
+    fleet.until_settled().await;
     fleet.log.check(&[]);
 }

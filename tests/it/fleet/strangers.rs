@@ -1,17 +1,14 @@
 //! Tests that a core refuses and counts messages from other fleets and messages that can't be true, and that they
 //! have no effect.
 
-use std::sync::Arc;
-
 use futures::stream;
-use prometheus::Registry;
 use tonic::Code;
 use zen_fabric::{
     coordination::wire::{
         message::{Hello, MOST_FRAME},
         proto::{self, Frame, frame::Kind, peer_client::PeerClient},
     },
-    peer::{self, Credentials, Expected, PeerIdentity, Role, refusal::Reason},
+    peer::{self, Expected, Role, refusal::Reason},
 };
 
 use super::world::{Fleet, World};
@@ -25,19 +22,11 @@ async fn two_fleets_in_one_namespace_do_not_see_each_other() {
     let owners = one.log.owners();
     other.start_all(2).await;
     other.kill("core-1");
-    other
-        .until("the rest owns all", || other.log.covered_by(&["core-0"]))
-        .await;
-    one.settled().await;
+    other.until_covered_by(&["core-0"]).await;
+    one.until_settled().await;
     assert_eq!(one.log.owners(), owners);
     one.log.check(&[]);
     other.log.check(&[]);
-}
-
-async fn credentials(world: &World, fleet: &str, pod: &str) -> Arc<Credentials> {
-    let identity = PeerIdentity::new(fleet, Role::Core, Some(pod)).unwrap();
-    let files = world.ca.issue(&identity).unwrap();
-    Credentials::load(files, &Registry::new()).await.unwrap()
 }
 
 fn hello(fleet: &str, pod: &str) -> Hello {
@@ -55,15 +44,17 @@ fn hello(fleet: &str, pod: &str) -> Hello {
 
 /// Sends these messages to the core `core-9` with the certificate of the Pod `as_pod`, then waits until `core-9`
 /// ends the connection.
-async fn say(fleet: &Fleet<'_>, as_pod: &str, words: Vec<Kind>) -> Result<(), tonic::Status> {
-    let credentials = credentials(fleet.world, fleet.name, as_pod).await;
-    let address = fleet.of("core-9").address.to_string();
+async fn send_as(fleet: &Fleet<'_>, as_pod: &str, frames: Vec<Kind>) -> Result<(), tonic::Status> {
+    let credentials = fleet.world.ca.core(fleet.name, Some(as_pod)).await;
+    let address = fleet.replica("core-9").address.to_string();
     let expected = Expected::role(Role::Core);
     let channel = peer::dial(&address, &credentials, &expected);
     let mut client = PeerClient::new(channel.await.unwrap());
-    let words = words.into_iter().map(|kind| Frame { kind: Some(kind) });
-    let said = client.talk(stream::iter(words.collect::<Vec<_>>())).await?;
-    let mut answers = said.into_inner();
+    let frames = frames.into_iter().map(|kind| Frame { kind: Some(kind) });
+    let response = client
+        .talk(stream::iter(frames.collect::<Vec<_>>()))
+        .await?;
+    let mut answers = response.into_inner();
     while answers.message().await?.is_some() {}
     Ok(())
 }
@@ -74,11 +65,11 @@ async fn what_strangers_say_changes_nothing_and_is_counted() {
     let mut fleet = world.fleet("calm");
     // It is alone, and any replica with a smaller name may connect to it.
     fleet.start("core-9").await;
-    fleet.settled().await;
+    fleet.until_settled().await;
     let owners = fleet.log.owners();
 
-    let stranger = credentials(&world, "other", "core-0").await;
-    let address = fleet.of("core-9").address.to_string();
+    let stranger = world.ca.core("other", Some("core-0")).await;
+    let address = fleet.replica("core-9").address.to_string();
     let dialed = peer::dial(&address, &stranger, &Expected::role(Role::Core)).await;
     assert_eq!(dialed.unwrap_err().reason, Reason::Fleet);
 
@@ -112,24 +103,18 @@ async fn what_strangers_say_changes_nothing_and_is_counted() {
             vec![first(), Kind::Gossip(vec![0; MOST_FRAME + 1])],
         ),
     ];
-    for (n, (why, words)) in cases.into_iter().enumerate() {
-        let refused = || {
-            fleet
-                .of("core-9")
-                .counter("fleet_messages_refused_total", why)
-        };
+    for (n, (why, frames)) in cases.into_iter().enumerate() {
+        let core = fleet.replica("core-9");
+        let refused = || core.counter("fleet_messages_refused_total", why);
         let before = refused();
-        drop(say(&fleet, "core-0", words).await);
-        fleet
-            .until(&format!("case {n} is counted as {why}"), || {
-                refused() > before
-            })
-            .await;
+        drop(send_as(&fleet, "core-0", frames).await);
+        let what = format!("case {n} is counted as {why}");
+        fleet.until(&what, || refused() > before).await;
     }
     // A replica with a greater name must wait until it is connected to.
     let greater = Kind::Hello(hello("calm", "core-99").encode());
-    let status = say(&fleet, "core-99", vec![greater]).await.unwrap_err();
+    let status = send_as(&fleet, "core-99", vec![greater]).await.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert_eq!(fleet.log.owners(), owners);
-    fleet.settled().await;
+    fleet.until_settled().await;
 }

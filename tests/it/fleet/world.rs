@@ -3,17 +3,13 @@
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, Client, client::Body};
+use kube::Api;
 use prometheus::Registry;
-use tempfile::TempDir;
 use tokio::{net::TcpListener, runtime::Runtime};
 use zen_fabric::{
     api::ShardMap,
@@ -30,24 +26,26 @@ use zen_fabric::{
     embedded::{self, Server},
     journal::{BUCKETS, Epoch},
     ops::{tasks::Tasks, time::SystemClock},
-    peer::{Credentials, PeerIdentity, Role, ca::Dev},
+    peer::{Credentials, Role},
 };
 
 use super::{
     log::{Log, Recorder, Workers},
     proxy::Proxy,
 };
-use crate::common::{counter, install};
+use crate::common::{
+    api::{Switch, switched},
+    counter, install,
+    tls::PeerCa,
+};
 
 /// Maximum time that a test waits for a step which normally takes a second, for busy machines.
 pub(super) const PATIENCE: Duration = Duration::from_secs(40);
 
 /// An API server, and a certificate authority for the replicas of the tests.
 pub(super) struct World {
-    pub(super) api: embedded::Handle,
-    pub(super) client: Client,
-    pub(super) ca: Dev,
-    _dir: TempDir,
+    api: embedded::Handle,
+    pub(super) ca: PeerCa,
 }
 
 /// A group of replicas that share the buckets, on the API server of [`World`].
@@ -65,24 +63,16 @@ pub(super) struct Replica {
     pub(super) handle: Handle,
     pub(super) registry: Registry,
     pub(super) address: SocketAddr,
-    /// Whether the replica can reach the API server.
-    reaches: Arc<AtomicBool>,
+    pub(super) api: Switch,
 }
 
 impl World {
     pub(super) async fn new() -> Self {
         let tasks = Tasks::new();
         let api = Server::in_memory(Arc::new(SystemClock), &tasks);
-        let client = api.client();
-        install(&client, &[]).await;
-        let dir = tempfile::tempdir().unwrap();
-        let ca = Dev::create(dir.path()).unwrap();
-        Self {
-            api,
-            client,
-            ca,
-            _dir: dir,
-        }
+        install(&api.client(), &[]).await;
+        let ca = PeerCa::new();
+        Self { api, ca }
     }
 
     pub(super) fn fleet(&self, name: &'static str) -> Fleet<'_> {
@@ -96,11 +86,11 @@ impl World {
     }
 
     pub(super) fn maps(&self) -> Api<ShardMap> {
-        Api::namespaced(self.client.clone(), "default")
+        Api::namespaced(self.api.client(), "default")
     }
 
     pub(super) fn leases(&self) -> Api<Lease> {
-        Api::namespaced(self.client.clone(), "default")
+        Api::namespaced(self.api.client(), "default")
     }
 }
 
@@ -115,7 +105,7 @@ impl Fleet<'_> {
         for n in 0..count {
             self.start(&format!("core-{n}")).await;
         }
-        self.settled().await;
+        self.until_settled().await;
     }
 
     /// Starts a replica that other replicas reach only through the returned proxy.
@@ -137,11 +127,10 @@ impl Fleet<'_> {
             .enable_all()
             .build()
             .unwrap();
-        let identity = PeerIdentity::new(self.name, Role::Core, Some(pod)).unwrap();
-        let files = self.world.ca.issue(&identity).unwrap();
+        let files = self.world.ca.issue(self.name, Role::Core, Some(pod));
         let registry = Registry::new();
         let recorder = Recorder::new(&self.log, self.remembers);
-        let reaches = Arc::new(AtomicBool::new(true));
+        let api = Switch::default();
         let starting = run(
             Me {
                 fleet: self.name.into(),
@@ -160,7 +149,7 @@ impl Fleet<'_> {
                 release: self.name.into(),
                 owned: false,
             },
-            (self.world.api.clone(), Arc::clone(&reaches)),
+            (self.world.api.clone(), api.clone()),
             (files, registry.clone(), listener),
             Arc::clone(&recorder),
         );
@@ -172,7 +161,7 @@ impl Fleet<'_> {
             handle,
             registry,
             address,
-            reaches,
+            api,
         };
         self.replicas.insert(pod.to_owned(), replica);
     }
@@ -182,7 +171,7 @@ impl Fleet<'_> {
         drop(self.replicas.remove(pod).unwrap());
     }
 
-    pub(super) fn of(&self, pod: &str) -> &Replica {
+    pub(super) fn replica(&self, pod: &str) -> &Replica {
         &self.replicas[pod]
     }
 
@@ -191,19 +180,26 @@ impl Fleet<'_> {
     }
 
     /// Waits until every replica works on its share of the buckets and no bucket moves.
-    pub(super) async fn settled(&self) {
+    pub(super) async fn until_settled(&self) {
         self.until("the fleet has settled", || self.is_settled())
             .await;
+    }
+
+    pub(super) fn snapshots(&self) -> Vec<Snapshot> {
+        let replicas = self.replicas.values();
+        replicas.map(|it| it.handle.snapshot()).collect()
+    }
+
+    /// Waits until these Pods work on all buckets; returns how long that took.
+    pub(super) async fn until_covered_by(&self, pods: &[&str]) -> Duration {
+        let what = format!("{pods:?} have all buckets");
+        self.until(&what, || self.log.covered_by(pods)).await
     }
 
     fn is_settled(&self) -> bool {
         let pods = self.pods();
         let shares = self.log.shares();
-        let shots: Vec<_> = self
-            .replicas
-            .values()
-            .map(|r| r.handle.snapshot())
-            .collect();
+        let shots = self.snapshots();
         let leaders = shots.iter().filter(|shot| shot.leads).count();
         let linked = |shot: &Snapshot| {
             let reached = shot.members.iter().filter(|member| {
@@ -227,21 +223,12 @@ impl Fleet<'_> {
         let begun = Instant::now();
         while !holds() {
             if begun.elapsed() > PATIENCE {
-                let shots = self.replicas.values().map(|r| r.handle.snapshot());
-                for shot in shots {
-                    let buckets = shot.buckets.len();
-                    println!(
-                        "{:?} {buckets} buckets",
-                        Snapshot {
-                            buckets: vec![],
-                            ..shot
-                        }
-                    );
+                for mut shot in self.snapshots() {
+                    let buckets = std::mem::take(&mut shot.buckets).len();
+                    println!("{shot:?} {buckets} buckets");
                 }
-                panic!(
-                    "not within {PATIENCE:?}: {what}; shares {:?}",
-                    self.log.shares()
-                );
+                let shares = self.log.shares();
+                panic!("not within {PATIENCE:?}: {what}; shares {shares:?}");
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -263,11 +250,6 @@ fn bound(pods: usize) -> usize {
 }
 
 impl Replica {
-    /// Sets whether the replica can reach the API server.
-    pub(super) fn api(&self, reaches: bool) {
-        self.reaches.store(reaches, Ordering::SeqCst);
-    }
-
     pub(super) fn counter(&self, name: &str, label: &str) -> u64 {
         counter(&self.registry, name, label)
     }
@@ -285,7 +267,7 @@ impl Drop for Replica {
 async fn run(
     me: Me,
     place: Place,
-    (api, reaches): (embedded::Handle, Arc<AtomicBool>),
+    (api, switch): (embedded::Handle, Switch),
     (files, registry, listener): (peer::Files, Registry, std::net::TcpListener),
     recorder: Arc<Recorder>,
 ) -> Handle {
@@ -309,50 +291,11 @@ async fn run(
         seed,
     };
     let ports = Ports {
-        client: switched(&api, reaches),
+        client: switched(api.client(), &switch, None),
         credentials,
         listener,
         work: Arc::new(Workers(recorder)),
         clock: Arc::new(SystemClock),
     };
     edge::start(options, ports, &registry, &Tasks::new()).unwrap()
-}
-
-/// Returns a Kubernetes client that a test can disconnect. While `reaches` is false, all requests fail, and so do
-/// answers that are not completely read yet.
-fn switched(api: &embedded::Handle, reaches: Arc<AtomicBool>) -> Client {
-    let inner = api.client();
-    let service = tower::service_fn(move |request: http::Request<Body>| {
-        let (inner, reaches) = (inner.clone(), Arc::clone(&reaches));
-        async move {
-            if !reaches.load(Ordering::SeqCst) {
-                return Err(tower::BoxError::from("the API server is switched off"));
-            }
-            let response = inner.send(request).await?;
-            Ok(response.map(|body| Gate { body, reaches }))
-        }
-    });
-    Client::new(service, "default")
-}
-
-/// Body of an API server's answer that fails as soon as the test makes the API server unreachable.
-struct Gate {
-    body: Body,
-    reaches: Arc<AtomicBool>,
-}
-
-impl http_body::Body for Gate {
-    type Data = bytes::Bytes;
-    type Error = tower::BoxError;
-
-    fn poll_frame(
-        mut self: std::pin::Pin<&mut Self>,
-        context: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<Result<http_body::Frame<bytes::Bytes>, tower::BoxError>>> {
-        let polled = std::pin::Pin::new(&mut self.body).poll_frame(context);
-        if !self.reaches.load(Ordering::SeqCst) {
-            return std::task::Poll::Ready(Some(Err("the API server is switched off".into())));
-        }
-        polled.map_err(Into::into)
-    }
 }

@@ -1,36 +1,19 @@
 //! Tests the gateway's answers for webhook senders that need another status or body than most.
 
-use std::sync::Arc;
-
-use serde_json::{Value, json};
-use zen_fabric::{
-    gateway::verify::SCHEMES,
-    journal::Millis,
-    ops::time::{Clock as _, SystemClock},
-    testing::clock::ManualClock,
-};
+use serde_json::json;
 
 use super::{
-    schemes::{endpoint, post, signed},
-    world::{SECRET, World, github, loopback, request, sign},
+    schemes::{SLACK, endpoint, post, post_v0, scheme, signed},
+    world::{BODY, SECRET, World, github_with, loopback, request},
 };
-
-const BODY: &[u8] = b"{}";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_is_told_in_a_5xx_where_the_sender_repeats_after_no_other_answer() {
-    // The limit stays reached: time stands still.
-    let clock = ManualClock::at(Millis(1_795_428_005_000));
-    let world = World::at(Arc::new(clock), loopback()).await;
-    let mut webhook = github();
-    webhook["rateLimit"] = json!({ "requestsPerSecond": 1, "burst": 1 });
-    for (name, handshake) in [("github", None), ("okta", Some("okta"))] {
-        let mut webhook = webhook.clone();
-        if let Some(handshake) = handshake {
-            webhook["handshake"] = json!(handshake);
-        }
-        world.serve(name, webhook).await;
-    }
+    let (world, _) = World::frozen(loopback()).await;
+    let mut webhook = github_with("rateLimit", json!({ "requestsPerSecond": 1, "burst": 1 }));
+    world.serve("github", webhook.clone()).await;
+    webhook["handshake"] = json!("okta");
+    world.serve("okta", webhook).await;
     let send = async |name: &str, sender: (&str, &str)| {
         let path = format!("/hooks/team/{name}");
         world.post_signed(&path, &[sender], BODY).await
@@ -56,8 +39,7 @@ async fn what_a_person_would_see_in_a_chat_or_a_call_is_empty() {
     let world = World::new().await;
     let twiml = r#"<?xml version="1.0" encoding="UTF-8"?><Response/>"#;
     for (name, content_type, body) in [("slack", None, ""), ("twilio", Some("text/xml"), twiml)] {
-        let scheme = SCHEMES.iter().find(|scheme| scheme.about.name == name);
-        let scheme = scheme.unwrap();
+        let scheme = scheme(name);
         let (_, path, _) = endpoint(&world, scheme).await;
         let headers = signed(&world, scheme, &path, "delivery-1-of-the-test");
         for _ in 0..2 {
@@ -68,27 +50,24 @@ async fn what_a_person_would_see_in_a_chat_or_a_call_is_empty() {
         }
     }
     // An event of Slack comes as JSON, and is answered as all others are.
-    let now = (SystemClock.now().0 / 1_000).to_string();
-    let event = br#"{"type":"event_callback","event_id":"Ev1"}"#;
-    let text = [format!("v0:{now}:").as_bytes(), event].concat();
-    let signature = sign("a-secret-of-the-test", &text).replace("sha256=", "v0=");
-    let headers = [
-        ("X-Slack-Signature", signature.as_str()),
-        ("X-Slack-Request-Timestamp", now.as_str()),
-    ];
-    let answer = world.post("/hooks/team/slack", &headers, event).await;
-    assert_eq!(
-        (answer.status, &answer.json()["id"]),
-        (202, &json!("slack/Ev1"))
-    );
+    let event = r#"{"type":"event_callback","event_id":"Ev1"}"#;
+    let answer = post_v0(
+        &world,
+        "/hooks/team/slack",
+        SLACK,
+        "a-secret-of-the-test",
+        event,
+    )
+    .await;
+    assert_eq!(answer.status, 202);
+    assert_eq!(answer.json()["id"], "slack/Ev1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn azure_event_grid_and_senders_of_cloudevents_may_subscribe() {
     let world = World::new().await;
     for name in ["cloudEvents", "eventGrid"] {
-        let mut webhook = github();
-        webhook["handshake"] = json!(name);
+        let mut webhook = github_with("handshake", json!(name));
         webhook["rateLimit"] = json!({ "requestsPerSecond": 2 });
         let path = name.to_ascii_lowercase();
         world.serve(&path, webhook).await;
@@ -132,14 +111,11 @@ async fn a_secret_that_its_sender_repeats_is_not_stored() {
     let world = World::new().await;
     let uid = world.github().await;
     let bearer = format!("Bearer {SECRET}");
+    let base64 = "aXQncyBhIHNlY3JldCB0byBldmVyeWJvZHk=";
     let headers = [
         ("X-Webhook-Secret", SECRET),
         ("X-Forwarded-Authorization", bearer.as_str()),
-        // What base64 makes of it.
-        (
-            "X-GitHub-Encoded-Secret",
-            "aXQncyBhIHNlY3JldCB0byBldmVyeWJvZHk=",
-        ),
+        ("X-GitHub-Encoded-Secret", base64),
         ("X-Kept", "something that is no secret to anybody"),
     ];
     let path = "/hooks/team/github?a=b%20c&token=it%27s+a+secret+to+everybody&d=e";
@@ -147,14 +123,9 @@ async fn a_secret_that_its_sender_repeats_is_not_stored() {
     assert_eq!(answer.status, 202);
     let event = &world.records(&uid).await[0].event;
     assert_eq!(&*event.query, "a=b%20c&d=e");
-    let kept: Value = event.headers.iter().map(|(name, _)| &**name).collect();
-    for (name, is_kept) in [
-        ("x-kept", true),
-        ("x-webhook-secret", false),
-        ("x-forwarded-authorization", false),
-        ("x-github-encoded-secret", false),
-    ] {
-        let found = kept.as_array().unwrap().iter().any(|one| one == name);
-        assert_eq!(found, is_kept, "{name}");
+    for (name, _) in headers {
+        let mut stored = event.headers.iter();
+        let is_stored = stored.any(|(stored, _)| stored.eq_ignore_ascii_case(name));
+        assert_eq!(is_stored, name == "X-Kept", "{name}");
     }
 }

@@ -2,11 +2,13 @@
 //! document, and the journal stores nothing.
 
 use serde_json::json;
+use zen_fabric::journal::IngestorUid;
 
 use super::{
     http2::{self, Sender},
-    world::{Answer, GITHUB, SECRET, World, github, request, sign},
+    world::{GITHUB, SECRET, World, github, request, sign},
 };
+use crate::common::web::Answer;
 
 const BODY: &[u8] = br#"{"ref":"refs/heads/main"}"#;
 
@@ -18,14 +20,8 @@ pub(super) struct Case {
     path: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
-    over: Over,
-}
-
-/// HTTP versions over which a test case sends its wrong webhook request: HTTP/1.1 and HTTP/2, or only HTTP/1.1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Over {
-    Both,
-    Http1,
+    /// Whether the request can be written only in HTTP/1.1, and not in HTTP/2 too.
+    only_http1: bool,
 }
 
 impl Case {
@@ -38,16 +34,16 @@ impl Case {
             path: GITHUB.to_owned(),
             headers: vec![("X-Hub-Signature-256".to_owned(), sign(SECRET, BODY))],
             body: BODY.to_vec(),
-            over: Over::Both,
+            only_http1: false,
         }
     }
 
-    fn at(mut self, path: &str) -> Self {
+    fn path(mut self, path: &str) -> Self {
         path.clone_into(&mut self.path);
         self
     }
 
-    fn by(mut self, method: &'static str) -> Self {
+    fn method(mut self, method: &'static str) -> Self {
         self.method = method;
         self
     }
@@ -63,14 +59,14 @@ impl Case {
     }
 
     /// Sets the body of the webhook request, and signs it correctly.
-    fn of(mut self, body: &[u8]) -> Self {
+    fn body(mut self, body: &[u8]) -> Self {
         self.headers = vec![("X-Hub-Signature-256".to_owned(), sign(SECRET, body))];
         self.body = body.to_vec();
         self
     }
 
-    fn over(mut self, over: Over) -> Self {
-        self.over = over;
+    fn only_http1(mut self) -> Self {
+        self.only_http1 = true;
         self
     }
 
@@ -87,7 +83,7 @@ impl Case {
 
     pub(super) fn http2(&self) -> Option<http::Request<http_body_util::Full<bytes::Bytes>>> {
         let request = http2::request(self.method, &self.path, &self.headers(), &self.body);
-        (self.over == Over::Both).then_some(request)
+        (!self.only_http1).then_some(request)
     }
 }
 
@@ -100,42 +96,40 @@ pub(super) fn cases() -> Vec<Case> {
         case.with(&format!("X-Number-{n}"), "1")
     });
     vec![
-        new("unknown path", 404).at("/hooks/team/other"),
-        new("wrong namespace", 404).at("/hooks/other/github"),
-        new("outside of hooks", 404).at("/"),
-        new("encoded path", 404).at("/hooks/team/git%68ub"),
-        new("method", 405).by("PUT"),
-        new("get", 405).by("GET").of(b"").unsigned(),
+        new("unknown path", 404).path("/hooks/team/other"),
+        new("wrong namespace", 404).path("/hooks/other/github"),
+        new("outside of hooks", 404).path("/"),
+        new("encoded path", 404).path("/hooks/team/git%68ub"),
+        new("method", 405).method("PUT"),
+        new("get", 405).method("GET").body(b"").unsigned(),
         new("media type", 415).with("Content-Type", "application/xml"),
         new("two media types", 415)
             .with("Content-Type", "application/json")
             .with("Content-Type", "text/plain"),
         new("encoding", 415).with("Content-Encoding", "br"),
-        new("too large", 413).of(&[b'x'; 1025]),
+        new("too large", 413).body(&[b'x'; 1025]),
         new("no signature", 401).unsigned(),
         new("wrong signature", 401)
             .unsigned()
             .with("X-Hub-Signature-256", &sign("wrong", BODY)),
         new("signature twice", 401).with("X-Hub-Signature-256", &good),
-        new("no json", 400).of(b"{"),
-        new("empty json", 400).of(b""),
-        new("no utf-8", 400).of(b"\"\xff\""),
-        new("too deep", 400).of(&deep),
+        new("no json", 400).body(b"{"),
+        new("empty json", 400).body(b""),
+        new("no utf-8", 400).body(b"\"\xff\""),
+        new("too deep", 400).body(&deep),
         new("bad key", 400).with("Idempotency-Key", "a b"),
         new("key twice", 400)
             .with("Idempotency-Key", "a")
             .with("Idempotency-Key", "b"),
-        new("two hosts", 400)
-            .with("Host", "other")
-            .over(Over::Http1),
-        new("long target", 414).at(&format!("{GITHUB}?{}", "q".repeat(9_000))),
+        new("two hosts", 400).with("Host", "other").only_http1(),
+        new("long target", 414).path(&format!("{GITHUB}?{}", "q".repeat(9_000))),
         new("long header", 431).with("X-Long", &"v".repeat(40_000)),
         many,
     ]
 }
 
 /// Creates the Ingestor `github` with a low limit for the size of a body.
-pub(super) async fn strict(world: &World) -> zen_fabric::journal::IngestorUid {
+pub(super) async fn strict(world: &World) -> IngestorUid {
     let webhook = json!({
         "auth": github()["auth"], "maxBodyBytes": 1024,
         "contentTypes": ["application/json", "text/plain"],
@@ -161,10 +155,10 @@ fn is_as_documented(case: &Case, answer: &Answer) {
 async fn a_wrong_input_of_each_kind_is_refused_and_nothing_is_journaled() {
     let world = World::new().await;
     let uid = strict(&world).await;
-    let before = world.counters("gateway_requests_total");
-    let rejected = world.counters("gateway_rejected_total");
+    let before = world.metric("gateway_requests_total");
+    let rejected = world.metric("gateway_rejected_total");
     let mut sent = 0;
-    let mut sender = Sender::of(&world).await;
+    let mut sender = Sender::connect(&world).await;
     for case in cases() {
         is_as_documented(&case, &world.raw(&case.http1()).await);
         sent += 1;
@@ -174,8 +168,8 @@ async fn a_wrong_input_of_each_kind_is_refused_and_nothing_is_journaled() {
         }
     }
     assert_eq!(world.tally(&uid).requests, 0);
-    assert_eq!(world.counters("gateway_requests_total"), before);
-    assert_eq!(world.counters("gateway_rejected_total") - rejected, sent);
+    assert_eq!(world.metric("gateway_requests_total"), before);
+    assert_eq!(world.metric("gateway_rejected_total") - rejected, sent);
     assert_eq!(world.deliver("fine", BODY).await.status, 202);
     let fine = sender.send(http2::delivery("fine-too", BODY)).await;
     assert_eq!(fine.status, 202);

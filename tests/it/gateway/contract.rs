@@ -2,9 +2,10 @@
 //! (`application/problem+json`), and nothing of it reaches the journal.
 
 use serde_json::json;
-use zen_fabric::journal::wal;
+use zen_fabric::{journal::wal, testing::seeded::Seeded};
 
-use super::world::{GITHUB, SECRET, World, github, loopback, sign, until};
+use super::world::{GITHUB, SECRET, World, github, github_with, loopback, sign, text_body};
+use crate::common::{assert_contains, assert_matches, web::Answer};
 
 const BODY: &[u8] = br#"{"ref":"refs/heads/main"}"#;
 
@@ -32,35 +33,26 @@ async fn the_record_holds_what_processing_needs_and_no_credential() {
     let world = World::new().await;
     let uid = world.github().await;
     let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-    let signature = sign(SECRET, BODY);
     let headers = [
-        ("X-Hub-Signature-256", signature.as_str()),
         ("X-GitHub-Event", "push"),
         ("Authorization", "Bearer hunter2"),
         ("Cookie", "session=hunter2"),
         ("Proxy-Authorization", "Basic hunter2"),
         ("traceparent", trace),
     ];
-    let answer = world
-        .post("/hooks/team/github?a=1&b=2", &headers, BODY)
-        .await;
+    let path = "/hooks/team/github?a=1&b=2";
+    let answer = world.post_signed(path, &headers, BODY).await;
     assert_eq!(answer.status, 202);
     let records = world.records(&uid).await;
     let event = &records[0].event;
     assert_eq!(&event.body[..], BODY);
     assert_eq!(&*event.query, "a=1&b=2");
     assert_eq!(event.traceparent.as_deref(), Some(trace));
-    assert!(
-        event
-            .headers
-            .iter()
-            .any(|(name, value)| &**name == "x-github-event" && &**value == "push")
-    );
     let text = format!("{:?}", event.headers);
-    assert!(
-        !text.contains("hunter2") && !text.contains(&signature),
-        "{text}"
-    );
+    assert_contains(&text, r#"("x-github-event", "push")"#);
+    for credential in ["hunter2", &sign(SECRET, BODY)] {
+        assert!(!text.contains(credential), "{text}");
+    }
     assert_eq!(answer.json()["id"], *event.event_id);
 }
 
@@ -70,24 +62,17 @@ async fn a_404_has_one_form_whatever_its_cause() {
     let disabled = world.serve("off", github()).await;
     world.edit("off", json!({ "enabled": false })).await;
     world.facts(&disabled, |facts| !facts.serving).await;
-    let form = |answer: &super::world::Answer| {
+    let form = |answer: &Answer| {
         let mut document = answer.json();
         document["request_id"] = json!(null);
-        let names: Vec<_> = answer
-            .headers
-            .iter()
-            .map(|(name, _)| name.clone())
-            .collect();
-        (document, names)
+        let names = answer.headers.iter().map(|(name, _)| name.clone());
+        (document, names.collect::<Vec<_>>())
     };
     let unknown = world.post("/hooks/team/unknown", &[], BODY).await;
     unknown.is_problem(404);
     for path in ["/hooks/team/off", "/hooks/nowhere/off", "/other"] {
-        assert_eq!(
-            form(&world.post(path, &[], BODY).await),
-            form(&unknown),
-            "{path}"
-        );
+        let answer = world.post(path, &[], BODY).await;
+        assert_eq!(form(&answer), form(&unknown), "{path}");
     }
 }
 
@@ -105,8 +90,7 @@ async fn a_request_id_is_kept_when_it_is_a_uuid() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_listed_networks_may_send() {
     let world = World::new().await;
-    let mut webhook = github();
-    webhook["allowedCIDRs"] = json!(["192.0.2.0/24"]);
+    let mut webhook = github_with("allowedCIDRs", json!(["192.0.2.0/24"]));
     world.serve("github", webhook.clone()).await;
     world.deliver("d", BODY).await.is_problem(403);
     webhook["allowedCIDRs"] = json!(["192.0.2.0/24", "127.0.0.0/8"]);
@@ -120,8 +104,7 @@ async fn only_listed_networks_may_send() {
 async fn the_endpoints_own_status_is_answered() {
     let world = World::new().await;
     for (status, empty) in [(200, false), (204, true)] {
-        let mut webhook = github();
-        webhook["response"] = json!({ "status": status });
+        let webhook = github_with("response", json!({ "status": status }));
         let name = format!("s{status}");
         world.serve(&name, webhook).await;
         let path = format!("/hooks/team/{name}");
@@ -137,7 +120,7 @@ async fn a_full_share_answers_429() {
         share_bytes: 8 * 1024,
         ..Default::default()
     };
-    let world = World::with(loopback(), log).await;
+    let world = World::with_log(loopback(), log).await;
     let uid = world.github().await;
     let mut last = world.deliver("0", BODY).await;
     for n in 1..200 {
@@ -161,49 +144,37 @@ async fn a_journal_that_takes_nothing_is_503() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bodies_of_arbitrary_bytes_are_answered_and_the_sums_add_up() {
     let world = World::new().await;
-    let mut webhook = github();
     let types = [
         "application/json",
         "application/x-www-form-urlencoded",
         "text/plain",
     ];
-    webhook["contentTypes"] = json!(types);
+    let webhook = github_with("contentTypes", json!(types));
     let uid = world.serve("github", webhook).await;
-    let mut sent = 0;
-    let mut state = 1_u64;
+    let mut random = Seeded::new(1);
     for round in 0..150_usize {
-        let body: Vec<u8> = (0..round)
-            .map(|_| {
-                state = state
-                    .wrapping_mul(6_364_136_223_846_793_005)
-                    .wrapping_add(1);
-                state.to_be_bytes()[0]
-            })
-            .collect();
+        let body: Vec<u8> = (0..round).map(|_| random.bits() as u8).collect();
         let headers = [("Content-Type", types[round % 3])];
         let answer = world.post_signed(GITHUB, &headers, &body).await;
-        assert!(matches!(answer.status, 202 | 400), "{answer:?}");
-        sent += 1;
+        assert_matches!(answer.status, 202 | 400);
     }
     let accepted = world.counter("gateway_requests_total", "accepted");
-    until("all are counted", || {
-        accepted + world.counters("gateway_rejected_total") == sent
-    })
-    .await;
+    let rejected = 150 - accepted;
+    world.until_metric("gateway_rejected_total", rejected).await;
     assert_eq!(world.tally(&uid).requests, accepted);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ingestor_that_asks_for_the_largest_bodies_gets_them_into_the_journal() {
     let world = World::as_configured().await;
-    let webhook = json!({ "auth": github()["auth"], "maxBodyBytes": 26_214_400 });
+    let webhook = github_with("maxBodyBytes", 26_214_400);
     let uid = world.serve("github", webhook).await;
-    let body = format!("\"{}\"", "x".repeat(20 << 20)).into_bytes();
+    let body = text_body(20 << 20);
     assert_eq!(world.deliver("large", &body).await.status, 202);
     let records = world.records(&uid).await;
     assert!(records[0].event.body == body, "the body is another");
     // The largest, to the byte; and one more.
-    let body = format!("\"{}\"", "x".repeat(26_214_398)).into_bytes();
+    let body = text_body(26_214_400);
     assert_eq!(world.deliver("largest", &body).await.status, 202);
     let head = "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 26214401\r\n\r\n";
     world.raw(head.as_bytes()).await.is_problem(413);

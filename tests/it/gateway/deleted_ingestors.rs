@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
-    Api,
-    api::{DeleteParams, Patch, PatchParams, PostParams},
+    Api, ResourceExt as _,
+    api::PostParams,
+    core::{ApiResource, DynamicObject},
 };
 use serde_json::json;
 use zen_fabric::{
-    api::DecisionSpec,
+    api::{DecisionSpec, Ingestor},
     gateway::Options,
     journal::{
         IngestorUid, Journal,
@@ -19,9 +20,8 @@ use zen_fabric::{
     testing::disk::{Faults, SimDisk},
 };
 
-use super::world::{World, github, ingestor, loopback, until};
-
-const BODY: &[u8] = b"{}";
+use super::world::{BODY, World, github, ingestor, loopback};
+use crate::common::{api::ApiExt as _, until};
 
 /// Replaces the schema of the Ingestor's CRD by one that accepts everything, as the CRD of another release might
 /// accept more than ours.
@@ -34,10 +34,8 @@ async fn loosen(world: &World) {
         } });
         version.schema = Some(serde_json::from_value(schema).unwrap());
     }
-    let params = PostParams::default();
-    api.replace("ingestors.zen.watcher.io", &params, &definition)
-        .await
-        .unwrap();
+    let (name, params) = (definition.name_any(), PostParams::default());
+    api.replace(&name, &params, &definition).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -46,15 +44,10 @@ async fn an_ingestor_that_can_not_be_read_is_served_as_it_was_and_not_forgotten(
     let uid = world.github().await;
     assert_eq!(world.deliver("one", BODY).await.status, 202);
     loosen(&world).await;
-    let strange = Patch::Merge(json!({ "spec": { "normalize": { "severity": 7 } } }));
-    let api: Api<kube::core::DynamicObject> = Api::namespaced_with(
-        world.client.clone(),
-        "team",
-        &kube::core::ApiResource::erase::<api::Ingestor>(&()),
-    );
-    api.patch("github", &PatchParams::default(), &strange)
-        .await
-        .unwrap();
+    let strange = json!({ "spec": { "normalize": { "severity": 7 } } });
+    let kind = ApiResource::erase::<Ingestor>(&());
+    let api = Api::<DynamicObject>::namespaced_with(world.client.clone(), "team", &kind);
+    api.merge_patch("github", strange).await;
     // A watch tells changes in order: once a later Ingestor is served, what came before it was
     // seen.
     world.serve("later", github()).await;
@@ -64,35 +57,24 @@ async fn an_ingestor_that_can_not_be_read_is_served_as_it_was_and_not_forgotten(
     assert!(world.journal.spec_in_force(&uid).is_some());
     assert_eq!(world.deliver("two", BODY).await.status, 202);
     let replay = world.deliver("one", BODY).await;
-    assert_eq!(replay.header("idempotency-replayed"), Some("true"));
+    assert!(replay.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_the_disk_refuses_to_forget_is_forgotten_when_it_takes_it() {
     let disk = SimDisk::new(1);
-    let options = wal::Options::default();
-    let journal = Wal::open_on(Arc::new(disk.clone()), options, Arc::new(SystemClock), 1).unwrap();
-    let world = World::on(journal, loopback()).await;
+    let world = World::with_disk(Arc::new(disk.clone()), loopback()).await;
     let uid = world.github().await;
     disk.set_faults(Faults {
         capacity: Some(0),
         ..Faults::default()
     });
-    world
-        .ingestors()
-        .delete("github", &DeleteParams::default())
-        .await
-        .unwrap();
-    until("the journal has refused", || {
-        world.journal.stats().unavailable.is_some()
-    })
-    .await;
+    world.ingestors().delete_named("github").await;
+    let has_refused = || world.journal.stats().unavailable.is_some();
+    until("the journal has refused", has_refused).await;
     assert!(world.journal.spec_in_force(&uid).is_some());
     disk.set_faults(Faults::default());
-    until("it is forgotten", || {
-        world.journal.spec_in_force(&uid).is_none()
-    })
-    .await;
+    world.until_forgotten(&uid).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -113,11 +95,8 @@ async fn a_gateway_of_some_namespaces_forgets_what_was_deleted_there_and_nothing
         namespaces: vec!["team".to_owned()],
         ..loopback()
     };
-    let world = World::on(Arc::<Wal>::clone(&journal), options).await;
-    until("ours is forgotten", || {
-        world.journal.spec_in_force(&ours).is_none()
-    })
-    .await;
+    let world = World::with_journal(Arc::<Wal>::clone(&journal), options).await;
+    world.until_forgotten(&ours).await;
     world.github().await;
     assert!(world.journal.spec_in_force(&other).is_some());
 }

@@ -10,32 +10,22 @@ use tokio::{
 
 use super::{
     http2::{Sender, delivery},
-    world::{GITHUB, PATIENCE, World, answer, found, loopback, request, signed, soon},
+    world::{BODY, GITHUB, World, exchange, loopback, request, send_head, signed},
 };
-
-const BODY: &[u8] = b"{}";
+use crate::common::{PATIENCE, eventually, found, soon};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_finishes_what_is_under_way_and_takes_nothing_new() {
     let world = World::new().await;
     let uid = world.github().await;
     let mut under_way = world.connect().await;
-    let whole = signed(GITHUB, &[("Expect", "100-continue")], BODY);
-    let (first, last) = whole.split_at(whole.len() - BODY.len());
-    under_way.write_all(first).await.unwrap();
-    // The gateway asks for the body once the header has passed its checks.
-    let mut asked = [0; 25];
-    under_way.read_exact(&mut asked).await.unwrap();
-    assert!(asked.starts_with(b"HTTP/1.1 100 Continue"));
+    let request = signed(GITHUB, &[("Expect", "100-continue")], BODY);
+    send_head(&mut under_way, &request).await;
     let draining = world.gateway.drain(PATIENCE);
     let finishing = async {
-        let address = world.address();
-        found("there are no new connections", async || {
-            TcpStream::connect(address).await.err()
-        })
-        .await;
-        under_way.write_all(last).await.unwrap();
-        let answer = answer(&mut under_way).await;
+        let refusal = async || TcpStream::connect(world.address()).await.err();
+        found("there are no new connections", refusal).await;
+        let answer = exchange(&mut under_way, BODY).await;
         assert_eq!(answer.status, 202);
         assert_eq!(answer.header("connection"), Some("close"));
     };
@@ -61,16 +51,13 @@ async fn a_connection_that_has_said_nothing_does_not_hold_up_a_drain() {
     let mut options = loopback();
     options.limits.header_timeout = hour;
     options.limits.idle_timeout = hour;
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
     let mut silent = world.connect().await;
     let mut served = world.connect().await;
     // This answer comes on a later connection: by then the gateway has accepted the silent one.
-    served
-        .write_all(&request("POST", "/x", &[], b""))
-        .await
-        .unwrap();
-    answer(&mut served).await.is_problem(404);
+    let unknown = request("POST", "/x", &[], b"");
+    exchange(&mut served, &unknown).await.is_problem(404);
     soon("nothing is under way", world.gateway.drain(hour)).await;
     assert_eq!(silent.read(&mut [0]).await.unwrap(), 0, "closed");
 }
@@ -86,34 +73,22 @@ async fn who_is_told_to_leave_is_served_on_until_balancers_have_noticed() {
     // A client that keeps its connection, and one that speaks HTTP/2.
     let whole = signed(GITHUB, &[], BODY);
     let mut kept = world.connect().await;
-    kept.write_all(&whole).await.unwrap();
-    assert_eq!(answer(&mut kept).await.header("connection"), None);
-    let mut http2 = Sender::of(&world).await;
+    assert_eq!(exchange(&mut kept, &whole).await.header("connection"), None);
+    let mut http2 = Sender::connect(&world).await;
     assert_eq!(http2.send(delivery("one", BODY)).await.status, 202);
 
     let notice = world.gateway.leave(PATIENCE);
     let served = async {
-        found("balancers are told", async || {
-            (world.raw(&probe).await.status == 503).then_some(())
-        })
-        .await;
-        kept.write_all(&whole).await.unwrap();
-        let last = answer(&mut kept).await;
-        assert_eq!(
-            (last.status, last.header("connection")),
-            (202, Some("close"))
-        );
+        let is_ill = async || world.raw(&probe).await.status == 503;
+        eventually("balancers are told", is_ill).await;
+        let last = exchange(&mut kept, &whole).await;
+        assert_eq!(last.status, 202);
+        assert_eq!(last.header("connection"), Some("close"));
         assert_eq!(kept.read(&mut [0]).await.unwrap(), 0, "closed");
         // GOAWAY closes the connection when its requests are answered; a new one is served, too.
         http2.closed().await;
-        assert_eq!(
-            Sender::of(&world)
-                .await
-                .send(delivery("two", BODY))
-                .await
-                .status,
-            202
-        );
+        let mut http2 = Sender::connect(&world).await;
+        assert_eq!(http2.send(delivery("two", BODY)).await.status, 202);
         assert_eq!(world.deliver("three", BODY).await.status, 202);
     };
     tokio::select! {

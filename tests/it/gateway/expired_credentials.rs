@@ -1,86 +1,33 @@
 //! Tests a gateway whose credentials the API server doesn't accept any more.
 
-use std::{
-    pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::{Context, Poll, ready},
-    time::Duration,
-};
+use std::time::Duration;
 
-use bytes::Bytes;
-use http::{Request, Response};
-use http_body::Frame;
-use kube::{Client, client::Body, core::Status};
-use tokio::{io::AsyncWriteExt as _, net::TcpStream};
-use tower::BoxError;
+use kube::core::Status;
 use zen_fabric::ops::ready::Readiness;
 
-use super::world::{Answer, World, answer, github, request, soon, until};
-
-/// Body of a watch's answer. Once the test's API server refuses the gateway's credentials, the watch ends instead
-/// of sending its next event.
-struct Watched {
-    body: Body,
-    refused: Arc<AtomicBool>,
-}
-
-impl http_body::Body for Watched {
-    type Data = Bytes;
-    type Error = BoxError;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        Poll::Ready(if self.refused.load(Ordering::SeqCst) {
-            None
-        } else {
-            frame.map(|frame| frame.map_err(Into::into))
-        })
-    }
-}
-
-fn client(world: &World, refused: &Arc<AtomicBool>) -> Client {
-    let (inner, refused) = (world.client.clone(), Arc::clone(refused));
-    let service = tower::service_fn(move |request: Request<Body>| {
-        let (inner, refused) = (inner.clone(), Arc::clone(&refused));
-        async move {
-            if refused.load(Ordering::SeqCst) {
-                let status = Status::failure("Unauthorized", "Unauthorized").with_code(401);
-                let body = Body::from(serde_json::to_vec(&status).unwrap());
-                let body = Watched {
-                    body,
-                    refused: Arc::default(),
-                };
-                return Ok(Response::builder().status(401).body(body).unwrap());
-            }
-            let response = inner.send(request).await.map_err(BoxError::from)?;
-            Ok::<_, BoxError>(response.map(|body| Watched { body, refused }))
-        }
-    });
-    Client::new(service, "default")
-}
+use super::world::{World, github, request, send_to};
+use crate::common::{
+    api::{Switch, switched},
+    soon, until,
+    web::Answer,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_endpoint_that_the_gateway_may_not_see_is_not_called_unknown() {
     let world = World::new().await;
     world.github().await;
-    let refused = Arc::<AtomicBool>::default();
+    let switch = Switch::default();
+    let refusal = Status::failure("Unauthorized", "Unauthorized").with_code(401);
+    let client = switched(world.client.clone(), &switch, Some(refusal));
     let readiness = Readiness::new();
-    let gateway = world.gateway_of(client(&world, &refused), &readiness).await;
+    let gateway = world.gateway_of(client, &readiness).await;
     let ready = || readiness.waiting().is_empty();
     until("the gateway is ready", ready).await;
     let unknown = async |status| -> Answer {
         let waiting = async {
             loop {
-                let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
                 let post = request("POST", "/hooks/team/another", &[], b"{}");
-                stream.write_all(&post).await.unwrap();
-                let answer = answer(&mut stream).await;
+                let answer = send_to(gateway.address(), &post).await;
                 if answer.status == status {
                     return answer;
                 }
@@ -92,7 +39,7 @@ async fn an_endpoint_that_the_gateway_may_not_see_is_not_called_unknown() {
     };
     unknown(404).await;
 
-    refused.store(true, Ordering::SeqCst);
+    switch.set_connected(false);
     // Its watch ends with this, and it isn't shown what it is.
     world.serve("another", github()).await;
     let answer = unknown(503).await;
@@ -102,6 +49,6 @@ async fn an_endpoint_that_the_gateway_may_not_see_is_not_called_unknown() {
     let known = world.deliver_to(gateway.address(), "d", b"{}").await;
     assert_eq!(known.status, 202);
 
-    refused.store(false, Ordering::SeqCst);
+    switch.set_connected(true);
     unknown(401).await;
 }

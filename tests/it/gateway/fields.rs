@@ -1,13 +1,10 @@
 //! Tests that each field of an Ingestor's `webhook` changes the gateway's behavior as documented.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use serde_json::json;
-use zen_fabric::{journal::Millis, testing::clock::ManualClock};
 
-use super::world::{GITHUB, World, loopback, request, sign};
-
-const BODY: &[u8] = b"{}";
+use super::world::{BODY, World, loopback, request};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn methods_are_those_that_are_served() {
@@ -15,9 +12,8 @@ async fn methods_are_those_that_are_served() {
     let webhook = json!({ "auth": [{ "none": {} }], "methods": ["PUT", "PATCH"] });
     world.serve("a", webhook).await;
     for (method, status) in [("PUT", 202), ("PATCH", 202), ("POST", 405)] {
-        let answer = world
-            .raw(&request(method, "/hooks/team/a", &[], BODY))
-            .await;
+        let request = request(method, "/hooks/team/a", &[], BODY);
+        let answer = world.raw(&request).await;
         assert_eq!(answer.status, status, "{method}");
         let allow = (status == 405).then_some("PUT, PATCH");
         assert_eq!(answer.header("allow"), allow);
@@ -47,8 +43,7 @@ async fn idempotency_header_names_the_delivery() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idempotency_window_is_how_long_a_delivery_is_remembered() {
-    let clock = ManualClock::at(Millis(1_795_428_005_000));
-    let world = World::at(Arc::new(clock.clone()), loopback()).await;
+    let (world, clock) = World::frozen(loopback()).await;
     for (name, window) in [("short", "1h"), ("long", "3h")] {
         let webhook = json!({ "auth": [{ "none": {} }], "idempotency": { "window": window } });
         world.serve(name, webhook).await;
@@ -57,7 +52,7 @@ async fn idempotency_window_is_how_long_a_delivery_is_remembered() {
         let path = format!("/hooks/team/{name}");
         let answer = world.post(&path, &[("Idempotency-Key", "k")], BODY).await;
         assert_eq!(answer.status, 202);
-        answer.header("idempotency-replayed").is_some()
+        answer.is_replay()
     };
     assert!(!replayed("short").await && !replayed("long").await);
     clock.advance(Duration::from_mins(59));
@@ -77,10 +72,7 @@ async fn secret_ref_key_is_the_only_value_that_counts() {
         .secret("two", &[("ours", ours), ("other", other)])
         .await;
     let with = |reference| json!({ "auth": [{ "github": { "secretRef": reference } }] });
-    let status = async |secret: &str| {
-        let headers = [("X-Hub-Signature-256", &*sign(secret, BODY))];
-        world.post(GITHUB, &headers, BODY).await.status
-    };
+    let status = async |secret: &str| world.post_with_secret(secret).await.status;
     let named = with(json!({ "name": "two", "key": "ours" }));
     world.serve("github", named).await;
     assert_eq!((status(ours).await, status(other).await), (202, 401));

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use zen_fabric::{cli::openapi, testing::provided};
 
 use super::world::World;
+use crate::common::stdout_of;
 
 /// JavaScript program that sends an event twice with the generated client, then one to an endpoint that doesn't
 /// exist, and prints the answers.
@@ -17,12 +18,6 @@ for (const path of ["open", "open", "unknown"])
     sent.push(await sendEvent("team", path, { ref: "main" }, { idempotencyKey: "e1" }));
 console.log(JSON.stringify(sent.map(({ status, data }) => ({ status, data }))));
 "#;
-
-fn run(command: &mut Command) -> Vec<u8> {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    output.stdout
-}
 
 /// Generates a TypeScript client from the gateway's OpenAPI document into a folder, and compiles it to JavaScript.
 /// The compiler also checks its types.
@@ -38,16 +33,9 @@ fn generate(dir: &Path, generator: &Path) {
             .current_dir(dir);
         command
     };
-    run(program("oazapfts").args(["openapi.json", "client.ts"]));
-    run(program("tsc").args([
-        "client.ts",
-        "--strict",
-        "--skipLibCheck",
-        "--target",
-        "es2022",
-        "--module",
-        "nodenext",
-    ]));
+    stdout_of(program("oazapfts").args(["openapi.json", "client.ts"]));
+    let arguments = "client.ts --strict --skipLibCheck --target es2022 --module nodenext";
+    stdout_of(program("tsc").args(arguments.split(' ')));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,7 +51,7 @@ async fn a_generated_client_sends_an_event_and_reads_the_answers() {
     sender
         .arg(dir.path().join("send.js"))
         .arg(format!("http://{}", world.address()));
-    let answers: Value = serde_json::from_slice(&run(&mut sender)).unwrap();
+    let answers: Value = serde_json::from_str(&stdout_of(&mut sender)).unwrap();
     let accepted = json!({ "status": 202, "data": { "id": "header/e1", "status": "accepted" } });
     assert_eq!((&answers[0], &answers[1]), (&accepted, &accepted));
     assert_eq!(

@@ -12,28 +12,27 @@ use std::{
 use bytes::Bytes;
 use futures::StreamExt as _;
 use http::Request;
-use http_body_util::{BodyExt as _, Full, StreamBody};
+use http_body_util::{Full, StreamBody};
 use hyper::{
     body::Frame,
     client::conn::http2::{SendRequest, handshake},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::json;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-};
 use zen_fabric::ops::time::{Clock as _, SystemClock};
 
-use super::world::{Answer, GITHUB, SECRET, World, found, loopback, sign, soon, until};
-use crate::common::proof;
+use super::{
+    raw_http2::{HEADERS, RawHttp2},
+    world::{GITHUB, SECRET, World, loopback, sign},
+};
+use crate::common::{eventually, proof, soon, until, web::Answer};
 
 #[derive(Clone)]
 pub(super) struct Sender(SendRequest<Full<Bytes>>);
 
 impl Sender {
     /// Opens an unencrypted HTTP/2 connection to the gateway, by prior knowledge.
-    pub(super) async fn of(world: &World) -> Self {
+    pub(super) async fn connect(world: &World) -> Self {
         let stream = world.connect().await;
         // A body follows its header at once, and not with the acknowledgement of it.
         stream.set_nodelay(true).unwrap();
@@ -46,26 +45,15 @@ impl Sender {
 
     /// Waits until the gateway has closed the HTTP/2 connection.
     pub(super) async fn closed(&mut self) {
-        found("the gateway closes the connection", async || {
-            (self.0.ready().await.is_err() || self.0.is_closed()).then_some(())
-        })
-        .await;
+        let is_closed = async || self.0.ready().await.is_err() || self.0.is_closed();
+        eventually("the gateway closes the connection", is_closed).await;
     }
 
     /// Sends an HTTP/2 request and returns the answer. Dropping the future cancels the request.
     pub(super) async fn send(&mut self, request: Request<Full<Bytes>>) -> Answer {
         let answering = async {
             self.0.ready().await.unwrap();
-            let (head, body) = self.0.send_request(request).await.unwrap().into_parts();
-            let headers = head.headers.iter().map(|(name, value)| {
-                let value = value.to_str().unwrap().to_owned();
-                (name.as_str().to_owned(), value)
-            });
-            Answer {
-                status: head.status.as_u16(),
-                headers: headers.collect(),
-                body: body.collect().await.unwrap().to_bytes().to_vec(),
-            }
+            Answer::read(self.0.send_request(request).await.unwrap()).await
         };
         soon("the gateway answers", answering).await
     }
@@ -88,9 +76,7 @@ pub(super) fn request(
     for (name, value) in headers.iter().filter(|(_, value)| *value != "\0absent") {
         request = request.header(*name, *value);
     }
-    request
-        .body(Full::new(Bytes::copy_from_slice(body)))
-        .unwrap()
+    request.body(Full::from(body.to_vec())).unwrap()
 }
 
 /// Creates a signed webhook request like those of GitHub.
@@ -107,7 +93,7 @@ pub(super) fn delivery(id: &str, body: &[u8]) -> Request<Full<Bytes>> {
 async fn a_header_has_the_same_limit_as_over_http_1() {
     let world = World::new().await;
     world.github().await;
-    let mut sender = Sender::of(&world).await;
+    let mut sender = Sender::connect(&world).await;
     let body = b"{}";
     let signature = sign(SECRET, body);
     // With the signature, the media type and what the client adds, 62 fields at most.
@@ -150,16 +136,6 @@ async fn who_sends_a_body_that_is_too_large_may_send_all_of_it() {
     until("all is sent", || sent.load(Ordering::Relaxed) == PIECES).await;
 }
 
-/// Opens an HTTP/2 connection with the preface, an empty SETTINGS frame, and a HEADERS frame that announces more.
-async fn endless_header(world: &World) -> TcpStream {
-    let mut stream = world.connect().await;
-    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-    stream.write_all(preface).await.unwrap();
-    let header = [0, 0, 1, 1, 0, 0, 0, 0, 1, 0x82];
-    stream.write_all(&header).await.unwrap();
-    stream
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_header_that_does_not_end_is_cut_off_and_an_idle_connection_is_not() {
     let mut options = loopback();
@@ -167,12 +143,13 @@ async fn a_header_that_does_not_end_is_cut_off_and_an_idle_connection_is_not() {
     options.limits.idle_timeout = Duration::from_hours(1);
     // A ping without an answer ends the connection after this time, too.
     options.limits.body_timeout = Duration::from_hours(1);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
-    let mut idle = Sender::of(&world).await;
-    let mut stuck = endless_header(&world).await;
-    let mut rest = Vec::new();
-    drop(soon("the gateway closes it", stuck.read_to_end(&mut rest)).await);
+    let mut idle = Sender::connect(&world).await;
+    let mut stuck = RawHttp2::connect(&world).await;
+    // A HEADERS frame that announces more.
+    stuck.write(&[(HEADERS, 0, 1, &[0x82])]).await.unwrap();
+    stuck.closed().await;
     // It was opened before the other, and has the time of one without a request.
     assert_eq!(idle.send(delivery("d", b"{}")).await.status, 202);
 }
@@ -192,7 +169,7 @@ async fn a_signature_may_cover_the_host_that_the_sender_asked_for() {
     let proof = proof(&entry, secret, now, &url, id, ("application/json", b"{}"));
     let headers = proof.iter().map(|(name, value)| (&**name, &**value));
     let headers: Vec<_> = headers.collect();
-    let mut sender = Sender::of(&world).await;
+    let mut sender = Sender::connect(&world).await;
     let answer = sender.send(request("POST", PATH, &headers, b"{}")).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let records = world.records(&uid).await;

@@ -9,7 +9,6 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpListener,
@@ -19,6 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use zen_fabric::gateway::Options;
 
 use super::world::loopback;
+use crate::common::tls::tls_acceptor;
 
 pub(super) const HOST: &str = "issuer.example.test";
 
@@ -34,9 +34,9 @@ struct Pages {
 
 /// Resolves the host names of the tests to the test's own server, and refuses all others.
 #[derive(Debug)]
-struct Here(SocketAddr);
+struct LocalResolver(SocketAddr);
 
-impl fetch::Resolve for Here {
+impl fetch::Resolve for LocalResolver {
     fn resolve<'a>(&'a self, host: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         let found = match host {
             HOST | SNS => Ok(vec![self.0]),
@@ -61,26 +61,13 @@ impl Drop for Issuer {
 
 impl Issuer {
     pub(super) async fn new() -> Self {
-        let names = [HOST, SNS].map(str::to_owned);
-        let made = rcgen::generate_simple_self_signed(names).unwrap();
+        let (acceptor, certificate) = tls_acceptor(&[HOST, SNS], b"http/1.1");
         let mut ca = tempfile::NamedTempFile::new().unwrap();
-        ca.write_all(made.cert.pem().as_bytes()).unwrap();
-        let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
-            .unwrap();
+        ca.write_all(certificate.as_bytes()).unwrap();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let pages = Arc::<Pages>::default();
-        let server = tokio::spawn(serve(
-            listener,
-            TlsAcceptor::from(Arc::new(config)),
-            Arc::clone(&pages),
-        ));
+        let server = tokio::spawn(serve(listener, acceptor, Arc::clone(&pages)));
         Self {
             pages,
             address,
@@ -95,7 +82,7 @@ impl Issuer {
             fetch: fetch::Options {
                 allowed: vec!["127.0.0.1/32".parse().unwrap()],
                 ca: Some(self.ca.path().to_owned()),
-                resolver: Arc::new(Here(self.address)),
+                resolver: Arc::new(LocalResolver(self.address)),
             },
             ..loopback()
         }

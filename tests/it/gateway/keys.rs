@@ -4,26 +4,21 @@ use std::{sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
 use rcgen::{KeyPair, PKCS_ED25519};
 use serde_json::{Value, json};
 use signatures::Signer;
 use zen_fabric::{
-    journal::facts::SecretState,
+    journal::facts::{Facts, SecretState},
     ops::time::{Clock as _, SystemClock},
     testing::clock::ManualClock,
 };
 
 use super::{
     issuer::{HOST, Issuer},
-    world::{Answer, World, found},
+    world::{BODY, World, github},
 };
-use crate::common::create;
+use crate::common::{api::ApiExt as _, eventually, web::Answer};
 
-const BODY: &[u8] = b"{}";
 const PATH: &str = "/hooks/team/token";
 
 /// Key pair with which a simulated token issuer signs, and the key's id.
@@ -76,22 +71,17 @@ async fn tokens_of_an_issuer_are_verified_and_a_new_key_counts_at_once() {
     let (issuer, old, new) = (Issuer::new().await, Key::new("old"), Key::new("new"));
     issuer.publish("/jwks", Some(jwks(&[&old])));
     let clock = ManualClock::at(SystemClock.now());
-    let world = World::at(Arc::new(clock.clone()), issuer.options()).await;
+    let world = World::with_clock(Arc::new(clock.clone()), issuer.options()).await;
     let once = webhook(&json!({ "singleUse": true }));
     let uid = world.serve("token", once).await;
 
     let good = old.token(&json!({ "jti": "1" }));
     assert_eq!(send(&world, &good).await.status, 202);
     let again = send(&world, &good).await;
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     let records = world.records(&uid).await;
-    assert!(
-        records[0]
-            .event
-            .headers
-            .iter()
-            .all(|(name, _)| &**name != "authorization")
-    );
+    let mut stored = records[0].event.headers.iter();
+    assert!(stored.all(|(name, _)| &**name != "authorization"));
 
     let past = SystemClock.now().0 / 1_000 - 200;
     let (unsigned, _) = good.rsplit_once('.').unwrap();
@@ -123,31 +113,23 @@ async fn tokens_of_an_issuer_are_verified_and_a_new_key_counts_at_once() {
     issuer.publish("/jwks", None);
     clock.advance(Duration::from_secs(31));
     send(&world, &unknown).await.is_problem(503);
-    assert_eq!(
-        send(&world, &old.token(&json!({ "jti": "5" })))
-            .await
-            .status,
-        202
-    );
+    let known = old.token(&json!({ "jti": "5" }));
+    assert_eq!(send(&world, &known).await.status, 202);
     assert_eq!(world.tally(&uid).requests, 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_its_keys_an_endpoint_is_closed_and_says_why() {
     let (issuer, key) = (Issuer::new().await, Key::new("a"));
-    let world = World::of(issuer.options()).await;
-    let says = |text: &'static str| move |facts: &zen_fabric::journal::facts::Facts| matches!(&facts.secret, SecretState::NoKeys { why } if why.contains(text));
-    let uid = world
-        .ingestor("token", webhook(&json!({})), says("answered 404"))
-        .await;
+    let world = World::with_options(issuer.options()).await;
+
+    let missing = lacks_keys("answered 404");
+    let uid = world.ingestor("token", webhook(&json!({})), missing).await;
     let token = key.token(&json!({}));
     send(&world, &token).await.is_problem(503);
     // Who is verified in another way isn't shut out, and who isn't is to come again.
     let mut both = webhook(&json!({}));
-    both["auth"]
-        .as_array_mut()
-        .unwrap()
-        .push(json!({ "github": { "secretRef": { "name": "hook" } } }));
+    both["auth"] = json!([both["auth"][0], github()["auth"][0]]);
     world.serve("token", both).await;
     assert_eq!(world.post_signed(PATH, &[], BODY).await.status, 202);
     send(&world, &token).await.is_problem(503);
@@ -159,7 +141,7 @@ async fn without_its_keys_an_endpoint_is_closed_and_says_why() {
         ("https://127.0.0.1/jwks", "can't be resolved"),
     ] {
         let other = webhook(&json!({ "keys": { "url": url } }));
-        world.ingestor("token", other, says(text)).await;
+        world.ingestor("token", other, lacks_keys(text)).await;
         send(&world, &token).await.is_problem(503);
     }
     let other = webhook(&json!({ "keys": { "url": format!("https://{HOST}/other") } }));
@@ -168,17 +150,14 @@ async fn without_its_keys_an_endpoint_is_closed_and_says_why() {
     assert_eq!(world.tally(&uid).requests, 2);
 }
 
+/// Returns whether a gateway reports that it has no keys, for a reason with this text.
+fn lacks_keys(text: &str) -> impl Fn(&Facts) -> bool {
+    move |facts| matches!(&facts.secret, SecretState::NoKeys { why } if why.contains(text))
+}
+
 pub(super) async fn config_map(world: &World, text: &str) {
-    let api: Api<ConfigMap> = Api::namespaced(world.client.clone(), "team");
-    let data = json!({ "metadata": { "name": "keys" }, "data": { "jwks.json": text } });
-    if api.get_opt("keys").await.unwrap().is_some() {
-        let params = PatchParams::default();
-        api.patch("keys", &params, &Patch::Merge(&data))
-            .await
-            .unwrap();
-    } else {
-        create::<ConfigMap>(&world.client, "team", data).await;
-    }
+    let data = json!({ "data": { "jwks.json": text } });
+    world.api::<ConfigMap>().upsert("keys", data).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -186,17 +165,14 @@ async fn keys_of_a_config_map_change_without_a_restart() {
     let world = World::new().await;
     let (old, new) = (Key::new("old"), Key::new("new"));
     let source = webhook(&json!({ "keys": { "configMapRef": { "name": "keys" } } }));
-    let missing = |facts: &zen_fabric::journal::facts::Facts| matches!(&facts.secret, SecretState::NoKeys { why } if why.contains("ConfigMap keys doesn't exist"));
+    let missing = lacks_keys("ConfigMap keys doesn't exist");
     let uid = world.ingestor("token", source, missing).await;
     send(&world, &old.token(&json!({}))).await.is_problem(503);
     config_map(&world, &jwks(&[&old])).await;
     world.facts(&uid, |facts| facts.serving).await;
     assert_eq!(send(&world, &old.token(&json!({}))).await.status, 202);
     config_map(&world, &jwks(&[&new])).await;
-    found("the new key counts", async || {
-        let answer = send(&world, &new.token(&json!({}))).await;
-        (answer.status == 202).then_some(())
-    })
-    .await;
+    let counts = async || send(&world, &new.token(&json!({}))).await.status == 202;
+    eventually("the new key counts", counts).await;
     send(&world, &old.token(&json!({}))).await.is_problem(401);
 }

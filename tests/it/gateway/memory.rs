@@ -1,28 +1,21 @@
 //! Tests that the memory for request bodies is bounded, and that the gateway counts each body for as long as it
 //! needs the body.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
-use zen_fabric::{
-    gateway::Options,
-    journal::wal::{self, Wal},
-    ops::time::SystemClock,
-};
+use zen_fabric::gateway::Options;
 
 use super::{
     http2::{self, Sender},
-    stalling_disk::Stalling,
-    world::{GITHUB, World, loopback, signed, until},
+    stalling_disk::StallingDisk,
+    world::{GITHUB, World, loopback, signed, text_body},
 };
+use crate::common::until;
 
 /// Maximum size in bytes of one request body: a quarter of the memory that the gateway has for bodies with the
 /// options of [`small`].
 const BODY_BYTES: usize = 16 * 1_024;
-
-fn body() -> Vec<u8> {
-    format!("\"{}\"", "x".repeat(BODY_BYTES - 2)).into_bytes()
-}
 
 /// Returns options for a gateway that has memory for only four request bodies. A single sender address may use all
 /// of it.
@@ -38,9 +31,9 @@ fn small() -> Options {
 async fn who_waits_for_the_end_of_an_event_holds_no_memory_for_its_body() {
     let mut options = small();
     options.limits.wait = Duration::from_hours(1);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     let uid = world.github().await;
-    let body = body();
+    let body = text_body(BODY_BYTES);
     let mut waiting = Vec::new();
     // Nobody works on events here: all of them wait.
     for n in 1..=8 {
@@ -52,53 +45,37 @@ async fn who_waits_for_the_end_of_an_event_holds_no_memory_for_its_body() {
         waiting.push(stream);
         until("the event is durable", || world.tally(&uid).requests == n).await;
     }
-    until("all wait and hold nothing", || {
-        world.counters("gateway_waiting") == 8 && world.counters("gateway_bodies_bytes") == 0
-    })
-    .await;
+    world.until_metric("gateway_waiting", 8).await;
+    world.until_metric("gateway_bodies_bytes", 0).await;
     assert_eq!(waiting.len(), 8, "none of them has hung up");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_body_counts_until_it_is_durable_also_when_its_sender_is_gone() {
-    let disk = Stalling::default();
-    let log = wal::Options::default();
-    let journal = Wal::open_on(disk.disk(), log, Arc::new(SystemClock), 1).unwrap();
-    let world = World::on(journal, small()).await;
+    let disk = StallingDisk::default();
+    let world = World::with_disk(disk.disk(), small()).await;
     let uid = world.github().await;
-    let body = body();
-    let mut sender = Sender::of(&world).await;
+    let body = text_body(BODY_BYTES);
+    let mut sender = Sender::connect(&world).await;
     let stalled = disk.stall();
     for n in 1..=4_u64 {
         let mut request = Box::pin(sender.send(http2::delivery(&n.to_string(), &body)));
         let read = 16_384 * n;
         tokio::select! {
             answer = &mut request => panic!("{answer:?}"),
-            () = until("its body is read", || world.counters("gateway_body_bytes_total") == read) => {}
+            () = world.until_metric("gateway_body_bytes_total", read) => {}
         }
         drop(request);
-        until("it has hung up", || {
-            world.counters("gateway_hung_up_total") == n
-        })
-        .await;
+        world.until_metric("gateway_hung_up_total", n).await;
     }
     let refused = sender.send(http2::delivery("5", &body)).await;
     refused.is_problem(503);
     assert_eq!(refused.json()["title"], "Overloaded");
     drop(stalled);
-    until("what was begun is durable", || {
-        world.tally(&uid).requests == 4
-    })
-    .await;
-    until("its memory is free", || {
-        world.counters("gateway_bodies_bytes") == 0
-    })
-    .await;
+    until("all are durable", || world.tally(&uid).requests == 4).await;
+    world.until_metric("gateway_bodies_bytes", 0).await;
     assert_eq!(sender.send(http2::delivery("6", &body)).await.status, 202);
-    until("all are counted", || {
-        world.counter("gateway_requests_total", "accepted") == 5
-    })
-    .await;
+    world.until_requests("accepted", 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,27 +83,21 @@ async fn one_address_can_not_have_the_memory_of_all() {
     let mut options = small();
     options.limits.bodies_bytes_per_address = BODY_BYTES;
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
-    let body = body();
+    let body = text_body(BODY_BYTES);
     let from = |client| signed(GITHUB, &[("X-Forwarded-For", client)], &body);
     let mut held = world.connect().await;
     let bytes = from("192.0.2.1");
     held.write_all(&bytes[..bytes.len() - 1]).await.unwrap();
-    let all_but_one = u64::try_from(BODY_BYTES - 1).unwrap();
-    until("its body is in memory", || {
-        world.counters("gateway_bodies_bytes") == all_but_one
-    })
-    .await;
+    let read = BODY_BYTES as u64 - 1;
+    world.until_metric("gateway_bodies_bytes", read).await;
     let refused = world.raw(&from("192.0.2.1")).await;
     refused.is_problem(503);
     assert_eq!(refused.json()["title"], "Overloaded");
     // Addresses share 4,096 places: another one is refused only where it falls on the same place,
     // which two others don't both do.
-    let other = [from("192.0.2.2"), from("192.0.2.3")];
-    let answers = [world.raw(&other[0]).await, world.raw(&other[1]).await];
-    assert!(
-        answers.iter().any(|answer| answer.status == 202),
-        "{answers:?}"
-    );
+    let one = world.raw(&from("192.0.2.2")).await;
+    let other = world.raw(&from("192.0.2.3")).await;
+    assert!(one.status == 202 || other.status == 202, "{other:?}");
 }

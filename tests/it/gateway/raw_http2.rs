@@ -7,7 +7,8 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::world::{World, soon};
+use super::world::{World, closes};
+use crate::common::soon;
 
 pub(super) const DATA: u8 = 0;
 pub(super) const RST_STREAM: u8 = 3;
@@ -31,7 +32,7 @@ pub(super) struct Frame {
 pub(super) struct RawHttp2(TcpStream);
 
 impl RawHttp2 {
-    pub(super) async fn of(world: &World) -> Self {
+    pub(super) async fn connect(world: &World) -> Self {
         let mut client = Self(world.connect().await);
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
         client.0.write_all(preface).await.unwrap();
@@ -69,8 +70,7 @@ impl RawHttp2 {
 
     /// Waits until the gateway has closed the HTTP/2 connection.
     pub(super) async fn closed(&mut self) {
-        let mut rest = Vec::new();
-        drop(soon("the gateway closes it", self.0.read_to_end(&mut rest)).await);
+        closes(&mut self.0).await;
     }
 
     /// Returns the next HTTP/2 frame that `wanted` accepts, and skips the others.

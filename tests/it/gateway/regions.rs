@@ -3,13 +3,9 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use kube::api::PostParams;
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::{
-    io::AsyncWriteExt as _,
-    net::{TcpListener, TcpStream},
-};
+use tokio::net::TcpListener;
 use zen_fabric::{
     api::{Ingestor, ingestor::Placement},
     gateway::{Gateway, Handle, Prepared, Surroundings},
@@ -25,14 +21,20 @@ use zen_fabric::{
 };
 
 use super::world::{
-    Answer, GITHUB, PATIENCE, World, answer, github, ingestor, loopback, signed, until,
+    GITHUB, World, github, github_with, ingestor, loopback, send_to, signed, until_facts,
+};
+use crate::common::{
+    PATIENCE,
+    api::{ApiExt as _, uid_of},
+    assert_contains, until,
+    web::Answer,
 };
 
 const BODY: &[u8] = br#"{"n":1}"#;
 
 /// Test environment for several regions: a folder with the regions file, which has each region's address, and a
 /// listening socket for each region that has not been started yet.
-struct Atlas {
+struct Topology {
     /// Clock of the gateways in all regions.
     clock: ManualClock,
     dir: TempDir,
@@ -48,8 +50,8 @@ struct Region {
     tasks: Tasks,
 }
 
-impl Atlas {
-    async fn of(names: &[&'static str]) -> Self {
+impl Topology {
+    async fn new(names: &[&'static str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (mut listeners, mut text) = (Vec::new(), String::new());
         for name in names {
@@ -79,7 +81,7 @@ impl Atlas {
     }
 
     /// Replaces the file with the CA certificates by which the other regions recognise this region's gateways.
-    fn changes(&self, region: &Region, authorities: &str) {
+    fn replace_authorities(&self, region: &Region, authorities: &str) {
         let path = self.dir.path().join(region.regions.own()).join("tls.crt");
         let new = path.with_extension("new");
         std::fs::write(&new, authorities).unwrap();
@@ -131,17 +133,17 @@ impl Atlas {
             started.push(self.start(name).await);
         }
         for region in &started {
-            region.sees(N - 1).await;
+            region.until_others_up(N - 1).await;
         }
         started.try_into().unwrap_or_else(|_| unreachable!())
     }
 }
 
 /// Starts the regions `eu` and `us`.
-async fn pair() -> (Atlas, [Region; 2]) {
-    let mut atlas = Atlas::of(&["eu", "us"]).await;
-    let regions = atlas.all(["eu", "us"]).await;
-    (atlas, regions)
+async fn pair() -> (Topology, [Region; 2]) {
+    let mut topology = Topology::new(&["eu", "us"]).await;
+    let regions = topology.all(["eu", "us"]).await;
+    (topology, regions)
 }
 
 fn drained() -> Standing {
@@ -154,20 +156,18 @@ fn drained() -> Standing {
 /// Creates an Ingestor in the API server of one region, and returns its UID. `regions` are the regions that accept
 /// its events, and `copies` is the number of regions that store each event.
 async fn apply(world: &World, name: &str, regions: &[&str], copies: u32) -> IngestorUid {
-    let webhook = json!({ "auth": github()["auth"], "maxBodyBytes": 4_000_000 });
+    let webhook = github_with("maxBodyBytes", 4_000_000);
     let mut made: Ingestor = ingestor(name, webhook);
     made.spec.placement = Some(Placement {
         regions: regions.iter().map(|name| (*name).to_owned()).collect(),
         copies,
     });
-    let api = world.ingestors();
-    let stored = api.create(&PostParams::default(), &made).await.unwrap();
-    IngestorUid(stored.metadata.uid.unwrap().into())
+    uid_of(&world.ingestors().create_from(json!(made)).await)
 }
 
 impl Region {
     /// Waits until this region knows that `others` other regions accept events.
-    async fn sees(&self, others: usize) {
+    async fn until_others_up(&self, others: usize) {
         let up = || self.world.counter("region_up", "");
         until("other regions accept events", || up() == others as u64).await;
     }
@@ -179,11 +179,7 @@ impl Region {
 
     async fn copied(&self, regions: &[&str], copies: u32) -> IngestorUid {
         let uid = apply(&self.world, "github", regions, copies).await;
-        let facts = self.gateway.facts();
-        until("the Ingestor is served", || {
-            facts.facts(&uid).is_some_and(|facts| facts.serving)
-        })
-        .await;
+        until_facts(&self.gateway, &uid, |facts| facts.serving).await;
         uid
     }
 
@@ -193,10 +189,8 @@ impl Region {
     }
 
     async fn post(&self, path: &str, key: &str, body: &[u8]) -> Answer {
-        let mut stream = TcpStream::connect(self.gateway.address()).await.unwrap();
         let request = signed(path, &[("Idempotency-Key", key)], body);
-        stream.write_all(&request).await.unwrap();
-        answer(&mut stream).await
+        send_to(self.gateway.address(), &request).await
     }
 
     /// Returns the number of an Ingestor's requests that the region's journal has stored.
@@ -211,8 +205,8 @@ impl Region {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_region_has_to_keep_the_endpoints_limits() {
-    let mut atlas = Atlas::of(&["eu"]).await;
-    let [eu] = atlas.all(["eu"]).await;
+    let mut topology = Topology::new(&["eu"]).await;
+    let [eu] = topology.all(["eu"]).await;
     let uid = eu.placed(&["eu"]).await;
     let take = async |id: &str, bytes: usize| {
         let handed = Handed {
@@ -236,7 +230,7 @@ async fn another_region_has_to_keep_the_endpoints_limits() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_is_stored_in_its_home_whichever_region_accepts_it() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.placed(&["eu", "us"]).await;
     let at_us = us.placed(&["eu", "us"]).await;
 
@@ -244,26 +238,18 @@ async fn an_event_is_stored_in_its_home_whichever_region_accepts_it() {
     assert_eq!(first.status, 202);
     assert_eq!(first.json()["id"], "github/d-1");
     assert_eq!(first.header("location"), None, "it lies elsewhere");
-    assert_eq!(first.header("idempotency-replayed"), None);
+    assert!(!first.is_replay());
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 0));
 
     let again = us.deliver("d-1", BODY).await;
     assert_eq!(again.json(), first.json());
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     let there = eu.deliver("d-1", BODY).await;
-    assert_eq!(there.header("idempotency-replayed"), Some("true"));
-    assert!(
-        there.header("location").is_some(),
-        "its home knows the name"
-    );
+    assert!(there.is_replay());
+    assert!(there.header("location").is_some(), "its home has the name");
     // An App's hook and a repository's have one id: two events, here as there.
     let other = us.deliver("d-1", br#"{"n":2}"#).await;
-    assert!(
-        other.json()["id"]
-            .as_str()
-            .unwrap()
-            .starts_with("github/d-1~")
-    );
+    assert_contains(&other.text(), r#""id":"github/d-1~"#);
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (2, 0));
 
     let records = eu.world.records(&at_eu).await;
@@ -285,7 +271,7 @@ async fn an_event_is_stored_in_its_home_whichever_region_accepts_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_came_with_another_body_is_refused_through_another_region() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let uid = eu.placed(&["eu"]).await;
     us.placed(&["eu"]).await;
     let first = us.post(GITHUB, "k", BODY).await;
@@ -298,8 +284,8 @@ async fn a_key_that_came_with_another_body_is_refused_through_another_region() {
 #[tokio::test(flavor = "multi_thread")]
 async fn while_its_home_is_away_a_listed_region_stores_an_event_and_no_other_does() {
     let names = ["eu", "us", "ap"];
-    let mut atlas = Atlas::of(&names).await;
-    let [eu, us, ap] = atlas.all(names).await;
+    let mut topology = Topology::new(&names).await;
+    let [eu, us, ap] = topology.all(names).await;
     let list = ["eu", "us"];
     let at_eu = eu.placed(&list).await;
     let (at_us, at_ap) = (us.placed(&list).await, ap.placed(&list).await);
@@ -318,52 +304,43 @@ async fn while_its_home_is_away_a_listed_region_stores_an_event_and_no_other_doe
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delivery_that_came_before_its_home_was_there_is_not_stored_twice() {
-    let mut atlas = Atlas::of(&["eu", "us"]).await;
-    let us = atlas.start("us").await;
+    let mut topology = Topology::new(&["eu", "us"]).await;
+    let us = topology.start("us").await;
     let at_us = us.placed(&["eu", "us"]).await;
     assert_eq!(us.deliver("d-1", BODY).await.status, 202);
     assert_eq!(us.stored(&at_us), 1);
 
-    let eu = atlas.start("eu").await;
-    us.sees(1).await;
+    let eu = topology.start("eu").await;
+    us.until_others_up(1).await;
     // The next region takes what the first one has no Ingestor for.
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
     assert_eq!(us.stored(&at_us), 2);
     let at_eu = eu.placed(&["eu", "us"]).await;
     let again = us.deliver("d-1", BODY).await;
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     assert_eq!(us.deliver("d-3", BODY).await.status, 202);
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_list_ingestors_spread_and_without_placement_nothing_changes() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let (at_eu, at_us) = (eu.placed(&[]).await, us.placed(&[]).await);
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
     let stored = (eu.stored(&at_eu), us.stored(&at_us));
     assert!(matches!(stored, (2, 0) | (0, 2)), "one home: {stored:?}");
 
-    let plain = ingestor("plain", github());
-    let made = us
-        .world
-        .ingestors()
-        .create(&PostParams::default(), &plain)
-        .await;
-    let uid = IngestorUid(made.unwrap().metadata.uid.unwrap().into());
-    let facts = us.gateway.facts();
-    until("it is served", || {
-        facts.facts(&uid).is_some_and(|facts| facts.serving)
-    })
-    .await;
+    let plain = json!(ingestor("plain", github()));
+    let uid = uid_of(&us.world.ingestors().create_from(plain).await);
+    until_facts(&us.gateway, &uid, |facts| facts.serving).await;
     assert_eq!(us.post("/hooks/team/plain", "k", BODY).await.status, 202);
     assert_eq!(us.stored(&uid), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_two_copies_an_event_is_answered_once_two_regions_have_it() {
-    let (atlas, [eu, us]) = pair().await;
+    let (topology, [eu, us]) = pair().await;
     let at_eu = eu.copied(&["eu", "us"], 2).await;
     let at_us = us.copied(&["eu", "us"], 2).await;
     for (n, region) in (1..).zip([&eu, &us]) {
@@ -374,12 +351,8 @@ async fn with_two_copies_an_event_is_answered_once_two_regions_have_it() {
     }
     us.stop().await;
     eu.deliver("d-3", BODY).await.is_problem(503);
-    assert_eq!(
-        eu.stored(&at_eu),
-        2,
-        "nothing is accepted with one copy at first"
-    );
-    atlas.clock.advance(Duration::from_secs(11));
+    assert_eq!(eu.stored(&at_eu), 2, "one copy isn't enough at first");
+    topology.clock.advance(Duration::from_secs(11));
     assert_eq!(eu.deliver("d-3", BODY).await.status, 202);
     assert_eq!(eu.stored(&at_eu), 3);
     let facts = eu.gateway.facts().facts(&at_eu).unwrap();
@@ -388,7 +361,7 @@ async fn with_two_copies_an_event_is_answered_once_two_regions_have_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delivery_with_one_copy_gets_the_second_when_it_comes_again() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.copied(&["eu", "us"], 2).await;
     // As if a gateway of `us` had died when it had handed the first copy over.
     let at_us = us.placed(&["eu", "us"]).await;
@@ -397,7 +370,7 @@ async fn a_delivery_with_one_copy_gets_the_second_when_it_comes_again() {
     for _ in 0..2 {
         let again = eu.deliver("d-1", BODY).await;
         assert_eq!(again.status, 202);
-        assert_eq!(again.header("idempotency-replayed"), Some("true"));
+        assert!(again.is_replay());
         assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 1));
     }
 }
@@ -427,11 +400,9 @@ async fn a_gateway_that_knows_no_regions_stores_what_its_own_may_have() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_different_lists_an_event_is_handed_over_once() {
-    let (_atlas, [eu, us]) = pair().await;
-    let (at_eu, at_us) = (
-        eu.placed(&["us", "eu"]).await,
-        us.placed(&["eu", "us"]).await,
-    );
+    let (_topology, [eu, us]) = pair().await;
+    let at_eu = eu.placed(&["us", "eu"]).await;
+    let at_us = us.placed(&["eu", "us"]).await;
     assert_eq!(us.deliver("d-1", BODY).await.status, 202);
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 0));
     assert_eq!(eu.deliver("d-2", BODY).await.status, 202);
@@ -440,26 +411,24 @@ async fn with_different_lists_an_event_is_handed_over_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_region_that_says_no_hands_over_and_keeps_events_while_all_say_no() {
-    let (_atlas, [eu, us]) = pair().await;
-    let (at_eu, at_us) = (
-        eu.placed(&["eu", "us"]).await,
-        us.placed(&["eu", "us"]).await,
-    );
+    let (_topology, [eu, us]) = pair().await;
+    let at_eu = eu.placed(&["eu", "us"]).await;
+    let at_us = us.placed(&["eu", "us"]).await;
     eu.regions.stands(drained());
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (0, 1));
     us.regions.stands(drained());
-    eu.sees(0).await;
+    eu.until_others_up(0).await;
     assert_eq!(eu.deliver("d-2", BODY).await.status, 202);
     assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_reach_their_only_region_also_while_it_says_no() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let (at_eu, at_us) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
     eu.regions.stands(drained());
-    us.sees(0).await;
+    us.until_others_up(0).await;
     // Senders whom DNS leads to eu are served there, so those who come to us are, too.
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
@@ -468,12 +437,12 @@ async fn events_reach_their_only_region_also_while_it_says_no() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_authority_that_changes_or_cant_be_read_holds_up_no_event() {
-    let (atlas, [eu, us]) = pair().await;
+    let (topology, [eu, us]) = pair().await;
     let (at_eu, _) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
-    let both = atlas.authority("eu") + &atlas.authority("next");
+    let both = topology.authority("eu") + &topology.authority("next");
     let mut sent = 0;
     for authorities in [both.as_str(), "no certificate"] {
-        atlas.changes(&eu, authorities);
+        topology.replace_authorities(&eu, authorities);
         // The file is read each second.
         for _ in 0..30 {
             sent += 1;
@@ -487,11 +456,11 @@ async fn an_authority_that_changes_or_cant_be_read_holds_up_no_event() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_has_only_an_authority_that_was_replaced_is_let_in_no_more() {
-    let (atlas, [eu, us]) = pair().await;
+    let (topology, [eu, us]) = pair().await;
     let (_, at_us) = (eu.placed(&["us"]).await, us.placed(&["us"]).await);
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
-    atlas.changes(&eu, &atlas.authority("next"));
-    us.sees(0).await;
+    topology.replace_authorities(&eu, &topology.authority("next"));
+    us.until_others_up(0).await;
     // The connection of before would still bring it.
     eu.deliver("d-2", BODY).await.is_problem(503);
     assert_eq!(us.stored(&at_us), 1);
@@ -499,11 +468,11 @@ async fn who_has_only_an_authority_that_was_replaced_is_let_in_no_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_sender_notices_that_one_of_two_regions_is_drained_which_have_a_copy_each() {
-    let (_atlas, [eu, us]) = pair().await;
+    let (_topology, [eu, us]) = pair().await;
     let list = ["eu", "us"];
     let (at_eu, at_us) = (eu.copied(&list, 2).await, us.copied(&list, 2).await);
     eu.regions.stands(drained());
-    us.sees(0).await;
+    us.until_others_up(0).await;
     for (n, region) in (1..).zip([&us, &eu]) {
         let answer = region.deliver(&format!("d-{n}"), BODY).await;
         assert_eq!(answer.status, 202);

@@ -1,28 +1,20 @@
 //! Tests changes of Secrets and Ingestors while the gateway runs.
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, api::DeleteParams};
 use serde_json::json;
-use zen_fabric::journal::facts::SecretState;
+use zen_fabric::journal::facts::{Facts, SecretState::Missing};
 
-use super::world::{GITHUB, SECRET, World, found, sign, soon, until};
-
-const BODY: &[u8] = b"{}";
+use super::world::{BODY, SECRET, World};
+use crate::common::{api::ApiExt as _, eventually, found, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_secret_is_live_without_a_restart_and_both_are_valid_meanwhile() {
     let world = World::new().await;
     world.github().await;
-    let status = async |secret: &str| {
-        let signature = sign(secret, BODY);
-        let headers = [("X-Hub-Signature-256", signature.as_str())];
-        world.post(GITHUB, &headers, BODY).await.status
-    };
+    let status = async |secret: &str| world.post_with_secret(secret).await.status;
     let becomes = async |secret: &str, expected: u16| {
-        found("the change is live", async || {
-            (status(secret).await == expected).then_some(())
-        })
-        .await;
+        let answers = async || status(secret).await == expected;
+        eventually("the change is live", answers).await;
     };
     // As `openssl rand -hex 20` makes them.
     let old = "6f1d0a9c4be27358e0c9b1a4d2f7863e5a0c9d41";
@@ -41,22 +33,15 @@ async fn a_rotated_secret_is_live_without_a_restart_and_both_are_valid_meanwhile
 async fn a_missing_secret_closes_the_endpoint_and_its_coming_opens_it() {
     let world = World::new().await;
     let webhook = json!({ "auth": [{ "github": { "secretRef": { "name": "later" } } }] });
-    let missing = |name: &str| SecretState::Missing {
-        name: name.to_owned(),
-    };
-    let uid = world
-        .ingestor("github", webhook, |facts| facts.secret == missing("later"))
-        .await;
+    let is_missing = |facts: &Facts| matches!(&facts.secret, Missing { name } if name == "later");
+    let uid = world.ingestor("github", webhook, is_missing).await;
     world.deliver("d", BODY).await.is_problem(503);
     world.secret("later", &[("key", "")]).await;
     world.secret("later", &[("key", SECRET)]).await;
     world.facts(&uid, |facts| facts.serving).await;
     assert_eq!(world.deliver("d", BODY).await.status, 202);
-    let api: Api<Secret> = Api::namespaced(world.client.clone(), "team");
-    api.delete("later", &DeleteParams::default()).await.unwrap();
-    world
-        .facts(&uid, |facts| facts.secret == missing("later"))
-        .await;
+    world.api::<Secret>().delete_named("later").await;
+    world.facts(&uid, is_missing).await;
     world.deliver("e", BODY).await.is_problem(503);
     assert_eq!(world.tally(&uid).requests, 1);
 }
@@ -78,11 +63,7 @@ async fn a_secret_that_was_there_before_its_ingestor_is_read_also_under_the_name
     // Nine other Ingestors stay, and the watch with them. The Secret of the tenth is let go, and
     // read again later.
     let (name, uid) = (&names[9], last.unwrap());
-    world
-        .ingestors()
-        .delete(name, &DeleteParams::default())
-        .await
-        .unwrap();
+    world.ingestors().delete_named(name).await;
     until("it is gone", || world.gateway.facts().facts(&uid).is_none()).await;
     world.serve(name, webhook(name)).await;
 }
@@ -92,15 +73,8 @@ async fn a_deleted_ingestor_is_unknown_and_forgotten_by_the_journal() {
     let world = World::new().await;
     let uid = world.github().await;
     assert!(world.journal.spec_in_force(&uid).is_some());
-    world
-        .ingestors()
-        .delete("github", &DeleteParams::default())
-        .await
-        .unwrap();
-    until("it is forgotten", || {
-        world.journal.spec_in_force(&uid).is_none()
-    })
-    .await;
+    world.ingestors().delete_named("github").await;
+    world.until_forgotten(&uid).await;
     world.deliver("d", BODY).await.is_problem(404);
     assert!(world.gateway.facts().facts(&uid).is_none());
 }
@@ -114,10 +88,8 @@ async fn a_replay_is_told_the_same_place_however_often_the_spec_changed_and_afte
     let change = async |spec: serde_json::Value| {
         let before = world.journal.spec_in_force(&uid).unwrap();
         world.edit("github", spec).await;
-        until("it is in force", || {
-            world.journal.spec_in_force(&uid).unwrap() != before
-        })
-        .await;
+        let has_changed = || world.journal.spec_in_force(&uid).unwrap() != before;
+        until("it is in force", has_changed).await;
     };
     for n in 0..9 {
         change(json!({ "normalize": { "eventType": { "value": format!("test_{n}") } } })).await;
@@ -125,22 +97,19 @@ async fn a_replay_is_told_the_same_place_however_often_the_spec_changed_and_afte
     // Under this spec an Observation's name isn't known beforehand, and the answer to a new event
     // has no `Location`.
     change(json!({ "dedup": { "strategy": "fingerprint", "fields": ["eventType"] } })).await;
-    let unnamed = async {
-        loop {
-            let id = uuid::Uuid::new_v4().to_string();
-            if world.deliver(&id, BODY).await.header("location").is_none() {
-                return id;
-            }
-        }
-    };
-    let unnamed = soon("the new spec is served", unnamed).await;
+    let unnamed = found("the new spec is served", async || {
+        let id = uuid::Uuid::new_v4().to_string();
+        let answer = world.deliver(&id, BODY).await;
+        answer.header("location").is_none().then_some(id)
+    })
+    .await;
     let restarted = world.another_gateway().await;
     for gateway in [world.address(), restarted.address()] {
         let replay = world.deliver_to(gateway, "one", BODY).await;
-        assert_eq!(replay.header("idempotency-replayed"), Some("true"));
+        assert!(replay.is_replay());
         assert_eq!(replay.header("location"), Some(location));
         let replay = world.deliver_to(gateway, &unnamed, BODY).await;
-        assert_eq!(replay.header("idempotency-replayed"), Some("true"));
+        assert!(replay.is_replay());
         assert_eq!(replay.header("location"), None);
     }
 }

@@ -11,7 +11,10 @@ use zen_fabric::{
 };
 
 use super::world::{GITHUB, SECRET, World, sign};
-use crate::common::observed;
+use crate::common::{
+    assert_contains,
+    journal::{fetch_all, observed, subscribe_all},
+};
 
 const BODY: &[u8] = br#"{"n":1}"#;
 const OTHER: &[u8] = br#"{"n":2}"#;
@@ -25,8 +28,8 @@ async fn a_repeated_delivery_is_answered_as_the_first_and_journaled_once() {
     assert_eq!((first.status, second.status), (202, 202));
     assert_eq!(first.json(), second.json());
     assert_eq!(first.header("location"), second.header("location"));
-    assert_eq!(first.header("idempotency-replayed"), None);
-    assert_eq!(second.header("idempotency-replayed"), Some("true"));
+    assert!(!first.is_replay());
+    assert!(second.is_replay());
     let key = [("Idempotency-Key", "k")];
     let named = world.post_signed(GITHUB, &key, BODY).await;
     assert_eq!(named.status, 202);
@@ -42,9 +45,7 @@ async fn of_many_at_the_same_moment_one_is_journaled() {
     let uid = world.github().await;
     let all = futures::future::join_all((0..32).map(|_| world.deliver("same", BODY))).await;
     assert!(all.iter().all(|answer| answer.status == 202));
-    let fresh = all
-        .iter()
-        .filter(|answer| answer.header("idempotency-replayed").is_none());
+    let fresh = all.iter().filter(|answer| !answer.is_replay());
     assert_eq!(fresh.count(), 1);
     assert_eq!(world.tally(&uid).requests, 1);
 }
@@ -76,20 +77,17 @@ async fn a_signed_id_can_not_be_got_around_nor_burnt_by_a_header() {
         ]
     };
     let hub = sign(SECRET, BODY);
-    let burning = [
-        ("X-Hub-Signature-256", hub.as_str()),
-        ("Idempotency-Key", "msg_1"),
-    ];
+    let burning = [("X-Hub-Signature-256", &*hub), ("Idempotency-Key", "msg_1")];
     let burnt = world.post("/hooks/team/both", &burning, OTHER).await;
     burnt.is_problem(401);
     let burnt = world.post("/hooks/team/both", &burning, BODY).await;
     assert_eq!(burnt.json()["id"], "header/msg_1");
 
     let first = world.post("/hooks/team/both", &signed("one"), BODY).await;
-    assert_eq!(first.header("idempotency-replayed"), None);
+    assert!(!first.is_replay());
     assert_eq!(first.json()["id"], "standardWebhooks/msg_1");
     let again = world.post("/hooks/team/both", &signed("two"), BODY).await;
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     assert_eq!(world.tally(&uid).requests, 2);
 }
 
@@ -111,37 +109,26 @@ async fn who_waits_is_told_where_the_observation_is() {
     let world = World::new().await;
     let uid = world.github().await;
     let headers = [("X-GitHub-Delivery", "w-1"), ("Prefer", "wait=10")];
-    let subscription = world.subscribe().await;
+    let subscription = subscribe_all(&*world.journal).await;
     let commit = async {
         let ready = subscription.ready().await.unwrap();
         assert_eq!(ready, [uid.clone()]);
-        let limit = zen_fabric::journal::FetchLimit {
-            records: 10.try_into().unwrap(),
-            bytes: 1_000_000,
-        };
-        let records = subscription.fetch(&uid, None, limit).await.unwrap().records;
+        let records = fetch_all(&subscription, &uid).await;
         let end = |record: &Record| Ended {
             observation: Some("github-xyz".into()),
-            ..observed(record.id.position)
+            ..observed(record.id)
         };
-        subscription
-            .commit(&uid, records.iter().map(end).collect())
-            .await
-            .unwrap();
+        let ends = records.iter().map(end).collect();
+        subscription.commit(&uid, ends).await.unwrap();
     };
     let (answer, ()) = tokio::join!(world.post_signed(GITHUB, &headers, BODY), commit);
     assert_eq!(answer.status, 201, "{answer:?}");
     assert_eq!(answer.header("preference-applied"), Some("wait=10"));
-    assert!(
-        answer
-            .header("location")
-            .unwrap()
-            .contains("/observations/github-")
-    );
+    assert_contains(answer.header("location").unwrap(), "/observations/github-");
 
     let replayed = world.post_signed(GITHUB, &headers, BODY).await;
     assert_eq!(replayed.status, 201);
-    assert_eq!(replayed.header("idempotency-replayed"), Some("true"));
+    assert!(replayed.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,8 +14,8 @@ use zen_fabric::{
     },
 };
 
-use super::world::{Answer, SECRET, World, github, sign, until};
-use crate::common::proof;
+use super::world::{SECRET, World, github, sign};
+use crate::common::{proof, until, web::Answer};
 
 const FORM: &str = "application/x-www-form-urlencoded";
 const BODY: &[u8] = b"CallSid=CA1&From=%2B1415&Body=a+b";
@@ -23,6 +23,29 @@ const BODY: &[u8] = b"CallSid=CA1&From=%2B1415&Body=a+b";
 /// Signature schemes whose keys can come from another place than a Secret, such as a URL. [`super::keys`],
 /// [`super::client_certificates`] and [`super::sns`] test them.
 const KEYS_FROM_ELSEWHERE: [&str; 4] = ["jwt", "httpSignature", "mtls", "sns"];
+
+/// Headers with the signature and with its time, for senders that sign `v0:TIME:BODY`.
+pub(super) const SLACK: [&str; 2] = ["X-Slack-Signature", "X-Slack-Request-Timestamp"];
+const ZOOM: [&str; 2] = ["x-zm-signature", "x-zm-request-timestamp"];
+
+/// Sends a request that is signed like those of Slack and Zoom.
+pub(super) async fn post_v0(
+    world: &World,
+    path: &str,
+    names: [&str; 2],
+    secret: &str,
+    body: &str,
+) -> Answer {
+    let now = (SystemClock.now().0 / 1_000).to_string();
+    let signature = sign(secret, format!("v0:{now}:{body}").as_bytes()).replace("sha256=", "v0=");
+    let headers = [(names[0], &*signature), (names[1], &*now)];
+    world.post(path, &headers, body.as_bytes()).await
+}
+
+pub(super) fn scheme(name: &str) -> &'static Descriptor {
+    let mut all = SCHEMES.iter();
+    all.find(|scheme| scheme.about.name == name).unwrap()
+}
 
 /// Returns whether a signature scheme has its keys in a Secret, or needs none. For the other schemes, the keys can
 /// come from elsewhere, such as a URL.
@@ -73,11 +96,7 @@ pub(super) fn signed(
 
 pub(super) async fn post(world: &World, path: &str, headers: &[(String, String)]) -> Answer {
     let mut given = vec![("Content-Type", FORM)];
-    given.extend(
-        headers
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_str())),
-    );
+    given.extend(headers.iter().map(|(name, value)| (&**name, &**value)));
     world.post(path, &given, BODY).await
 }
 
@@ -95,12 +114,8 @@ async fn every_scheme_lets_its_sender_in_and_nobody_else() {
         let first = post(&world, &path, &headers).await;
         // A person may see what these answer to a form.
         let is_seen = ["slack", "twilio"].contains(&scheme.about.name);
-        assert_eq!(
-            first.status,
-            if is_seen { 200 } else { 202 },
-            "{name}: {:?}",
-            String::from_utf8_lossy(&first.body)
-        );
+        let expected = if is_seen { 200 } else { 202 };
+        assert_eq!(first.status, expected, "{name}: {}", first.text());
         let again = post(&world, &path, &headers).await;
         assert_eq!(again.header("idempotency-replayed"), Some("true"), "{name}");
         let records = world.records(&uid).await;
@@ -119,8 +134,7 @@ async fn every_scheme_lets_its_sender_in_and_nobody_else() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_envelope_says_what_is_wrong_with_it_but_not_whose_endpoint_it_is() {
     let world = World::new().await;
-    let scheme = SCHEMES.iter().find(|scheme| scheme.about.name == "zen");
-    let scheme = scheme.unwrap();
+    let scheme = scheme("zen");
     let (_, path, _) = endpoint(&world, scheme).await;
     let good = signed(&world, scheme, &path, "delivery-1-of-the-test");
     let changed = |name: &str, to: &str| {
@@ -140,30 +154,19 @@ async fn an_envelope_says_what_is_wrong_with_it_but_not_whose_endpoint_it_is() {
         answer.is_problem(status);
     }
     // The sender has the key, and signs for the namespace that its URL names.
-    let other = world.serve(
-        "tenant",
-        json!({
-            "auth": [{ "zen": { "secretRef": { "name": "zen" }, "tenant": "somebody" } }],
-            "contentTypes": [FORM, "application/json"],
-        }),
-    );
-    other.await;
-    let headers = signed(
-        &world,
-        scheme,
-        "/hooks/team/tenant",
-        "delivery-2-of-the-test",
-    );
-    let answer = post(&world, "/hooks/team/tenant", &headers).await;
-    answer.is_problem(403);
+    let auth = json!({ "zen": { "secretRef": { "name": "zen" }, "tenant": "somebody" } });
+    let webhook = json!({ "auth": [auth], "contentTypes": [FORM, "application/json"] });
+    world.serve("tenant", webhook).await;
+    let path = "/hooks/team/tenant";
+    let headers = signed(&world, scheme, path, "delivery-2-of-the-test");
+    post(&world, path, &headers).await.is_problem(403);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_that_is_signed_anew_for_each_try_becomes_one_observation() {
     let world = World::new().await;
     world.engine().await;
-    let scheme = SCHEMES.iter().find(|scheme| scheme.about.name == "zen");
-    let scheme = scheme.unwrap();
+    let scheme = scheme("zen");
     let (uid, path, _) = endpoint(&world, scheme).await;
     let send = async |nonce: &str, name: &str| {
         let mut headers = signed(&world, scheme, &path, nonce);
@@ -182,13 +185,13 @@ async fn an_event_that_is_signed_anew_for_each_try_becomes_one_observation() {
     .await;
     // The name isn't signed: whoever changes it has the same delivery.
     let captured = send("nonce-1-of-the-test", "order-8").await;
-    assert_eq!(captured.header("idempotency-replayed"), Some("true"));
+    assert!(captured.is_replay());
     assert_eq!(captured.json()["id"], "event/order-7");
     send("nonce-3-of-the-test", "a b").await.is_problem(400);
 }
 
 /// Creates an Ingestor that answers the `handshake` (test request) of this webhook provider, and returns its path.
-async fn asked(world: &World, handshake: &str, auth: Value) -> String {
+async fn serve_handshake(world: &World, handshake: &str, auth: Value) -> String {
     let name = handshake.to_ascii_lowercase();
     let webhook = json!({ "auth": [auth], "handshake": handshake });
     world.serve(&name, webhook).await;
@@ -200,7 +203,7 @@ async fn providers_get_their_answer_and_leave_no_event() {
     let world = World::new().await;
     let hook = json!({ "github": { "secretRef": { "name": "hook" } } });
     let ask = async |handshake: &str, method: &str, query: &str, headers: &[(&str, &str)]| {
-        let path = asked(&world, handshake, hook.clone()).await;
+        let path = serve_handshake(&world, handshake, hook.clone()).await;
         let request = super::world::request(method, &format!("{path}{query}"), headers, b"");
         let answer = world.raw(&request).await;
         assert_eq!(answer.status, 200, "{handshake}: {:?}", answer.body);
@@ -210,15 +213,11 @@ async fn providers_get_their_answer_and_leave_no_event() {
     assert_eq!(ask("meta", "GET", meta, &[]).await, "1158201444");
     let graph = "?validationToken=Validation%3A+a%3Cb%3E";
     let text = [("Content-Type", "text/plain")];
-    assert_eq!(
-        ask("microsoftGraph", "POST", graph, &text).await,
-        "Validation: a<b>"
-    );
+    let answer = ask("microsoftGraph", "POST", graph, &text).await;
+    assert_eq!(answer, "Validation: a<b>");
     let okta = [("X-Okta-Verification-Challenge", "Me_rShK8")];
-    assert_eq!(
-        ask("okta", "GET", "", &okta).await,
-        r#"{"verification":"Me_rShK8"}"#
-    );
+    let answer = ask("okta", "GET", "", &okta).await;
+    assert_eq!(answer, r#"{"verification":"Me_rShK8"}"#);
     let ping = [("X-Event-Key", "diagnostics:ping")];
     assert_eq!(ask("bitbucket", "POST", "", &ping).await, "");
     // Where nobody asked for it, a question is a request like any other.
@@ -232,18 +231,13 @@ async fn providers_get_their_answer_and_leave_no_event() {
 #[tokio::test(flavor = "multi_thread")]
 async fn meta_gets_the_one_answer_that_it_takes_for_success_and_repeats_nothing_new() {
     let world = World::new().await;
-    let path = asked(&world, "meta", github()["auth"][0].clone()).await;
+    let path = serve_handshake(&world, "meta", github()["auth"][0].clone()).await;
     let json = br#"{"object":"page","entry":[{"id":"1","time":1900000000}]}"#;
-    let signature = sign(SECRET, json);
-    let headers = [("X-Hub-Signature-256", signature.as_str())];
-    let first = world.post(&path, &headers, json).await;
-    assert_eq!(
-        (first.status, first.header("idempotency-replayed")),
-        (200, None)
-    );
-    let again = world.post(&path, &headers, json).await;
+    let first = world.post_signed(&path, &[], json).await;
+    assert_eq!((first.status, first.is_replay()), (200, false));
+    let again = world.post_signed(&path, &[], json).await;
     assert_eq!((again.status, again.json()), (200, first.json()));
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -251,17 +245,11 @@ async fn a_question_is_fresh_by_either_clock() {
     // The API server's clock is an hour behind the machine's, which is right.
     let clock = FleetClock::new(Arc::new(SystemClock));
     clock.set(3_600_000);
-    let world = World::at(Arc::new(clock), super::world::loopback()).await;
+    let world = World::with_clock(Arc::new(clock), super::world::loopback()).await;
     let auth = json!({ "slack": { "secretRef": { "name": "hook" } } });
-    let path = asked(&world, "slack", auth).await;
-    let now = (SystemClock.now().0 / 1_000).to_string();
+    let path = serve_handshake(&world, "slack", auth).await;
     let body = r#"{"type":"url_verification","challenge":"3eZbrw1a"}"#;
-    let text = sign(SECRET, format!("v0:{now}:{body}").as_bytes()).replace("sha256=", "v0=");
-    let headers = [
-        ("X-Slack-Signature", text.as_str()),
-        ("X-Slack-Request-Timestamp", now.as_str()),
-    ];
-    let answer = world.post(&path, &headers, body.as_bytes()).await;
+    let answer = post_v0(&world, &path, SLACK, SECRET, body).await;
     let challenge = json!({ "challenge": "3eZbrw1a" });
     assert_eq!((answer.status, answer.json()), (200, challenge));
 }
@@ -270,29 +258,23 @@ async fn a_question_is_fresh_by_either_clock() {
 async fn signed_questions_are_answered_to_who_has_the_key_alone() {
     let world = World::new().await;
     let now = (SystemClock.now().0 / 1_000).to_string();
-    let slack = asked(
-        &world,
-        "slack",
-        json!({ "slack": { "secretRef": { "name": "hook" } } }),
-    )
-    .await;
+    let slack = json!({ "slack": { "secretRef": { "name": "hook" } } });
+    let slack = serve_handshake(&world, "slack", slack).await;
     let zoom = json!({ "hmac": {
         "secretRef": { "name": "hook" }, "header": "x-zm-signature", "prefix": "v0=",
         "template": "v0:{timestamp}:{body}", "timestampHeader": "x-zm-request-timestamp",
     } });
-    let zoom = asked(&world, "zoom", zoom).await;
-    for (path, signature, time, body, says) in [
+    let zoom = serve_handshake(&world, "zoom", zoom).await;
+    for (path, names, body, expected) in [
         (
             slack,
-            "X-Slack-Signature",
-            "X-Slack-Request-Timestamp",
+            SLACK,
             r#"{"type":"url_verification","challenge":"3eZbrw1a"}"#,
             json!({ "challenge": "3eZbrw1a" }),
         ),
         (
             zoom,
-            "x-zm-signature",
-            "x-zm-request-timestamp",
+            ZOOM,
             r#"{"event":"endpoint.url_validation","payload":{"plainToken":"qgg8vlvZRS6U"}}"#,
             json!({
                 "plainToken": "qgg8vlvZRS6U",
@@ -300,23 +282,14 @@ async fn signed_questions_are_answered_to_who_has_the_key_alone() {
             }),
         ),
     ] {
-        let text = sign(SECRET, format!("v0:{now}:{body}").as_bytes());
-        let text = text.replace("sha256=", "v0=");
-        let headers = [(signature, text.as_str()), (time, now.as_str())];
-        let answer = world.post(&path, &headers, body.as_bytes()).await;
-        assert_eq!((answer.status, answer.json()), (200, says));
-        let forged = [(signature, "v0=00"), (time, now.as_str())];
-        world
-            .post(&path, &forged, body.as_bytes())
-            .await
-            .is_problem(401);
+        let answer = post_v0(&world, &path, names, SECRET, body).await;
+        assert_eq!((answer.status, answer.json()), (200, expected));
+        let forged = [(names[0], "v0=00"), (names[1], now.as_str())];
+        let answer = world.post(&path, &forged, body.as_bytes()).await;
+        answer.is_problem(401);
     }
-    let path = asked(&world, "github", github()["auth"][0].clone()).await;
-    let signature = sign(SECRET, b"{}");
-    let ping = [
-        ("X-Hub-Signature-256", signature.as_str()),
-        ("X-GitHub-Event", "ping"),
-    ];
-    assert_eq!(world.post(&path, &ping, b"{}").await.status, 200);
+    let path = serve_handshake(&world, "github", github()["auth"][0].clone()).await;
+    let ping = [("X-GitHub-Event", "ping")];
+    assert_eq!(world.post_signed(&path, &ping, b"{}").await.status, 200);
     assert_eq!(world.counter("gateway_requests_total", "accepted"), 0);
 }

@@ -7,15 +7,18 @@ use flate2::{
     Compression,
     write::{GzEncoder, ZlibEncoder},
 };
-use kube::{Api, api::ListParams};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::json;
 use zen_fabric::{
     api::Observation,
-    journal::{IngestorUid, facts::Refusal},
+    journal::{
+        IngestorUid, Tally,
+        facts::{Facts, Refusal},
+    },
 };
 
-use super::world::{GITHUB, PATIENCE, SECRET, World, github, sign, until};
+use super::world::{GITHUB, SECRET, World, github_with, sign, text_body};
+use crate::common::{PATIENCE, api::ApiExt as _, until};
 
 const BODY: &[u8] = br#"{"a":1}"#;
 
@@ -39,36 +42,25 @@ fn packed(body: &[u8]) -> [(&'static str, Vec<u8>); 3] {
 async fn a_compressed_body_is_verified_as_it_was_signed_and_stored_as_it_was() {
     let world = World::new().await;
     let uid = world.github().await;
+    let post = async |coding: &str, signature: String, body: &[u8]| {
+        let signature = ("X-Hub-Signature-256", &*signature);
+        let headers = [("Content-Encoding", coding), signature];
+        world.post(GITHUB, &headers, body).await
+    };
     let mut sent = 0;
     for (coding, packed) in packed(BODY) {
         // Signed before it was compressed, and after.
         for signed in [BODY, &packed] {
-            let signature = sign(SECRET, signed);
-            let headers = [
-                ("Content-Encoding", coding),
-                ("X-Hub-Signature-256", signature.as_str()),
-            ];
-            let answer = world.post(GITHUB, &headers, &packed).await;
+            let answer = post(coding, sign(SECRET, signed), &packed).await;
             assert_eq!(answer.status, 202, "{coding}: {answer:?}");
             sent += 1;
         }
         let forged = sign("another secret", BODY);
-        let headers = [
-            ("Content-Encoding", coding),
-            ("X-Hub-Signature-256", forged.as_str()),
-        ];
-        let answer = world.post(GITHUB, &headers, &packed).await;
-        answer.is_problem(401);
+        post(coding, forged, &packed).await.is_problem(401);
     }
     // A few bytes that stand for very many are unpacked only for whom signed these few.
-    let many = format!("\"{}\"", "x".repeat(1_000_000)).into_bytes();
-    let few = gzip(&many);
-    let signature = sign(SECRET, &many);
-    let headers = [
-        ("Content-Encoding", "gzip"),
-        ("X-Hub-Signature-256", signature.as_str()),
-    ];
-    let answer = world.post(GITHUB, &headers, &few).await;
+    let many = text_body(1_000_000);
+    let answer = post("gzip", sign(SECRET, &many), &gzip(&many)).await;
     answer.is_problem(401);
     let records = world.records(&uid).await;
     assert_eq!(records.len(), sent);
@@ -82,18 +74,16 @@ async fn a_compressed_body_is_verified_as_it_was_signed_and_stored_as_it_was() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_body_unpacks_to_is_bounded() {
     let world = World::new().await;
-    let mut webhook = github();
-    webhook["maxBodyBytes"] = json!(1_000);
+    let webhook = github_with("maxBodyBytes", json!(1_000));
     world.serve("github", webhook).await;
     let post = async |body: &[u8], coding: &str| {
         let headers = [("Content-Encoding", coding)];
         world.post_signed(GITHUB, &headers, body).await
     };
-    let text = |length: usize| format!("\"{}\"", "x".repeat(length - 2)).into_bytes();
-    for (coding, body) in packed(&text(1_000)) {
+    for (coding, body) in packed(&text_body(1_000)) {
         assert_eq!(post(&body, coding).await.status, 202, "{coding}");
     }
-    for (coding, body) in packed(&text(1_001)) {
+    for (coding, body) in packed(&text_body(1_001)) {
         post(&body, coding).await.is_problem(413);
         post(&body[..body.len() / 2], coding).await.is_problem(400);
     }
@@ -139,8 +129,7 @@ async fn a_harmless_mistake_in_a_header_does_no_harm() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_form_may_be_signed_as_the_text_that_it_wraps() {
     let world = World::new().await;
-    let mut webhook = github();
-    webhook["contentTypes"] = json!(["application/x-www-form-urlencoded"]);
+    let webhook = github_with("contentTypes", json!(["application/x-www-form-urlencoded"]));
     world.serve("github", webhook).await;
     let form = b"payload=%7B%22a%22%3A1%7D";
     let post = async |form: &[u8], signed: &[u8]| {
@@ -173,7 +162,7 @@ async fn two_hooks_that_tell_of_one_event_are_two_events() {
     assert_ne!(first.header("location"), second.header("location"));
     for (body, before) in [(app, &first), (&repository[..], &second)] {
         let again = world.deliver("d-1", body).await;
-        assert_eq!(again.header("idempotency-replayed"), Some("true"));
+        assert!(again.is_replay());
         assert_eq!(again.json(), before.json());
         assert_eq!(again.header("location"), before.header("location"));
     }
@@ -185,9 +174,8 @@ async fn map_by(world: &World, name: &str, uid: &IngestorUid, expression: &str) 
     let field = json!({ "value": null, "expression": expression });
     let edited = world.edit(name, json!({ "normalize": { "eventType": field } }));
     let generation = edited.await.metadata.generation;
-    world
-        .facts(uid, |facts| facts.generation == generation)
-        .await;
+    let is_in_force = |facts: &Facts| facts.generation == generation;
+    world.facts(uid, is_in_force).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -195,12 +183,8 @@ async fn a_delivery_that_became_a_dead_letter_is_processed_again_and_once() {
     let world = World::new().await;
     world.engine().await;
     let uid = world.github().await;
-    let map = async |expression: &str| {
-        map_by(&world, "github", &uid, expression).await;
-    };
-    let dead = |count| {
-        move |tally: &zen_fabric::journal::Tally| tally.dead_lettered == count && tally.backlog == 0
-    };
+    let map = async |expression: &str| map_by(&world, "github", &uid, expression).await;
+    let dead = |count| move |tally: &Tally| tally.dead_lettered == count && tally.backlog == 0;
     map("body.kind").await;
     let body = br#"{"type":"opened"}"#;
     let first = world.deliver("d-1", body).await;
@@ -209,22 +193,21 @@ async fn a_delivery_that_became_a_dead_letter_is_processed_again_and_once() {
     // The mapping is still wrong, and the next one, too.
     map("body.sort").await;
     let again = world.deliver("d-1", body).await;
-    assert_eq!(again.header("idempotency-replayed"), None);
+    assert!(!again.is_replay());
     until("another dead letter", || dead(2)(&world.tally(&uid))).await;
     map("body.type").await;
     let mended = world.deliver("d-1", body).await;
     assert_eq!(mended.json(), first.json());
-    assert_eq!(mended.header("idempotency-replayed"), None);
+    assert!(!mended.is_replay());
     until("an observation", || world.tally(&uid).observed == 1).await;
     let last = world.deliver("d-1", body).await;
-    assert_eq!(last.header("idempotency-replayed"), Some("true"));
+    assert!(last.is_replay());
     let tally = world.tally(&uid);
     assert_eq!((tally.requests, tally.replays, tally.observed), (1, 2, 1));
-    let observations: Api<Observation> = Api::namespaced(world.client.clone(), "team");
-    let made = observations.list(&ListParams::default()).await.unwrap();
-    assert_eq!(made.items.len(), 1);
+    let made = world.api::<Observation>().items().await;
+    assert_eq!(made.len(), 1);
     let location = mended.header("location").unwrap();
-    assert!(location.ends_with(made.items[0].metadata.name.as_deref().unwrap()));
+    assert!(location.ends_with(made[0].metadata.name.as_deref().unwrap()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -233,9 +216,7 @@ async fn a_delivery_that_its_provider_writes_anew_is_the_same_one() {
     world.engine().await;
     let webhook = json!({ "auth": [{ "gitlabToken": { "secretRef": { "name": "hook" } } }] });
     let uid = world.serve("gitlab", webhook).await;
-    let map = async |expression: &str| {
-        map_by(&world, "gitlab", &uid, expression).await;
-    };
+    let map = async |expression: &str| map_by(&world, "gitlab", &uid, expression).await;
     // GitLab's log, from which it sends again, has no e-mail addresses.
     let send = async |email: &str| {
         let body = format!(r#"{{"object_kind":"push","user_email":"{email}"}}"#);
@@ -250,10 +231,10 @@ async fn a_delivery_that_its_provider_writes_anew_is_the_same_one() {
     map("body.object_kind").await;
     let mended = send("[REDACTED]").await;
     assert_eq!(mended.status, 202, "{mended:?}");
-    assert_eq!(mended.header("idempotency-replayed"), None);
+    assert!(!mended.is_replay());
     until("an observation", || world.tally(&uid).observed == 1).await;
     let last = send("[REDACTED]").await;
-    assert_eq!(last.header("idempotency-replayed"), Some("true"));
+    assert!(last.is_replay());
     assert_eq!(world.tally(&uid).requests, 1);
 }
 
@@ -298,14 +279,11 @@ async fn a_spec_that_can_never_work_is_refused_when_it_is_applied() {
     let wrong = json!({ "value": null, "expression": "headers['X-GitHub-Event']" });
     let wrong = json!({ "normalize": { "eventType": wrong } });
     world.edit("github", wrong).await;
-    world
-        .facts(&uid, |facts| {
-            let refused = facts.refused.as_ref();
-            refused.is_some_and(|why| {
-                matches!(why, Refusal::Expression(why) if why.contains("headers['x-github-event']"))
-            })
-        })
-        .await;
+    let is_refused = |facts: &Facts| match &facts.refused {
+        Some(Refusal::Expression(why)) => why.contains("headers['x-github-event']"),
+        _ => false,
+    };
+    world.facts(&uid, is_refused).await;
     // What was in force before goes on.
     assert_eq!(world.deliver("d", BODY).await.status, 202);
 }
@@ -313,19 +291,14 @@ async fn a_spec_that_can_never_work_is_refused_when_it_is_applied() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_body_unpacked_leaves_its_memory() {
     let world = World::as_configured().await;
-    let mut webhook = github();
-    webhook["maxBodyBytes"] = json!(26_214_400);
+    let webhook = github_with("maxBodyBytes", json!(26_214_400));
     world.serve("github", webhook).await;
-    let body = format!("\"{}\"", "x".repeat(26_214_398)).into_bytes();
-    let sent = gzip(&body);
+    let sent = gzip(&text_body(26_214_400));
     let headers = [("Content-Encoding", "gzip")];
     for _ in 0..3 {
         let answer = world.post_signed(GITHUB, &headers, &sent).await;
         assert_eq!(answer.status, 202, "{answer:?}");
     }
     tokio::time::sleep(Duration::from_millis(1)).await;
-    until("its memory is given back", || {
-        world.counters("gateway_bodies_bytes") == 0
-    })
-    .await;
+    world.until_metric("gateway_bodies_bytes", 0).await;
 }

@@ -1,50 +1,37 @@
 //! Tests that the gateway serves connections with refused requests, or from senders over a limit, after all others.
 
-use std::sync::Arc;
-
 use serde_json::json;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use zen_fabric::{journal::Millis, testing::clock::ManualClock};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{
     http2::{self, Sender},
-    tls,
+    tls::Tls,
     world::{
-        GITHUB, PATIENCE, SECRET, World, answer, github, loopback, request, sign, signed, until,
+        BODY, GITHUB, SECRET, Socket, World, exchange, github_with, loopback, request, send_head,
+        sign, signed,
     },
 };
-
-const BODY: &[u8] = b"{}";
+use crate::common::PATIENCE;
 
 /// Number of refused requests that the test sends in a row on one connection. After fewer than that, the gateway
 /// moves the connection to its thread for refused senders, which takes no time from others.
 const MANY: usize = 20;
 
-/// Sends an HTTP request over a connection that stays open, and returns the status of the answer.
-async fn send<S>(stream: &mut S, headers: &[(&str, &str)]) -> u16
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let bytes = request("POST", GITHUB, headers, BODY);
-    stream.write_all(&bytes).await.unwrap();
-    answer(stream).await.status
-}
+/// Metric with the number of connections on that thread.
+const IN_SLOW_LANE: &str = "gateway_connections_apart";
 
-async fn apart(world: &World, count: u64) {
-    let what = format!("{count} connections are served apart");
-    until(&what, || {
-        world.counters("gateway_connections_apart") == count
-    })
-    .await;
+/// Sends an HTTP request over a connection that stays open, and returns the status of the answer.
+async fn send(stream: &mut impl Socket, headers: &[(&str, &str)]) -> u16 {
+    let request = request("POST", GITHUB, headers, BODY);
+    exchange(stream, &request).await.status
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_only_refused_is_served_after_the_others_until_it_signs() {
-    let dir = tempfile::tempdir().unwrap();
-    let trusted = tls::certificate(dir.path());
-    let world = World::of(tls::options(dir.path())).await;
+    let tls = Tls::new();
+    let world = World::with_options(tls.options()).await;
     let uid = world.github().await;
-    let connect = async || tls::connect(&world, &trusted, b"http/1.1").await.unwrap();
+    let connect = async || tls.connect(&world, None).await.unwrap();
     let (mut stranger, mut sender) = (connect().await, connect().await);
     let signature = sign(SECRET, BODY);
     let signed = [("X-Hub-Signature-256", signature.as_str())];
@@ -53,27 +40,26 @@ async fn who_is_only_refused_is_served_after_the_others_until_it_signs() {
             assert_eq!(send(&mut stranger, &[]).await, 401);
             assert_eq!(send(&mut sender, &signed).await, 202);
         }
-        apart(&world, 1).await;
+        world.until_metric(IN_SLOW_LANE, 1).await;
         assert_eq!(send(&mut stranger, &signed).await, 202);
-        apart(&world, 0).await;
+        world.until_metric(IN_SLOW_LANE, 0).await;
         let sent = u64::try_from(round * (MANY + 1)).unwrap();
         assert_eq!(world.tally(&uid).requests, sent);
     }
-    assert_eq!(world.counters("gateway_connections"), 2);
+    assert_eq!(world.metric("gateway_connections"), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_that_are_sent_ahead_are_answered_in_their_order() {
     const TURNS: usize = 20;
-    let dir = tempfile::tempdir().unwrap();
-    let trusted = tls::certificate(dir.path());
-    let world = World::of(tls::options(dir.path())).await;
+    let tls = Tls::new();
+    let world = World::with_options(tls.options()).await;
     let uid = world.github().await;
     let signed = |more| signed(GITHUB, &[more], BODY);
     let refused = request("POST", GITHUB, &[], BODY).repeat(9);
     let turn = [refused, signed(("X-Turn", "1"))].concat();
     let all = [turn.repeat(TURNS), signed(("Connection", "close"))].concat();
-    let stream = tls::connect(&world, &trusted, b"http/1.1").await.unwrap();
+    let stream = tls.connect(&world, None).await.unwrap();
     let (mut reader, mut writer) = tokio::io::split(stream);
     let mut answers = Vec::new();
     let (written, read) = tokio::join!(writer.write_all(&all), reader.read_to_end(&mut answers));
@@ -87,10 +73,7 @@ async fn requests_that_are_sent_ahead_are_answered_in_their_order() {
         .collect();
     let turn = [&["401"; 9][..], &["202"]].concat();
     assert_eq!(statuses, [turn.repeat(TURNS), vec!["202"]].concat());
-    assert_eq!(
-        world.tally(&uid).requests,
-        u64::try_from(TURNS + 1).unwrap()
-    );
+    assert_eq!(world.tally(&uid).requests, TURNS as u64 + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,17 +86,12 @@ async fn a_drain_finishes_what_is_served_apart_too() {
             assert_eq!(send(stream, &[]).await, 401);
         }
     }
-    apart(&world, 2).await;
-    let whole = signed(GITHUB, &[("Expect", "100-continue")], BODY);
-    let (head, body) = whole.split_at(whole.len() - BODY.len());
-    under_way.write_all(head).await.unwrap();
-    let mut asked = [0; 25];
-    under_way.read_exact(&mut asked).await.unwrap();
-    assert!(asked.starts_with(b"HTTP/1.1 100 Continue"));
+    world.until_metric(IN_SLOW_LANE, 2).await;
+    let request = signed(GITHUB, &[("Expect", "100-continue")], BODY);
+    send_head(&mut under_way, &request).await;
     let finishing = async {
         assert_eq!(idle.read(&mut [0]).await.unwrap(), 0, "closed");
-        under_way.write_all(body).await.unwrap();
-        assert_eq!(answer(&mut under_way).await.status, 202);
+        assert_eq!(exchange(&mut under_way, BODY).await.status, 202);
     };
     tokio::join!(world.gateway.drain(PATIENCE), finishing);
     assert_eq!(world.tally(&uid).requests, 1);
@@ -123,24 +101,21 @@ async fn a_drain_finishes_what_is_served_apart_too() {
 async fn a_connection_of_http_2_is_served_apart_too() {
     let world = World::new().await;
     world.github().await;
-    let mut sender = Sender::of(&world).await;
+    let mut sender = Sender::connect(&world).await;
     for _ in 0..MANY {
         let unsigned = http2::request("POST", GITHUB, &[], BODY);
         sender.send(unsigned).await.is_problem(401);
     }
-    apart(&world, 1).await;
+    world.until_metric(IN_SLOW_LANE, 1).await;
     let signed = http2::delivery("d", BODY);
     assert_eq!(sender.send(signed).await.status, 202);
-    apart(&world, 0).await;
+    world.until_metric(IN_SLOW_LANE, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_over_its_limit_is_served_after_the_others() {
-    // No token is earned meanwhile: time stands still.
-    let clock = ManualClock::at(Millis(1_795_428_005_000));
-    let world = World::at(Arc::new(clock), loopback()).await;
-    let mut webhook = github();
-    webhook["rateLimit"] = json!({ "requestsPerSecond": 1, "burst": 2 });
+    let (world, _) = World::frozen(loopback()).await;
+    let webhook = github_with("rateLimit", json!({ "requestsPerSecond": 1, "burst": 2 }));
     world.serve("github", webhook).await;
     let signature = sign(SECRET, BODY);
     let signed = [("X-Hub-Signature-256", signature.as_str())];
@@ -148,7 +123,7 @@ async fn who_is_over_its_limit_is_served_after_the_others() {
     assert_eq!(send(&mut idle, &signed).await, 202);
     assert_eq!(send(&mut loud, &signed).await, 202);
     assert_eq!(send(&mut loud, &signed).await, 429);
-    apart(&world, 1).await;
+    world.until_metric(IN_SLOW_LANE, 1).await;
     assert_eq!(send(&mut loud, &signed).await, 429);
 }
 
@@ -156,36 +131,29 @@ async fn who_is_over_its_limit_is_served_after_the_others() {
 async fn a_proxy_is_served_as_before_whatever_one_of_its_clients_sends() {
     let mut options = loopback();
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
     let mut proxy = world.connect().await;
     for _ in 0..MANY {
         let stranger = [("X-Forwarded-For", "192.0.2.1")];
         assert_eq!(send(&mut proxy, &stranger).await, 401);
-        assert_eq!(world.counters("gateway_connections_apart"), 0);
+        assert_eq!(world.metric(IN_SLOW_LANE), 0);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_opens_connections_in_vain_begins_apart_until_one_brings_an_event() {
-    let clock = ManualClock::at(Millis(1_795_428_005_000));
-    let world = World::at(Arc::new(clock), loopback()).await;
+    let (world, _) = World::frozen(loopback()).await;
     world.github().await;
     for _ in 0..60 {
         world.post(GITHUB, &[], BODY).await.is_problem(401);
     }
-    until("they are closed", || {
-        world.counters("gateway_connections") == 0
-    })
-    .await;
+    world.until_metric("gateway_connections", 0).await;
     let first = world.connect().await;
-    apart(&world, 1).await;
+    world.until_metric(IN_SLOW_LANE, 1).await;
     assert_eq!(world.deliver("d", BODY).await.status, 202);
     let second = world.connect().await;
-    until("both are open", || {
-        world.counters("gateway_connections") == 2
-    })
-    .await;
-    apart(&world, 1).await;
+    world.until_metric("gateway_connections", 2).await;
+    world.until_metric(IN_SLOW_LANE, 1).await;
     drop((first, second));
 }

@@ -10,8 +10,9 @@ use zen_fabric::ops::time::{Clock as _, SystemClock};
 
 use super::{
     issuer::{Issuer, SNS},
-    world::{Answer, World, until},
+    world::World,
 };
+use crate::common::{until, web::Answer};
 
 const TOPIC: &str = "arn:aws:sns:eu-west-1:123456789012:alerts";
 pub(super) const PEM: &str = "/SimpleNotificationService-0123456789abcdef.pem";
@@ -70,7 +71,7 @@ async fn a_subscription_is_confirmed_and_its_notifications_come() {
     let (issuer, sns) = (Issuer::new().await, Sns::new());
     issuer.publish(PEM, Some(sns.1.clone()));
     issuer.publish("/", Some("<ConfirmSubscriptionResponse/>".to_owned()));
-    let world = World::of(issuer.options()).await;
+    let world = World::with_options(issuer.options()).await;
     let uid = world.serve("sns", webhook()).await;
 
     // Of another topic nothing is fetched, and nothing is visited.
@@ -83,25 +84,17 @@ async fn a_subscription_is_confirmed_and_its_notifications_come() {
     let agreed = send(&world, &sns.message("SubscriptionConfirmation", "2", TOPIC)).await;
     assert_eq!(agreed.status, 200);
     assert_eq!(issuer.asked("/"), 1);
-    assert!(
-        issuer
-            .last_asked()
-            .unwrap()
-            .starts_with("/?Action=ConfirmSubscription")
-    );
-    assert_eq!(
-        send(&world, &sns.message("UnsubscribeConfirmation", "3", TOPIC))
-            .await
-            .status,
-        200
-    );
+    let visited = issuer.last_asked().unwrap();
+    assert!(visited.starts_with("/?Action=ConfirmSubscription"));
+    let end = sns.message("UnsubscribeConfirmation", "3", TOPIC);
+    assert_eq!(send(&world, &end).await.status, 200);
     assert_eq!(issuer.asked("/"), 1, "an end is not taken back");
     assert_eq!(world.tally(&uid).requests, 0);
 
     let note = sns.message("Notification", "4", TOPIC);
     assert_eq!(send(&world, &note).await.status, 202);
     let again = send(&world, &note).await;
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     send(&world, b"hello").await.is_problem(401);
     assert_eq!(issuer.asked(PEM), 1);
     until("one is counted", || world.tally(&uid).requests == 1).await;
@@ -110,10 +103,9 @@ async fn a_subscription_is_confirmed_and_its_notifications_come() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_its_certificate_a_notification_is_to_come_again() {
     let (issuer, sns) = (Issuer::new().await, Sns::new());
-    let world = World::of(issuer.options()).await;
+    let world = World::with_options(issuer.options()).await;
     world.serve("sns", webhook()).await;
     // SNS takes a 401 for final, and repeats after a 503.
-    send(&world, &sns.message("Notification", "1", TOPIC))
-        .await
-        .is_problem(503);
+    let note = sns.message("Notification", "1", TOPIC);
+    send(&world, &note).await.is_problem(503);
 }

@@ -8,10 +8,9 @@ use zen_fabric::gateway::limits::Quota;
 use super::{
     bad_requests::{cases, strict},
     http2::{self, Sender},
-    world::{GITHUB, World, loopback, signed, until},
+    world::{BODY, GITHUB, World, loopback, signed},
 };
-
-const BODY: &[u8] = b"{}";
+use crate::common::until;
 
 /// Returns the gateway's metrics that could grow with the number of requests: bodies, connections, waiting senders,
 /// failing addresses.
@@ -22,7 +21,7 @@ fn levels(world: &World) -> [u64; 4] {
         "gateway_waiting",
         "gateway_failing_addresses",
     ]
-    .map(|name| world.counters(name))
+    .map(|name| world.metric(name))
 }
 
 /// Sends requests to the gateway that end before their answer: broken off, reset or invalid.
@@ -44,7 +43,7 @@ async fn misbehave(world: &World, round: usize) {
             }
         }
     }
-    let mut sender = Sender::of(world).await;
+    let mut sender = Sender::connect(world).await;
     let broken_off = sender.send(http2::delivery(&format!("off-{round}"), BODY));
     drop(tokio::time::timeout(Duration::from_millis(1), broken_off).await);
 }
@@ -55,12 +54,12 @@ async fn when_all_senders_are_gone_nothing_of_them_is_left() {
     options.limits.body_timeout = Duration::from_millis(500);
     // Else the last rounds would only meet the limit of failing requests.
     options.limits.address = Quota::new(1_000_000, 1_000_000);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     strict(&world).await;
     let before = levels(&world);
     assert_eq!(before, [0; 4]);
     for round in 0..12 {
-        let mut sender = Sender::of(&world).await;
+        let mut sender = Sender::connect(&world).await;
         for case in cases() {
             world.raw(&case.http1()).await;
             if let Some(request) = case.http2() {

@@ -1,27 +1,26 @@
 //! Tests slow, incomplete and malformed HTTP/1.1 requests on a raw socket.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use zen_fabric::{journal::Millis, testing::clock::ManualClock};
 
-use super::world::{GITHUB, SECRET, World, answer, loopback, request, sign, soon};
+use super::world::{
+    BODY, GITHUB, SECRET, World, answer, closes, exchange, loopback, request, sign,
+};
+use crate::common::found;
 
-const BODY: &[u8] = b"{}";
+/// First lines of a request to the Ingestor `github`.
+const HEAD: &str =
+    "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
 
 async fn impatient() -> World {
     let mut options = loopback();
     options.limits.header_timeout = Duration::from_millis(200);
     options.limits.body_timeout = Duration::from_millis(200);
     options.limits.idle_timeout = Duration::from_millis(400);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
     world
-}
-
-async fn closes(stream: &mut tokio::net::TcpStream) {
-    let mut rest = Vec::new();
-    drop(soon("the gateway closes it", stream.read_to_end(&mut rest)).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,7 +28,7 @@ async fn what_may_become_the_preface_of_http_2_has_no_more_time_than_a_header() 
     let mut options = loopback();
     options.limits.header_timeout = Duration::from_millis(200);
     options.limits.idle_timeout = Duration::from_hours(1);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     for begun in [&b"P"[..], b"PRI * HTTP/2.0\r\n"] {
         let mut stream = world.connect().await;
         stream.write_all(begun).await.unwrap();
@@ -43,10 +42,8 @@ async fn a_connection_that_says_nothing_is_cut_off_before_and_after_a_request() 
     let mut silent = world.connect().await;
     closes(&mut silent).await;
     let mut idle = world.connect().await;
-    idle.write_all(&request("POST", "/x", &[], b""))
-        .await
-        .unwrap();
-    answer(&mut idle).await.is_problem(404);
+    let unknown = request("POST", "/x", &[], b"");
+    exchange(&mut idle, &unknown).await.is_problem(404);
     closes(&mut idle).await;
 }
 
@@ -56,8 +53,7 @@ async fn a_slow_body_is_answered_408() {
     let mut stream = world.connect().await;
     let mut half = request("POST", GITHUB, &[], b"{}");
     half.pop();
-    stream.write_all(&half).await.unwrap();
-    answer(&mut stream).await.is_problem(408);
+    exchange(&mut stream, &half).await.is_problem(408);
     closes(&mut stream).await;
 }
 
@@ -82,6 +78,11 @@ async fn a_request_that_tells_its_length_twice_is_refused_in_either_order() {
     let world = World::new().await;
     let uid = world.github().await;
     let signature = sign(SECRET, BODY);
+    let post = async |lengths: &str| {
+        let head = format!("{HEAD}X-Hub-Signature-256: {signature}\r\n{lengths}");
+        let text = head + "\r\n2\r\n{}\r\n0\r\n\r\n";
+        world.raw(text.as_bytes()).await
+    };
     for lengths in [
         "Content-Length: 2\r\nTransfer-Encoding: chunked\r\n",
         "Transfer-Encoding: chunked\r\nContent-Length: 2\r\n",
@@ -91,25 +92,17 @@ async fn a_request_that_tells_its_length_twice_is_refused_in_either_order() {
         "Transfer-Encoding: chunked, identity\r\n",
         "Transfer-Encoding: xchunked\r\n",
     ] {
-        let text = format!(
-            "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nX-Hub-Signature-256: {signature}\r\n{lengths}\r\n2\r\n{{}}\r\n0\r\n\r\n"
-        );
-        world.raw(text.as_bytes()).await.is_problem(400);
+        post(lengths).await.is_problem(400);
     }
     assert_eq!(world.tally(&uid).requests, 0);
-    let chunked = format!(
-        "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nX-Hub-Signature-256: {signature}\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{{}}\r\n0\r\n\r\n"
-    );
-    assert_eq!(world.raw(chunked.as_bytes()).await.status, 202);
+    assert_eq!(post("Transfer-Encoding: chunked\r\n").await.status, 202);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_can_not_be_parsed_is_a_problem_document_too() {
     let world = World::new().await;
-    let long = format!(
-        "POST /x HTTP/1.1\r\nHost: x\r\nX-Long: {}\r\n\r\n",
-        "v".repeat(100_000)
-    );
+    let long = "v".repeat(100_000);
+    let long = format!("POST /x HTTP/1.1\r\nHost: x\r\nX-Long: {long}\r\n\r\n");
     let many: String = (0..150).map(|n| format!("X-{n}: 1\r\n")).collect();
     let many = format!("POST /x HTTP/1.1\r\nHost: x\r\n{many}\r\n");
     for (text, status) in [
@@ -122,9 +115,9 @@ async fn what_can_not_be_parsed_is_a_problem_document_too() {
         (many.as_str(), 431),
     ] {
         println!("{}", text.get(..40.min(text.len())).unwrap());
-        let before = world.counters("gateway_rejected_total");
+        let before = world.metric("gateway_rejected_total");
         world.raw(text.as_bytes()).await.is_problem(status);
-        assert_eq!(world.counters("gateway_rejected_total"), before + 1);
+        assert_eq!(world.metric("gateway_rejected_total"), before + 1);
     }
 }
 
@@ -132,9 +125,7 @@ async fn what_can_not_be_parsed_is_a_problem_document_too() {
 async fn what_can_not_be_parsed_counts_as_failing() {
     let mut options = loopback();
     options.limits.address = zen_fabric::gateway::limits::Quota::new(1, 3);
-    // No token is earned meanwhile: time stands still.
-    let clock = ManualClock::at(Millis(1_795_428_005_000));
-    let world = World::at(Arc::new(clock), options).await;
+    let (world, _) = World::frozen(options).await;
     world.github().await;
     for _ in 0..3 {
         world.raw(b"NONSENSE\r\n\r\n").await.is_problem(400);
@@ -146,18 +137,12 @@ async fn what_can_not_be_parsed_counts_as_failing() {
 async fn a_body_that_is_announced_too_large_is_refused_before_it_comes() {
     let world = World::new().await;
     world.github().await;
-    let text = "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 999999999\r\nExpect: 100-continue\r\n\r\n";
+    let text = format!("{HEAD}Content-Length: 999999999\r\nExpect: 100-continue\r\n\r\n");
     world.raw(text.as_bytes()).await.is_problem(413);
     let large = vec![b'x'; 2_000_000];
     world.post(GITHUB, &[], &large).await.is_problem(413);
-    let chunks = format!(
-        "{:x}\r\n{}\r\n0\r\n\r\n",
-        large.len(),
-        "x".repeat(large.len())
-    );
-    let text = format!(
-        "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}"
-    );
+    let chunks = format!("{:x}\r\n{}\r\n0\r\n\r\n", 2_000_000, "x".repeat(2_000_000));
+    let text = format!("{HEAD}Transfer-Encoding: chunked\r\n\r\n{chunks}");
     let mut stream = world.connect().await;
     // The gateway may stop reading before everything is written.
     let (mut read, mut write) = stream.split();
@@ -170,11 +155,8 @@ async fn a_body_that_is_announced_too_large_is_refused_before_it_comes() {
         bytes
     };
     let (bytes, ()) = tokio::join!(reading, writing);
-    assert!(
-        bytes.starts_with(b"HTTP/1.1 413 "),
-        "{:?}",
-        String::from_utf8_lossy(&bytes)
-    );
+    let answer = String::from_utf8_lossy(&bytes);
+    assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -193,8 +175,7 @@ async fn who_is_refused_before_the_body_is_told_whether_the_connection_goes_on()
     ] {
         let mut stream = world.connect().await;
         let text = post(path, body);
-        stream.write_all(text.as_bytes()).await.unwrap();
-        let answer = answer(&mut stream).await;
+        let answer = exchange(&mut stream, text.as_bytes()).await;
         answer.is_problem(status);
         assert_eq!(answer.header("connection"), Some("close"), "{text}");
         closes(&mut stream).await;
@@ -203,8 +184,7 @@ async fn who_is_refused_before_the_body_is_told_whether_the_connection_goes_on()
     let mut stream = world.connect().await;
     for _ in 0..2 {
         let text = post(unknown, "Content-Length: 2") + "{}";
-        stream.write_all(text.as_bytes()).await.unwrap();
-        let answer = answer(&mut stream).await;
+        let answer = exchange(&mut stream, text.as_bytes()).await;
         answer.is_problem(404);
         assert_eq!(answer.header("connection"), None);
     }
@@ -214,26 +194,21 @@ async fn who_is_refused_before_the_body_is_told_whether_the_connection_goes_on()
 async fn one_address_can_not_have_all_connections() {
     let mut options = loopback();
     options.limits.connections_per_address = 2;
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     let (mut first, mut second) = (world.connect().await, world.connect().await);
     let unknown = request("POST", "/x", &[], b"");
     for stream in [&mut first, &mut second] {
-        stream.write_all(&unknown).await.unwrap();
-        answer(stream).await.is_problem(404);
+        exchange(stream, &unknown).await.is_problem(404);
     }
     let mut third = world.connect().await;
     closes(&mut third).await;
     drop(first);
-    let again = async {
-        loop {
-            let mut stream = world.connect().await;
-            let sent = stream.write_all(&unknown).await;
-            let mut bytes = [0; 12];
-            if sent.is_ok() && stream.read_exact(&mut bytes).await.is_ok() {
-                return bytes;
-            }
-        }
-    };
-    let bytes = soon("a place is free again", again).await;
+    let bytes = found("a place is free again", async || {
+        let (mut stream, mut bytes) = (world.connect().await, [0; 12]);
+        stream.write_all(&unknown).await.ok()?;
+        stream.read_exact(&mut bytes).await.ok()?;
+        Some(bytes)
+    })
+    .await;
     assert_eq!(&bytes, b"HTTP/1.1 404");
 }

@@ -10,10 +10,10 @@ use std::{
 
 use zen_fabric::testing::disk::SimDisk;
 
-use crate::sync_hook::{Synced, Syncs};
+use crate::sync_hook::{Hooked, SyncHook};
 
 #[derive(Debug, Default)]
-pub(super) struct Stalling(Arc<Gate>);
+pub(super) struct StallingDisk(Arc<Gate>);
 
 #[derive(Debug, Default)]
 pub(super) struct Gate {
@@ -25,10 +25,10 @@ pub(super) struct Gate {
 /// While this value exists, all syncs of the journal's disk hang.
 pub(super) struct Stalled(Arc<Gate>);
 
-impl Stalling {
+impl StallingDisk {
     /// Returns the simulated disk whose syncs this value controls.
-    pub(super) fn disk(&self) -> Arc<Synced<SimDisk, Gate>> {
-        Arc::new(Synced {
+    pub(super) fn disk(&self) -> Arc<Hooked<SimDisk, Gate>> {
+        Arc::new(Hooked {
             inner: SimDisk::new(1),
             syncs: Arc::clone(&self.0),
         })
@@ -53,7 +53,7 @@ impl Drop for Stalled {
     }
 }
 
-impl Syncs for Gate {
+impl SyncHook for Gate {
     fn sync(&self) -> io::Result<()> {
         let mut shut = self.shut.lock().unwrap();
         while *shut {

@@ -1,29 +1,21 @@
 //! Tests the limits that an operator sets for a namespace (tenant), and that its events don't impair other
 //! namespaces.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
+use kube::Api;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
-use zen_fabric::{
-    api::tenant, gateway::limits::Quota, journal::Millis, testing::clock::ManualClock,
-};
+use zen_fabric::{api::tenant, gateway::limits::Quota};
 
-use super::world::{Answer, GITHUB, World, github, loopback, request, soon, until};
-
-const BODY: &[u8] = b"{}";
+use super::world::{BODY, GITHUB, World, github, github_with, loopback, request};
+use crate::common::{api::ApiExt as _, assert_contains, soon, web::Answer};
 
 async fn annotate(world: &World, annotations: Value) {
     let api: Api<Namespace> = Api::all(world.client.clone());
-    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
-    api.patch("team", &PatchParams::default(), &patch)
-        .await
-        .unwrap();
+    let patch = json!({ "metadata": { "annotations": annotations } });
+    api.merge_patch("team", patch).await;
 }
 
 async fn deliver(world: &World, endpoint: &str, id: &str) -> Answer {
@@ -32,14 +24,9 @@ async fn deliver(world: &World, endpoint: &str, id: &str) -> Answer {
     world.post_signed(&path, &headers, BODY).await
 }
 
-fn frozen() -> ManualClock {
-    ManualClock::at(Millis(1_795_428_005_000))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn endpoints_of_a_namespace_share_its_limit() {
-    let clock = frozen();
-    let world = World::at(Arc::new(clock.clone()), loopback()).await;
+    let (world, clock) = World::frozen(loopback()).await;
     let uid = world.github().await;
     world.serve("other", github()).await;
     annotate(&world, json!({ (tenant::RATE): "1", (tenant::BURST): "3" })).await;
@@ -76,34 +63,30 @@ async fn endpoints_of_a_namespace_share_its_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deliveries_are_remembered_as_long_as_the_namespace_says() {
-    let clock = frozen();
     let mut options = loopback();
     options.limits.tenant.window = Duration::from_hours(2);
-    let world = World::at(Arc::new(clock.clone()), options).await;
-    let mut webhook = github();
-    webhook["idempotency"] = json!({ "window": "10s" });
+    let (world, clock) = World::frozen(options).await;
+    let webhook = github_with("idempotency", json!({ "window": "10s" }));
     let uid = world.serve("github", webhook).await;
     assert_eq!(deliver(&world, "github", "a").await.status, 202);
     clock.advance(Duration::from_hours(1));
     let again = deliver(&world, "github", "a").await;
-    assert_eq!(again.header("idempotency-replayed"), Some("true"));
+    assert!(again.is_replay());
     assert_eq!(world.tally(&uid).requests, 1);
     clock.advance(Duration::from_hours(2));
     let anew = deliver(&world, "github", "a").await;
-    assert_eq!(anew.header("idempotency-replayed"), None);
+    assert!(!anew.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_that_fails_at_one_tenant_may_send_to_another() {
     let mut options = loopback();
     options.limits.address = Quota::new(1, 3);
-    let world = World::at(Arc::new(frozen()), options).await;
+    let (world, _) = World::frozen(options).await;
     world.github().await;
     for _ in 0..20 {
-        world
-            .post("/hooks/others/x", &[], BODY)
-            .await
-            .is_problem(404);
+        let unknown = world.post("/hooks/others/x", &[], BODY).await;
+        unknown.is_problem(404);
     }
     assert_eq!(deliver(&world, "github", "a").await.status, 202);
     for _ in 0..3 {
@@ -118,23 +101,17 @@ async fn bodies_for_one_tenant_leave_room_for_others() {
     let mut options = loopback();
     options.limits.body_bytes = 1_000;
     options.limits.bodies_bytes_per_tenant = 1_000;
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
     let forged = [("X-Hub-Signature-256", "sha256=00")];
     let held = request("POST", GITHUB, &forged, &[b' '; 900]);
     let mut first = world.connect().await;
     first.write_all(&held[..held.len() - 1]).await.unwrap();
-    until("its body is in memory", || {
-        world.counters("gateway_bodies_bytes") == 899
-    })
-    .await;
+    world.until_metric("gateway_bodies_bytes", 899).await;
     let refused = world.raw(&held).await;
     refused.is_problem(503);
-    let detail = &refused.json()["detail"];
-    assert!(
-        detail.as_str().unwrap().contains("for this namespace"),
-        "{detail}"
-    );
+    let problem = refused.json();
+    assert_contains(problem["detail"].as_str().unwrap(), "for this namespace");
     // What nothing could verify takes none of it.
     let unsigned = world.post(GITHUB, &[], &[b' '; 900]).await;
     unsigned.is_problem(401);

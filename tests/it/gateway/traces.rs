@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use kube::{Api, api::ListParams};
 use opentelemetry::{
     Value,
     trace::{SpanKind, Status, TracerProvider as _},
@@ -13,14 +12,17 @@ use opentelemetry_sdk::{
 };
 use tracing::{Dispatch, subscriber::DefaultGuard};
 use tracing_subscriber::{
-    Layer as _, Registry, filter::LevelFilter, filter::Targets, layer::SubscriberExt as _,
+    Layer as _, Registry,
+    filter::{LevelFilter, Targets},
+    layer::SubscriberExt as _,
 };
 use zen_fabric::{
     api::{Observation, annotations::TRACEPARENT},
     ops::telemetry::TRACES,
 };
 
-use super::world::{GITHUB, World, until};
+use super::world::{GITHUB, World};
+use crate::common::{api::ApiExt as _, until};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const SENDER: &str = "b7ad6b7169203331";
@@ -56,13 +58,13 @@ fn attribute(span: &SpanData, key: &str) -> Option<Value> {
 }
 
 /// Collects the OpenTelemetry spans of this thread until it is dropped.
-struct Collecting {
+struct SpanCollector {
     spans: Spans,
     _subscriber: DefaultGuard,
     _second: Dispatch,
 }
 
-impl Collecting {
+impl SpanCollector {
     fn new() -> Self {
         let spans = Spans::default();
         let provider = SdkTracerProvider::builder()
@@ -86,8 +88,8 @@ impl Collecting {
 // On one thread, so that the test's subscriber is that of all tasks.
 #[tokio::test]
 async fn an_event_is_one_trace_from_the_request_to_the_observation() {
-    let collecting = Collecting::new();
-    let spans = &collecting.spans;
+    let collector = SpanCollector::new();
+    let spans = &collector.spans;
     let world = World::new().await;
     world.github().await;
     world.engine().await;
@@ -106,14 +108,9 @@ async fn an_event_is_one_trace_from_the_request_to_the_observation() {
         assert_eq!(span.parent_span_id, parent, "{}", span.name);
     }
     assert_eq!(request.span_kind, SpanKind::Server);
-    assert!(
-        request.start_time <= append.start_time,
-        "the append is in the request"
-    );
-    assert!(
-        append.end_time <= request.end_time,
-        "the request ends with its answer"
-    );
+    // The append is in the request, which ends with its answer.
+    assert!(request.start_time <= append.start_time);
+    assert!(append.end_time <= request.end_time);
     // The engine may have the record before the append hears that it is durable.
     assert!(append.start_time <= decide.start_time);
     assert!(decide.end_time <= write.start_time);
@@ -121,20 +118,19 @@ async fn an_event_is_one_trace_from_the_request_to_the_observation() {
     assert_eq!(status, Some(Value::I64(202)));
     assert_eq!(
         attribute(&request, "zen.event.id"),
-        Some(Value::from("github/one"))
+        Some("github/one".into())
     );
 
-    let observations: Api<Observation> = Api::namespaced(world.client.clone(), "team");
-    let made = observations.list(&ListParams::default()).await.unwrap();
-    let annotations = made.items[0].metadata.annotations.as_ref().unwrap();
+    let made = world.api::<Observation>().items().await;
+    let annotations = made[0].metadata.annotations.as_ref().unwrap();
     let own = request.span_context.span_id();
     assert_eq!(annotations[TRACEPARENT], format!("00-{TRACE}-{own}-01"));
 }
 
 #[tokio::test]
 async fn a_refused_requests_span_says_why() {
-    let collecting = Collecting::new();
-    let spans = &collecting.spans;
+    let collector = SpanCollector::new();
+    let spans = &collector.spans;
     let world = World::new().await;
     world.github().await;
     let traceparent = format!("00-{TRACE}-{SENDER}-01");
@@ -150,7 +146,7 @@ async fn a_refused_requests_span_says_why() {
     assert_eq!(status, Some(Value::I64(401)));
     assert_eq!(
         attribute(&request, "error.type"),
-        Some(Value::from("unauthorized"))
+        Some("unauthorized".into())
     );
     assert_eq!(request.status, Status::Unset, "the sender's error");
     assert!(spans.find("append").is_none());

@@ -3,21 +3,17 @@
 
 use kube::Client;
 use serde_json::json;
-use tokio::{io::AsyncWriteExt as _, net::TcpStream};
-use zen_fabric::{
-    api::Ingestor,
-    gateway::JOURNAL,
-    journal::{IngestorUid, facts::Refusal},
-    ops::ready::Readiness,
-};
+use zen_fabric::{gateway::JOURNAL, journal::facts::Refusal, ops::ready::Readiness};
 
 use super::{
     raw_http2::{DATA, GOAWAY, RawHttp2},
-    world::{GITHUB, PATIENCE, World, answer, github, ingestor, request, soon, until},
+    world::{BODY, GITHUB, World, github, ingestor, request, send_to},
 };
-use crate::common::create;
-
-const BODY: &[u8] = b"{}";
+use crate::common::{
+    PATIENCE,
+    api::{ApiExt as _, uid_of},
+    found, until,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn before_all_ingestors_were_read_nothing_is_called_unknown() {
@@ -26,9 +22,8 @@ async fn before_all_ingestors_were_read_nothing_is_called_unknown() {
         std::future::pending::<Result<http::Response<kube::client::Body>, std::io::Error>>()
     });
     let readiness = Readiness::new();
-    let gateway = world
-        .gateway_of(Client::new(mute, "default"), &readiness)
-        .await;
+    let mute = Client::new(mute, "default");
+    let gateway = world.gateway_of(mute, &readiness).await;
     let answer = world.deliver_to(gateway.address(), "d", BODY).await;
     answer.is_problem(503);
     assert_eq!(answer.json()["title"], "Starting");
@@ -40,21 +35,16 @@ async fn an_endpoint_whose_first_spec_does_not_compile_is_closed() {
     let world = World::new().await;
     let mut object = json!(ingestor("github", github()));
     object["spec"]["filters"] = json!([{ "name": "f", "keepIf": "body." }]);
-    let stored: Ingestor = create(&world.client, "team", object).await;
-    let uid = IngestorUid(stored.metadata.uid.unwrap().into());
+    let uid = uid_of(&world.ingestors().create_from(object).await);
     let refused = |refused: &Option<Refusal>| matches!(refused, Some(Refusal::Expression(_)));
     world.facts(&uid, |facts| refused(&facts.refused)).await;
     // Until its Secret is read, the endpoint only says that it is starting.
-    let closed = async {
-        loop {
-            let answer = world.deliver("d", BODY).await;
-            answer.is_problem(503);
-            if answer.json()["title"] != "Starting" {
-                return answer;
-            }
-        }
-    };
-    let answer = soon("it is closed", closed).await;
+    let answer = found("it is closed", async || {
+        let answer = world.deliver("d", BODY).await;
+        answer.is_problem(503);
+        (answer.json()["title"] != "Starting").then_some(answer)
+    })
+    .await;
     assert_eq!(answer.json()["title"], "The endpoint is closed");
     assert_eq!(world.tally(&uid).requests, 0);
 }
@@ -65,12 +55,8 @@ async fn balancers_are_told_while_the_journal_takes_no_events() {
     let readiness = Readiness::new();
     let journal = readiness.gate(JOURNAL);
     let gateway = world.gateway_of(world.client.clone(), &readiness).await;
-    let health = async || {
-        let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
-        let probe = request("GET", "/healthz", &[], b"");
-        stream.write_all(&probe).await.unwrap();
-        answer(&mut stream).await
-    };
+    let probe = request("GET", "/healthz", &[], b"");
+    let health = async || send_to(gateway.address(), &probe).await;
     journal.open();
     until("it is ready", || readiness.waiting().is_empty()).await;
     assert_eq!(health().await.status, 200);
@@ -86,7 +72,7 @@ async fn balancers_are_told_while_the_journal_takes_no_events() {
 async fn a_request_that_comes_during_a_drain_is_told_to_come_back() {
     let world = World::new().await;
     world.github().await;
-    let mut client = RawHttp2::of(&world).await;
+    let mut client = RawHttp2::connect(&world).await;
     client.post(1, "/hooks/team/unknown").await;
     let answer = client.frame(|frame| frame.kind == DATA).await;
     assert!(String::from_utf8_lossy(&answer.payload).contains("404"));

@@ -13,10 +13,8 @@ use super::{
     keys::{self, Key},
     raw_http2::{CONTINUATION, END_HEADERS, END_STREAM, HEADERS, RST_STREAM, RawHttp2, header},
     schemes,
-    world::{GITHUB, World, loopback, until},
+    world::{BODY, GITHUB, World, loopback},
 };
-
-const BODY: &[u8] = b"{}";
 
 /// The gateway refuses a signature of which only the beginning is right. In CVE-2024-21491, that passed for the
 /// whole.
@@ -44,12 +42,8 @@ async fn the_beginning_of_a_signature_is_none() {
                 cut[place].1.truncate(length);
                 let answer = schemes::post(&world, &path, &cut).await;
                 let name = scheme.about.name;
-                assert!(
-                    matches!(answer.status, 400 | 401),
-                    "{name}: {} of {length} characters gave {}",
-                    hidden.name,
-                    answer.status
-                );
+                let what = format!("{name}: {} of {length} characters", hidden.name);
+                assert!(matches!(answer.status, 400 | 401), "{what}: {answer:?}");
             }
         }
         let answer = schemes::post(&world, &path, &good).await;
@@ -115,9 +109,9 @@ async fn who_resets_streams_as_fast_as_it_opens_them_is_disconnected() {
     let mut options = loopback();
     // A ping without an answer ends the connection after this time, too.
     options.limits.body_timeout = Duration::from_hours(1);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
-    let mut other = Sender::of(&world).await;
+    let mut other = Sender::connect(&world).await;
     let post = header(GITHUB);
     let cancel = 8_u32.to_be_bytes();
     let resets = |count: u32| {
@@ -131,12 +125,12 @@ async fn who_resets_streams_as_fast_as_it_opens_them_is_disconnected() {
         frames.collect::<Vec<_>>()
     };
     // A few are a sender's right.
-    let mut few = RawHttp2::of(&world).await;
+    let mut few = RawHttp2::connect(&world).await;
     few.write(&resets(5)).await.unwrap();
     few.post(101, GITHUB).await;
     few.frame(|frame| frame.kind == HEADERS && frame.stream == 101)
         .await;
-    let mut many = RawHttp2::of(&world).await;
+    let mut many = RawHttp2::connect(&world).await;
     drop(many.write(&resets(5_000)).await);
     many.closed().await;
     let answer = other.send(http2::delivery("d", BODY)).await;
@@ -151,14 +145,14 @@ async fn a_header_in_endless_pieces_is_cut_off() {
     // Time alone is not what ends it.
     options.limits.header_timeout = Duration::from_hours(1);
     options.limits.idle_timeout = Duration::from_hours(1);
-    let world = World::of(options).await;
+    let world = World::with_options(options).await;
     world.github().await;
     let post = header(GITHUB);
     // A field `x` of 120 bytes, without compression, as often as a frame has room for it.
     let field = [&[0, 1, b'x', 120][..], &[b'v'; 120]].concat();
     let piece = field.repeat(132);
 
-    let mut few = RawHttp2::of(&world).await;
+    let mut few = RawHttp2::connect(&world).await;
     let pieces = [
         (HEADERS, END_STREAM, 1, &post[..]),
         (CONTINUATION, 0, 1, &field[..]),
@@ -168,23 +162,15 @@ async fn a_header_in_endless_pieces_is_cut_off() {
     few.frame(|frame| frame.kind == HEADERS && frame.stream == 1)
         .await;
 
-    let mut many = RawHttp2::of(&world).await;
-    many.write(&[(HEADERS, END_STREAM, 1, &post[..])])
-        .await
-        .unwrap();
+    let mut many = RawHttp2::connect(&world).await;
+    many.write(&pieces[..1]).await.unwrap();
     let mut sent = 0;
-    while many
-        .write(&[(CONTINUATION, 0, 1, &piece[..])])
-        .await
-        .is_ok()
-    {
+    let more = [(CONTINUATION, 0, 1, &piece[..])];
+    while many.write(&more).await.is_ok() {
         sent += piece.len();
         // Far more than sockets hold.
         assert!(sent < 64 << 20, "the gateway reads on");
     }
     many.closed().await;
-    until("the other connection is alone", || {
-        world.counters("gateway_connections") == 1
-    })
-    .await;
+    world.until_metric("gateway_connections", 1).await;
 }

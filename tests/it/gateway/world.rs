@@ -4,11 +4,8 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use k8s_openapi::api::core::v1::Secret;
-use kube::{
-    Api, Client,
-    api::{Patch, PatchParams, PostParams},
-};
+use k8s_openapi::{ByteString, api::core::v1::Secret};
+use kube::{Api, Client, api::PostParams};
 use serde_json::{Value, json};
 use sha2::Sha256;
 use tempfile::TempDir;
@@ -20,23 +17,28 @@ use zen_fabric::{
     api::Ingestor,
     embedded::{self, Server},
     engine::start::{self as engine, Engine, Ports},
-    gateway::{Gateway, Handle, Options, Surroundings},
+    gateway::{Gateway, Handle, Options, Surroundings, sign::hex},
     journal::{
-        FetchLimit, IngestorUid, Journal, Local, Record, Subscription, Tally,
+        IngestorUid, Journal, Local, Millis, Record, Tally,
         facts::Facts,
-        wal::{self, Wal},
+        wal::{self, Wal, disk::Disk},
     },
     ops::{
         ready::Readiness,
         tasks::Tasks,
         time::{Clock, SystemClock},
     },
-    testing::subscriber,
+    testing::clock::ManualClock,
 };
 
-pub(super) use crate::common::{PATIENCE, found, soon, until};
 use crate::{
-    common::{counter, install},
+    common::{
+        api::{ApiExt as _, Namespaced, ingestor_manifest, uid_of},
+        counter, install,
+        journal::{fetch_all, subscribe_all},
+        soon, until,
+        web::Answer,
+    },
     contracts::documented,
 };
 
@@ -45,6 +47,9 @@ pub(super) const SECRET: &str = "it's a secret to everybody";
 
 /// Path of the Ingestor `github`, which most tests use.
 pub(super) const GITHUB: &str = "/hooks/team/github";
+
+/// Body of the events whose content doesn't matter.
+pub(super) const BODY: &[u8] = b"{}";
 
 pub(super) struct World {
     pub(super) client: Client,
@@ -57,30 +62,21 @@ pub(super) struct World {
     _dir: Option<TempDir>,
 }
 
-#[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) status: u16,
-    pub(super) headers: Vec<(String, String)>,
-    pub(super) body: Vec<u8>,
-}
-
 pub(super) fn loopback() -> Options {
     Options::loopback()
 }
 
 impl World {
     pub(super) async fn new() -> Self {
-        Self::of(loopback()).await
+        Self::with_options(loopback()).await
     }
 
-    pub(super) async fn with(options: Options, log: wal::Options) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let journal = Wal::open(dir.path(), log, Arc::new(SystemClock)).unwrap();
-        Self::start(journal, options, Arc::new(SystemClock), Some(dir)).await
+    pub(super) async fn with_log(options: Options, log: wal::Options) -> Self {
+        Self::in_folder(options, log, Arc::new(SystemClock)).await
     }
 
-    pub(super) async fn of(options: Options) -> Self {
-        Self::with(options, wal::Options::default()).await
+    pub(super) async fn with_options(options: Options) -> Self {
+        Self::with_log(options, wal::Options::default()).await
     }
 
     /// Starts a gateway and a journal with the limits that the program has by default.
@@ -94,18 +90,34 @@ impl World {
             listen: loopback().listen,
             ..Options::from_config(&config.gateway)
         };
-        Self::with(options, log).await
+        Self::with_log(options, log).await
     }
 
     /// Starts a gateway that stores its events in this journal, with an API server of its own.
-    pub(super) async fn on(journal: Arc<dyn Journal>, options: Options) -> Self {
+    pub(super) async fn with_journal(journal: Arc<dyn Journal>, options: Options) -> Self {
         Self::start(journal, options, Arc::new(SystemClock), None).await
     }
 
     /// Starts a gateway with this clock, with an API server of its own.
-    pub(super) async fn at(clock: Arc<dyn Clock>, options: Options) -> Self {
+    pub(super) async fn with_clock(clock: Arc<dyn Clock>, options: Options) -> Self {
+        Self::in_folder(options, wal::Options::default(), clock).await
+    }
+
+    /// Starts a gateway whose time stands still until the test advances it, so that no limit earns a token.
+    pub(super) async fn frozen(options: Options) -> (Self, ManualClock) {
+        let clock = ManualClock::at(Millis(1_795_428_005_000));
+        let world = Self::with_clock(Arc::new(clock.clone()), options).await;
+        (world, clock)
+    }
+
+    /// Starts a gateway whose journal is on this simulated disk.
+    pub(super) async fn with_disk(disk: Arc<dyn Disk>, options: Options) -> Self {
+        let journal = Wal::open_on(disk, wal::Options::default(), Arc::new(SystemClock), 1);
+        Self::with_journal(journal.unwrap(), options).await
+    }
+
+    async fn in_folder(options: Options, log: wal::Options, clock: Arc<dyn Clock>) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let log = wal::Options::default();
         let journal = Wal::open(dir.path(), log, clock.clone()).unwrap();
         Self::start(journal, options, clock, Some(dir)).await
     }
@@ -182,32 +194,22 @@ impl World {
         engine.alone("core").await;
     }
 
+    /// Creates a Secret with these values, or replaces all that it has.
     pub(super) async fn secret(&self, name: &str, values: &[(&str, &str)]) {
-        let api: Api<Secret> = Api::namespaced(self.client.clone(), "team");
-        let data: serde_json::Map<_, _> = values
-            .iter()
-            .map(|(key, value)| {
-                (
-                    (*key).to_owned(),
-                    json!(k8s_openapi::ByteString(value.as_bytes().to_vec())),
-                )
-            })
-            .collect();
-        let body = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "data": data });
-        let secret: Secret = serde_json::from_value(body.clone()).unwrap();
-        if api.get_opt(name).await.unwrap().is_none() {
-            api.create(&PostParams::default(), &secret).await.unwrap();
-        } else {
-            let mut current = api.get(name).await.unwrap();
-            current.data = secret.data;
-            api.replace(name, &PostParams::default(), &current)
-                .await
-                .unwrap();
-        }
+        let entry = |(key, value): &(&str, &str)| ((*key).to_owned(), ByteString((*value).into()));
+        let api = self.api::<Secret>();
+        let mut secret = api.entry(name).await.unwrap().or_insert(Secret::default);
+        secret.get_mut().data = Some(values.iter().map(entry).collect());
+        secret.commit(&PostParams::default()).await.unwrap();
+    }
+
+    /// Returns the API of a kind in the namespace `team`.
+    pub(super) fn api<K: Namespaced>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), "team")
     }
 
     pub(super) fn ingestors(&self) -> Api<Ingestor> {
-        Api::namespaced(self.client.clone(), "team")
+        self.api()
     }
 
     /// Creates or changes an Ingestor, and waits until `done` accepts the gateway's report about it, such as
@@ -218,13 +220,8 @@ impl World {
         webhook: Value,
         done: impl Fn(&Facts) -> bool,
     ) -> IngestorUid {
-        let ingestor = ingestor(name, webhook);
-        let api = self.ingestors();
-        let stored = match api.get_opt(name).await.unwrap() {
-            None => api.create(&PostParams::default(), &ingestor).await.unwrap(),
-            Some(_) => self.edit(name, json!(ingestor.spec)).await,
-        };
-        let uid = IngestorUid(stored.metadata.uid.unwrap().into());
+        let manifest = json!(ingestor(name, webhook));
+        let uid = uid_of(&self.ingestors().upsert(name, manifest).await);
         self.facts(&uid, done).await;
         uid
     }
@@ -236,10 +233,8 @@ impl World {
 
     /// Changes the spec of an Ingestor, as a user would.
     pub(super) async fn edit(&self, name: &str, spec: Value) -> Ingestor {
-        let patch = Patch::Merge(json!({ "spec": spec }));
-        let params = PatchParams::default();
-        let edited = self.ingestors().patch(name, &params, &patch).await;
-        edited.unwrap()
+        let patch = json!({ "spec": spec });
+        self.ingestors().merge_patch(name, patch).await
     }
 
     /// Creates the Ingestor `github`, which most tests use, and waits until the gateway serves it.
@@ -248,12 +243,7 @@ impl World {
     }
 
     pub(super) async fn facts(&self, uid: &IngestorUid, done: impl Fn(&Facts) -> bool) {
-        let source = self.gateway.facts();
-        let what = format!("facts of {uid}");
-        until(&what, || {
-            source.facts(uid).is_some_and(|facts| done(&facts))
-        })
-        .await;
+        until_facts(&self.gateway, uid, done).await;
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -266,9 +256,7 @@ impl World {
 
     /// Sends raw bytes to the gateway over a new connection, and returns the answer.
     pub(super) async fn raw(&self, request: &[u8]) -> Answer {
-        let mut stream = self.connect().await;
-        stream.write_all(request).await.unwrap();
-        answer(&mut stream).await
+        send_to(self.address(), request).await
     }
 
     pub(super) async fn post(&self, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
@@ -285,6 +273,12 @@ impl World {
         self.raw(&signed(path, headers, body)).await
     }
 
+    /// Sends a webhook request to the Ingestor `github` that is signed with this secret.
+    pub(super) async fn post_with_secret(&self, secret: &str) -> Answer {
+        let headers = [("X-Hub-Signature-256", &*sign(secret, BODY))];
+        self.post(GITHUB, &headers, BODY).await
+    }
+
     /// Sends a signed webhook request like those of GitHub to the gateway.
     pub(super) async fn deliver(&self, id: &str, body: &[u8]) -> Answer {
         self.deliver_to(self.address(), id, body).await
@@ -293,33 +287,15 @@ impl World {
     /// Sends a signed webhook request like those of GitHub to the gateway at this address.
     pub(super) async fn deliver_to(&self, gateway: SocketAddr, id: &str, body: &[u8]) -> Answer {
         let request = signed(GITHUB, &[("X-GitHub-Delivery", id)], body);
-        let mut stream = TcpStream::connect(gateway).await.unwrap();
-        stream.write_all(&request).await.unwrap();
-        answer(&mut stream).await
+        send_to(gateway, &request).await
     }
 
     pub(super) fn tally(&self, uid: &IngestorUid) -> Tally {
         self.journal.tally(uid)
     }
 
-    pub(super) async fn subscribe(&self) -> Arc<dyn Subscription> {
-        let journal = self.journal.as_ref();
-        subscriber::subscribe(journal, "test#1", subscriber::everything())
-            .await
-            .unwrap()
-    }
-
     pub(super) async fn records(&self, uid: &IngestorUid) -> Vec<Record> {
-        let limit = FetchLimit {
-            records: 1_000.try_into().unwrap(),
-            bytes: usize::MAX,
-        };
-        self.subscribe()
-            .await
-            .fetch(uid, None, limit)
-            .await
-            .unwrap()
-            .records
+        fetch_all(&subscribe_all(&*self.journal).await, uid).await
     }
 
     /// Returns the sum of a Prometheus metric of the gateway, as [`counter`] does.
@@ -327,8 +303,25 @@ impl World {
         counter(&self.registry, name, label)
     }
 
-    pub(super) fn counters(&self, name: &str) -> u64 {
+    /// Returns the sum of a metric over all its labels.
+    pub(super) fn metric(&self, name: &str) -> u64 {
         self.counter(name, "")
+    }
+
+    pub(super) async fn until_metric(&self, name: &str, value: u64) {
+        until(&format!("{name} is {value}"), || self.metric(name) == value).await;
+    }
+
+    /// Waits until the gateway has counted so many requests with this outcome, such as `accepted`.
+    pub(super) async fn until_requests(&self, outcome: &str, count: u64) {
+        let counted = || self.counter("gateway_requests_total", outcome) == count;
+        until(&format!("{count} requests are {outcome}"), counted).await;
+    }
+
+    /// Waits until the journal has no spec of this Ingestor any more.
+    pub(super) async fn until_forgotten(&self, uid: &IngestorUid) {
+        let forgotten = || self.journal.spec_in_force(uid).is_none();
+        until("the Ingestor is forgotten", forgotten).await;
     }
 }
 
@@ -338,72 +331,43 @@ impl Drop for World {
     }
 }
 
-impl Answer {
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
-        let mut found = self
-            .headers
-            .iter()
-            .filter(|(key, _)| key.eq_ignore_ascii_case(name));
-        let (_, value) = found.next()?;
-        assert!(found.next().is_none(), "{name} twice");
-        Some(value)
-    }
-
-    pub(super) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body)
-            .unwrap_or_else(|error| panic!("{error}: {:?}", String::from_utf8_lossy(&self.body)))
-    }
-
-    /// Asserts that the gateway's answer is a problem document (`application/problem+json`) with that status.
-    #[track_caller]
-    pub(super) fn is_problem(&self, status: u16) {
-        assert_eq!(
-            self.status,
-            status,
-            "{:?}",
-            String::from_utf8_lossy(&self.body)
-        );
-        assert_eq!(
-            self.header("content-type"),
-            Some("application/problem+json")
-        );
-        let problem = self.json();
-        assert_eq!(problem["status"], status);
-        assert_eq!(problem["contract_version"], "v1alpha1");
-        for field in ["type", "title", "detail", "request_id"] {
-            assert!(problem[field].is_string(), "{field}: {problem}");
-        }
-        let waits = matches!(status, 429 | 503);
-        assert_eq!(self.header("retry-after").is_some(), waits);
-        assert_eq!(problem.get("retry_after").is_some(), waits);
-    }
-}
-
 pub(super) fn github() -> Value {
     json!({ "auth": [{ "github": { "secretRef": { "name": "hook" } } }] })
 }
 
+/// Returns the webhook of [`github`] with another field.
+pub(super) fn github_with(field: &str, value: impl Into<Value>) -> Value {
+    let mut webhook = github();
+    webhook[field] = value.into();
+    webhook
+}
+
 pub(super) fn ingestor(name: &str, webhook: Value) -> Ingestor {
-    serde_json::from_value(json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-        "metadata": { "name": name, "namespace": "team" },
-        "spec": {
-            "source": { "webhook": webhook },
-            "normalize": {
-                "category": { "value": "security" }, "severity": { "value": "info" },
-                "eventType": { "value": "test" },
-            },
-        },
-    }))
-    .unwrap()
+    let spec = json!({ "source": { "webhook": webhook } });
+    let manifest = ingestor_manifest("team", name, spec);
+    serde_json::from_value(manifest).unwrap()
+}
+
+/// Waits until `done` accepts what a gateway reports about an Ingestor.
+pub(super) async fn until_facts(
+    gateway: &Handle,
+    uid: &IngestorUid,
+    done: impl Fn(&Facts) -> bool,
+) {
+    let source = gateway.facts();
+    let holds = || source.facts(uid).is_some_and(|facts| done(&facts));
+    until(&format!("facts of {uid}"), holds).await;
+}
+
+/// Returns a JSON text of so many bytes.
+pub(super) fn text_body(bytes: usize) -> Vec<u8> {
+    format!("\"{}\"", "x".repeat(bytes - 2)).into_bytes()
 }
 
 pub(super) fn sign(secret: &str, body: &[u8]) -> String {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
     mac.update(body);
-    let bytes = mac.finalize().into_bytes();
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("sha256={hex}")
+    format!("sha256={}", hex(&mac.finalize().into_bytes()))
 }
 
 /// Creates the bytes of a POST request that is signed like those of GitHub, and has these headers, too.
@@ -420,10 +384,8 @@ pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)], body: 
         "{method} {path} HTTP/1.1\r\nHost: hooks.example.test\r\nContent-Length: {}\r\n",
         body.len()
     );
-    if !headers
-        .iter()
-        .any(|(name, _)| name.eq_ignore_ascii_case("content-type"))
-    {
+    let is_type = |(name, _): &(&str, &str)| name.eq_ignore_ascii_case("content-type");
+    if !headers.iter().any(is_type) {
         text.push_str("Content-Type: application/json\r\n");
     }
     for (name, value) in headers.iter().filter(|(_, value)| *value != "\0absent") {
@@ -433,8 +395,39 @@ pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)], body: 
     [text.as_bytes(), body].concat()
 }
 
+/// Sends a request over a connection that stays open, and returns the answer.
+pub(super) async fn exchange(stream: &mut impl Socket, request: &[u8]) -> Answer {
+    stream.write_all(request).await.unwrap();
+    answer(stream).await
+}
+
+pub(super) async fn send_to(gateway: SocketAddr, request: &[u8]) -> Answer {
+    exchange(&mut TcpStream::connect(gateway).await.unwrap(), request).await
+}
+
+/// Sends a request with `Expect: 100-continue` up to its [`BODY`], and waits until the gateway asks for that. By then
+/// the header has passed its checks.
+pub(super) async fn send_head(stream: &mut TcpStream, request: &[u8]) {
+    let head = request.strip_suffix(BODY).unwrap();
+    stream.write_all(head).await.unwrap();
+    let mut asked = [0; 25];
+    stream.read_exact(&mut asked).await.unwrap();
+    assert!(asked.starts_with(b"HTTP/1.1 100 Continue"));
+}
+
+/// Waits until the gateway has closed the connection.
+pub(super) async fn closes(stream: &mut TcpStream) {
+    let mut rest = Vec::new();
+    drop(soon("the gateway closes it", stream.read_to_end(&mut rest)).await);
+}
+
+/// A connection, with or without TLS.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+
 /// Reads one answer of the gateway, and asserts that the OpenAPI document describes it.
-pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Answer {
+pub(super) async fn answer(stream: &mut impl Socket) -> Answer {
     let read = async {
         let mut bytes = Vec::new();
         let head = loop {
@@ -442,22 +435,12 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) ->
                 break end;
             }
             let count = stream.read_buf(&mut bytes).await.unwrap();
-            assert!(
-                count > 0,
-                "closed within the header: {:?}",
-                String::from_utf8_lossy(&bytes)
-            );
+            assert!(count > 0, "closed within the header: {bytes:?}");
         };
         let text = String::from_utf8(bytes[..head].to_vec()).unwrap();
         let mut lines = text.split("\r\n");
-        let status = lines
-            .next()
-            .unwrap()
-            .split(' ')
-            .nth(1)
-            .unwrap()
-            .parse()
-            .unwrap();
+        let status = lines.next().unwrap().split(' ').nth(1).unwrap();
+        let status = status.parse().unwrap();
         let headers: Vec<(String, String)> = lines
             .map(|line| line.split_once(':').unwrap())
             .map(|(name, value)| (name.to_owned(), value.trim().to_owned()))
@@ -466,10 +449,8 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) ->
         let length = headers.iter().find(|(name, _)| name == "content-length");
         let length = length.map_or(0, |(_, value)| value.parse().unwrap());
         while body.len() < length {
-            assert!(
-                stream.read_buf(&mut body).await.unwrap() > 0,
-                "closed within the body"
-            );
+            let count = stream.read_buf(&mut body).await.unwrap();
+            assert!(count > 0, "closed within the body");
         }
         documented::assert_answer(status, &headers, &body);
         Answer {

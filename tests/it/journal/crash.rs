@@ -14,13 +14,12 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture, task::noop_waker};
-use sha2::{Digest as _, Sha256};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
         AppendError, Appended, Bucket, End, Ended, Event, FetchLimit, IngestorUid, Items, Journal,
-        Key, KeyHash, Letter, LetterId, Millis, Origin, PayloadDigest, Record, RecordId,
-        Subscription, SubscriptionError,
+        Letter, LetterId, Millis, Origin, PayloadDigest, Position, Record, RecordId, Subscription,
+        SubscriptionError, Tally,
         wal::{Mutant, Options, Wal},
     },
     testing::{
@@ -31,20 +30,20 @@ use zen_fabric::{
     },
 };
 
-use super::model::{Fate, Model, end_of};
-use crate::common;
+use super::model::{Fate, Model, end_of, number_of};
+use crate::common::{self, assert_matches, journal::delivery_key};
 
 /// Number of Ingestors whose events each random test history has.
 const INGESTORS: usize = 3;
 
 /// A call to the journal whose answer has not arrived yet.
-struct Asked {
+struct PendingCall {
     answer: BoxFuture<'static, Answer>,
-    what: What,
+    operation: Operation,
 }
 
 #[derive(Clone)]
-enum What {
+enum Operation {
     Append(usize),
     /// Sends an event with the idempotency key of an earlier event, whose number is the first value here. The
     /// second value says whether the payload is the same too. If it is, the journal must recognize a repeated
@@ -81,7 +80,7 @@ struct History {
     model: Model,
     wal: Option<Arc<Wal>>,
     subscription: Option<Arc<dyn Subscription>>,
-    asked: Vec<Asked>,
+    asked: Vec<PendingCall>,
     seed: u64,
 }
 
@@ -257,15 +256,10 @@ impl History {
             assert!(epoch > self.model.epoch, "an epoch came twice");
             self.model.epoch = epoch;
             if let Some(old) = self.subscription.replace(subscription) {
-                let late = Ended {
-                    ..ended(0, zen_fabric::journal::Position(1))
-                };
+                let late = ended(0, Position(1));
                 let fenced = async move { old.commit(&uid(0), vec![late]).await };
                 let fenced = self.finish(fenced.boxed());
-                assert!(
-                    matches!(fenced, Err(SubscriptionError::Fenced(_))),
-                    "{fenced:?}"
-                );
+                assert_matches!(fenced, Err(SubscriptionError::Fenced(_)));
             }
         }
     }
@@ -308,7 +302,7 @@ impl History {
         }
         let expected = self.model.tally(ingestor, INGESTORS);
         let tally = self.wal().tally(&uid(ingestor));
-        let counts = |tally: &zen_fabric::journal::Tally| {
+        let counts = |tally: &Tally| {
             [
                 tally.requests,
                 tally.replays,
@@ -333,7 +327,7 @@ impl History {
     fn compare_keys(&mut self, ingestor: usize) {
         for n in (ingestor..self.model.sent.len()).step_by(INGESTORS) {
             let sent = self.model.sent[n].clone();
-            let (Fate::There(id), true) = (sent.fate, sent.event.key.is_some()) else {
+            let (Fate::Stored(id), true) = (sent.fate, sent.event.key.is_some()) else {
                 continue;
             };
             if !self.choices.chance(20) {
@@ -357,7 +351,9 @@ impl History {
             .collect();
         for n in (ingestor..self.model.sent.len()).step_by(INGESTORS) {
             let sent = self.model.sent[n].clone();
-            let Fate::There(id) = sent.fate else { continue };
+            let Fate::Stored(id) = sent.fate else {
+                continue;
+            };
             let expected = sent.ended && end_of(n) == End::DeadLettered;
             let letter = letters.get(&id);
             assert_eq!(letter.is_some(), expected, "the dead letter of event {n}");
@@ -389,7 +385,7 @@ impl History {
             16 if self.choices.chance(20) => self.put_spec_again(),
             _ => {
                 self.wal().step();
-                self.hear();
+                self.collect_answers();
             }
         }
     }
@@ -402,25 +398,23 @@ impl History {
             self.choices.index(400)
         };
         let body = vec![u8::try_from(n % 251).unwrap(); size];
-        let key = Sha256::digest(format!("key {n}"));
         let spec = SpecDigest::of(&spec_text(ingestor));
         Event {
             event_id: format!("event-{n}").into(),
-            key: self.choices.chance(60).then(|| Key {
-                hash: KeyHash(key.first_chunk().copied().unwrap()),
-                window: Duration::from_hours(24),
-                named: false,
-            }),
+            key: self
+                .choices
+                .chance(60)
+                .then(|| delivery_key(format!("key {n}"))),
             headers: vec![("x".into(), n.to_string().into())],
-            ..common::event(&uid(ingestor), spec, body)
+            ..common::journal::event(&uid(ingestor), spec, body)
         }
     }
 
-    fn ask(&mut self, what: What, answer: BoxFuture<'static, Answer>) {
-        let mut asked = Asked { answer, what };
+    fn ask(&mut self, operation: Operation, answer: BoxFuture<'static, Answer>) {
+        let mut asked = PendingCall { answer, operation };
         // The first poll stages the call, unless that is answered at once.
         match poll(&mut asked.answer) {
-            Some(answer) => self.answered(asked.what, answer),
+            Some(answer) => self.answered(asked.operation, answer),
             None => self.asked.push(asked),
         }
     }
@@ -431,7 +425,7 @@ impl History {
         assert_eq!(self.model.send(event.clone()), n);
         let wal = self.wal();
         self.ask(
-            What::Append(n),
+            Operation::Append(n),
             async move { Answer::Append(wal.append(event).await) }.boxed(),
         );
     }
@@ -446,7 +440,7 @@ impl History {
         else {
             return;
         };
-        if !matches!(sent.fate, Fate::There(_)) {
+        if !matches!(sent.fate, Fate::Stored(_)) {
             return;
         }
         let mut event = sent.event.clone();
@@ -456,7 +450,7 @@ impl History {
         }
         let wal = self.wal();
         self.ask(
-            What::Again(n, same),
+            Operation::Again(n, same),
             async move { Answer::Append(wal.append(event).await) }.boxed(),
         );
     }
@@ -468,7 +462,7 @@ impl History {
             drop(wal.put_spec(&uid(0), spec_text(0).into()).await);
             Answer::Spec
         };
-        self.ask(What::Nothing, put.boxed());
+        self.ask(Operation::Nothing, put.boxed());
     }
 
     fn commit(&mut self) {
@@ -483,14 +477,7 @@ impl History {
         let mut chosen = Vec::new();
         let mut ends = Vec::new();
         for record in fetched.records {
-            let n: usize = record
-                .event
-                .event_id
-                .split('-')
-                .nth(1)
-                .unwrap()
-                .parse()
-                .unwrap();
+            let n = number_of(&record);
             assert_eq!(record.event, self.model.sent[n].event, "event {n}");
             self.model.served_early(n, record.id);
             if self.choices.chance(70) {
@@ -500,7 +487,7 @@ impl History {
             }
         }
         let commit = async move { Answer::Commit(subscription.commit(&uid(ingestor), ends).await) };
-        self.ask(What::Commit(chosen), commit.boxed());
+        self.ask(Operation::Commit(chosen), commit.boxed());
     }
 
     fn replay(&mut self) {
@@ -527,51 +514,54 @@ impl History {
         self.model.send(event.clone());
         let wal = self.wal();
         self.ask(
-            What::Replay(n, id),
+            Operation::Replay(n, id),
             async move { Answer::Replay(wal.replay(event, false).await) }.boxed(),
         );
     }
 
     /// Takes the answers that the journal has given to earlier calls, and notes them in the test's model of the
     /// journal. Successes are noted first, because they may belong to older calls than the failures.
-    fn hear(&mut self) {
+    fn collect_answers(&mut self) {
         let (mut good, mut bad) = (Vec::new(), Vec::new());
         for mut asked in std::mem::take(&mut self.asked) {
             match poll(&mut asked.answer) {
-                Some(answer) if answer.is_good() => good.push((asked.what, answer)),
-                Some(answer) => bad.push((asked.what, answer)),
+                Some(answer) if answer.is_good() => good.push((asked.operation, answer)),
+                Some(answer) => bad.push((asked.operation, answer)),
                 None => self.asked.push(asked),
             }
         }
-        for (what, answer) in good.into_iter().chain(bad) {
-            self.answered(what, answer);
+        for (operation, answer) in good.into_iter().chain(bad) {
+            self.answered(operation, answer);
         }
     }
 
-    fn answered(&mut self, what: What, answer: Answer) {
-        match (what, answer) {
-            (What::Append(n), Answer::Append(Ok(Appended::Accepted(id))))
-            | (What::Replay(n, _), Answer::Replay(Ok(id)))
+    fn answered(&mut self, operation: Operation, answer: Answer) {
+        match (operation, answer) {
+            (Operation::Append(n), Answer::Append(Ok(Appended::Accepted(id))))
+            | (Operation::Replay(n, _), Answer::Replay(Ok(id)))
                 if matches!(self.model.sent[n].event.origin, Origin::Request) =>
             {
-                self.model.there(n, id);
+                self.model.acknowledged(n, id);
             }
-            (What::Replay(n, letter), Answer::Replay(Ok(id))) => {
-                self.model.there(n, id);
+            (Operation::Replay(n, letter), Answer::Replay(Ok(id))) => {
+                self.model.acknowledged(n, id);
                 self.model.replayed.push(letter);
             }
-            (What::Append(n), Answer::Append(Err(AppendError::Disk(_) | AppendError::NoSpace)))
+            (
+                Operation::Append(n),
+                Answer::Append(Err(AppendError::Disk(_) | AppendError::NoSpace)),
+            )
             | (
-                What::Replay(n, _),
+                Operation::Replay(n, _),
                 Answer::Replay(Err(AppendError::Disk(_) | AppendError::NoSpace)),
             ) => {
                 self.model.sent[n].fate = Fate::Failed;
             }
-            (What::Replay(n, _), Answer::Replay(Err(AppendError::AlreadyReplayed))) => {
+            (Operation::Replay(n, _), Answer::Replay(Err(AppendError::AlreadyReplayed))) => {
                 self.model.sent[n].fate = Fate::Dead;
             }
-            (What::Again(n, same), Answer::Append(result)) => {
-                let Fate::There(id) = self.model.sent[n].fate else {
+            (Operation::Again(n, same), Answer::Append(result)) => {
+                let Fate::Stored(id) = self.model.sent[n].fate else {
                     return;
                 };
                 match result {
@@ -583,7 +573,7 @@ impl History {
                     other => panic!("event {n} again: {other:?}"),
                 }
             }
-            (What::Commit(chosen), Answer::Commit(result)) => match result {
+            (Operation::Commit(chosen), Answer::Commit(result)) => match result {
                 Ok(()) => {
                     // All of these have ends now, whether this commit wrote them or
                     // an earlier one did.
@@ -594,7 +584,7 @@ impl History {
                 Err(SubscriptionError::Disk(_) | SubscriptionError::Fenced(_)) => {}
                 Err(error) => panic!("{error:?}"),
             },
-            (What::Nothing, _) => {}
+            (Operation::Nothing, _) => {}
             (_, Answer::Append(result)) => panic!("{result:?}"),
             (_, Answer::Replay(result)) => panic!("{result:?}"),
             (_, Answer::Commit(_) | Answer::Spec) => unreachable!(),
@@ -602,7 +592,7 @@ impl History {
     }
 }
 
-fn ended(n: usize, position: zen_fabric::journal::Position) -> Ended {
+fn ended(n: usize, position: Position) -> Ended {
     let end = end_of(n);
     let letters = (end == End::DeadLettered).then(|| Letter {
         index: 0,

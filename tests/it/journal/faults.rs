@@ -1,12 +1,12 @@
 //! Tests the journal on a disk that fails, fills up, or loses data.
 
-use std::{num::NonZeroU32, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Appended, Bucket, End, Ended, Event, FetchLimit, IngestorUid, Items, Journal,
-        Key, KeyHash, Letter, Millis, Record, Subscription, SubscriptionError, Tally,
+        AppendError, Appended, Bucket, Event, IngestorUid, Journal, Key, KeyHash, Record,
+        Subscription, SubscriptionError,
         wal::{OpenError, Options, RecoverError, Wal, disk::Disk as _},
     },
     testing::{
@@ -16,9 +16,10 @@ use zen_fabric::{
     },
 };
 
-use crate::common;
-
-const NOW: Millis = Millis(1_790_000_000_000);
+use crate::common::{
+    self, assert_contains, assert_matches,
+    journal::{NOW, assert_tally_adds_up, dead_letter, fetch_all, fetch_limit, observed},
+};
 
 fn uid() -> IngestorUid {
     IngestorUid("a".into())
@@ -28,7 +29,7 @@ fn event(n: usize) -> Event {
     let body = vec![u8::try_from(n % 256).unwrap(); 300];
     Event {
         event_id: format!("{n}").into(),
-        ..common::event(&uid(), SpecDigest::of("{}"), body)
+        ..common::journal::event(&uid(), SpecDigest::of("{}"), body)
     }
 }
 
@@ -44,12 +45,8 @@ fn options() -> Options {
 }
 
 fn open(disk: &SimDisk, clock: &ManualClock) -> Result<Arc<Wal>, OpenError> {
-    Wal::open_on(
-        Arc::new(disk.clone()),
-        options(),
-        Arc::new(clock.clone()),
-        1,
-    )
+    let (disk, clock) = (Arc::new(disk.clone()), Arc::new(clock.clone()));
+    Wal::open_on(disk, options(), clock, 1)
 }
 
 async fn subscribe(journal: &Wal) -> Arc<dyn Subscription> {
@@ -59,29 +56,27 @@ async fn subscribe(journal: &Wal) -> Arc<dyn Subscription> {
         .unwrap()
 }
 
-async fn served(subscription: &dyn Subscription) -> Vec<Record> {
-    let fetched = subscription.fetch(&uid(), None, most()).await;
-    fetched.unwrap().records
+async fn served(subscription: &Arc<dyn Subscription>) -> Vec<Record> {
+    fetch_all(subscription, &uid()).await
 }
 
-fn most() -> FetchLimit {
-    FetchLimit {
-        records: NonZeroU32::new(1000).unwrap(),
-        bytes: 1 << 20,
-    }
+/// Returns the numbers of the events that the journal serves.
+async fn served_numbers(subscription: &Arc<dyn Subscription>) -> Vec<usize> {
+    let number = |record: &Record| record.event.event_id.parse().unwrap();
+    served(subscription).await.iter().map(number).collect()
 }
 
-fn observed(record: &Record) -> Ended {
-    common::observed(record.id.position)
+async fn commit(subscription: &Arc<dyn Subscription>, records: &[Record]) {
+    let ends = records.iter().map(|record| observed(record.id)).collect();
+    subscription.commit(&uid(), ends).await.unwrap();
 }
 
-fn assert_sums(tally: &Tally) {
-    let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-    assert_eq!(
-        tally.requests + tally.replays,
-        ends + tally.damaged + tally.backlog,
-        "{tally:?}"
-    );
+/// Returns the counters of accepted, observed, damaged and waiting events, which must add up.
+#[track_caller]
+fn counts(journal: &Wal) -> (u64, u64, u64, u64) {
+    let tally = journal.tally(&uid());
+    assert_tally_adds_up(&tally);
+    (tally.requests, tally.observed, tally.damaged, tally.backlog)
 }
 
 /// Creates a journal with `records` events, three of which are processed, and closes it. Its newest file contains
@@ -94,11 +89,7 @@ async fn log(records: usize) -> (SimDisk, ManualClock) {
         journal.append(event(n)).await.unwrap();
     }
     let subscription = subscribe(&journal).await;
-    let ended = served(subscription.as_ref()).await;
-    subscription
-        .commit(&uid(), ended.iter().take(3).map(observed).collect())
-        .await
-        .unwrap();
+    commit(&subscription, &served(&subscription).await[..3]).await;
     drop(subscription);
     journal.close().await;
     drop(journal);
@@ -117,17 +108,14 @@ async fn what_a_failing_disk_keeps_back_is_not_the_end_of_a_queue() {
             ..Faults::default()
         });
     };
-    let fetch = |after| subscription.fetch(&uid(), after, most());
+    let fetch = |after| subscription.fetch(&uid(), after, fetch_limit(1_000));
     reads(Some(1));
     let first = fetch(None).await.unwrap();
     assert!((1..37).contains(&first.records.len()), "{first:?}");
     assert!(!first.end);
     let last = first.records.last().map(|record| record.id.position);
     let behind = fetch(last).await;
-    assert!(
-        matches!(behind, Err(SubscriptionError::Disk(_))),
-        "{behind:?}"
-    );
+    assert_matches!(behind, Err(SubscriptionError::Disk(_)));
     reads(None);
     let rest = fetch(last).await.unwrap();
     assert_eq!(first.records.len() + rest.records.len(), 37);
@@ -140,7 +128,7 @@ async fn what_can_be_read_the_second_time_is_neither_lost_nor_passed_over() {
     let (disk, clock) = log(40).await;
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
-    let all = served(subscription.as_ref()).await;
+    let all = served(&subscription).await;
     let blank = || {
         disk.set_faults(Faults {
             blank: 1,
@@ -148,31 +136,14 @@ async fn what_can_be_read_the_second_time_is_neither_lost_nor_passed_over() {
         });
     };
     blank();
-    let first = subscription.fetch(&uid(), None, most()).await;
-    assert!(
-        matches!(first, Err(SubscriptionError::Disk(_))),
-        "{first:?}"
-    );
-    assert_eq!(served(subscription.as_ref()).await, all);
+    let first = subscription.fetch(&uid(), None, fetch_limit(1_000)).await;
+    assert_matches!(first, Err(SubscriptionError::Disk(_)));
+    assert_eq!(served(&subscription).await, all);
     // Committing an end with a dead letter reads the record's event again.
-    let letter = Letter {
-        index: 0,
-        reason: "Refused".into(),
-        message: "no".into(),
-    };
-    let mut dead = observed(&all[0]);
-    dead.end = End::DeadLettered;
-    dead.items = Items {
-        dead_lettered: 1,
-        ..Items::default()
-    };
-    dead.letters = vec![letter];
+    let dead = dead_letter(all[0].id, "Refused", "no");
     blank();
     let failed = subscription.commit(&uid(), vec![dead.clone()]).await;
-    assert!(
-        matches!(failed, Err(SubscriptionError::Disk(_))),
-        "{failed:?}"
-    );
+    assert_matches!(failed, Err(SubscriptionError::Disk(_)));
     assert_eq!(subscription.commit(&uid(), vec![dead]).await, Ok(()));
     let tally = journal.tally(&uid());
     assert_eq!(
@@ -201,19 +172,10 @@ async fn a_damaged_record_is_counted_and_the_rest_is_read_on() {
     let journal = open(&disk, &clock).unwrap();
     for _ in 0..2 {
         let subscription = subscribe(&journal).await;
-        let ids: Vec<usize> = served(subscription.as_ref())
-            .await
-            .iter()
-            .map(|record| record.event.event_id.parse().unwrap())
-            .collect();
+        let ids = served_numbers(&subscription).await;
         let expected: Vec<usize> = (3..40).filter(|n| *n != 20).collect();
         assert_eq!(ids, expected);
-        let tally = journal.tally(&uid());
-        assert_sums(&tally);
-        assert_eq!(
-            (tally.requests, tally.observed, tally.damaged, tally.backlog),
-            (40, 3, 1, 36)
-        );
+        assert_eq!(counts(&journal), (40, 3, 1, 36));
         assert_eq!(journal.stats().damaged, 1);
     }
     journal.close().await;
@@ -221,30 +183,16 @@ async fn a_damaged_record_is_counted_and_the_rest_is_read_on() {
     // The lost record stays counted long after its segment was removed.
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
-    let rest: Vec<Ended> = served(subscription.as_ref())
-        .await
-        .iter()
-        .map(observed)
-        .collect();
-    subscription.commit(&uid(), rest).await.unwrap();
+    commit(&subscription, &served(&subscription).await).await;
     for n in 40..120 {
         journal.append(event(n)).await.unwrap();
-        let records = served(subscription.as_ref()).await;
-        subscription
-            .commit(&uid(), records.iter().map(observed).collect())
-            .await
-            .unwrap();
+        commit(&subscription, &served(&subscription).await).await;
     }
     drop(subscription);
     journal.close().await;
     drop(journal);
     let journal = open(&disk, &clock).unwrap();
-    let tally = journal.tally(&uid());
-    assert_sums(&tally);
-    assert_eq!(
-        (tally.requests, tally.observed, tally.damaged, tally.backlog),
-        (120, 119, 1, 0)
-    );
+    assert_eq!(counts(&journal), (120, 119, 1, 0));
 }
 
 #[tokio::test]
@@ -260,22 +208,20 @@ async fn a_segment_that_is_missing_in_the_middle_costs_no_older_one() {
     let Err(OpenError::Recover(error @ RecoverError::Missing { .. })) = refused else {
         panic!("{refused:?}");
     };
-    let told = error.to_string();
-    assert!(
-        told.contains(missing.as_str()) && told.contains(older.as_str()),
-        "{told}"
-    );
+    let message = error.to_string();
+    assert_contains(&message, missing);
+    assert_contains(&message, older);
     assert_eq!(disk.files(), before, "nothing was changed");
     // After the missing segment is put back, everything is served.
     let journal = open(&whole, &clock).unwrap();
-    assert_eq!(served(subscribe(&journal).await.as_ref()).await.len(), 117);
+    assert_eq!(served(&subscribe(&journal).await).await.len(), 117);
     // Without it, the older segments can be moved away; what they held is counted as lost.
     for name in &names[..2] {
         disk.remove(name).unwrap();
     }
     let journal = open(&disk, &clock).unwrap();
     let tally = journal.tally(&uid());
-    assert_sums(&tally);
+    assert_tally_adds_up(&tally);
     assert!(tally.damaged > 0 && tally.backlog > 0, "{tally:?}");
 }
 
@@ -297,7 +243,7 @@ async fn whatever_bit_flips_the_sums_hold_and_what_is_whole_is_served() {
                 panic!("{name} at {offset}: one flipped bit must not close the log");
             };
             let subscription = subscribe(&journal).await;
-            let records = served(subscription.as_ref()).await;
+            let records = served(&subscription).await;
             let mut seen = std::collections::BTreeSet::new();
             for record in &records {
                 let n: usize = record.event.event_id.parse().unwrap();
@@ -306,7 +252,7 @@ async fn whatever_bit_flips_the_sums_hold_and_what_is_whole_is_served() {
             }
             assert!(records.is_sorted_by(|a, b| a.id.position < b.id.position));
             let tally = journal.tally(&uid());
-            assert_sums(&tally);
+            assert_tally_adds_up(&tally);
             assert!(
                 tally.damaged <= 40 && records.len() <= 40,
                 "{name} at {offset}: {tally:?}"
@@ -345,13 +291,10 @@ async fn a_full_disk_refuses_appends_serves_the_rest_and_recovers() {
     assert!(journal.stats().unavailable.is_some());
     // Records that were accepted are still served, and committing them frees the missing room.
     let subscription = subscribe(&journal).await;
-    let records = served(subscription.as_ref()).await;
+    let records = served(&subscription).await;
     assert_eq!(records.len(), accepted);
     for chunk in records.chunks(10) {
-        subscription
-            .commit(&uid(), chunk.iter().map(observed).collect())
-            .await
-            .unwrap();
+        commit(&subscription, chunk).await;
     }
     for n in accepted.. {
         match journal.append(event(n)).await {
@@ -365,7 +308,7 @@ async fn a_full_disk_refuses_appends_serves_the_rest_and_recovers() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert_eq!(journal.stats().unavailable, None);
-    assert_sums(&journal.tally(&uid()));
+    assert_tally_adds_up(&journal.tally(&uid()));
 }
 
 #[tokio::test]
@@ -379,9 +322,9 @@ async fn what_a_failed_sync_refused_is_never_served() {
         ..Faults::default()
     });
     let refused = journal.append(event(1)).await;
-    assert!(matches!(refused, Err(AppendError::Disk(_))), "{refused:?}");
+    assert_matches!(refused, Err(AppendError::Disk(_)));
     let still = journal.append(event(2)).await;
-    assert!(matches!(still, Err(AppendError::Disk(_))), "{still:?}");
+    assert_matches!(still, Err(AppendError::Disk(_)));
     let claims = subscriber::claims([Bucket(0)]);
     let subscription = subscriber::subscribe(journal.as_ref(), "x#1", claims).await;
     assert!(
@@ -404,12 +347,7 @@ async fn what_a_failed_sync_refused_is_never_served() {
             open(&disk, &clock).unwrap()
         };
         let subscription = subscribe(&journal).await;
-        let ids: Vec<String> = served(subscription.as_ref())
-            .await
-            .iter()
-            .map(|record| record.event.event_id.to_string())
-            .collect();
-        assert_eq!(ids, ["0", "3"]);
+        assert_eq!(served_numbers(&subscription).await, [0, 3]);
         assert_eq!(journal.stats().damaged, 0);
         drop(subscription);
         journal.close().await;
@@ -440,7 +378,7 @@ async fn what_a_failed_sync_left_is_written_again_before_a_start_answers_from_it
             ..Faults::default()
         });
         let refused = journal.append(keyed()).await;
-        assert!(matches!(refused, Err(AppendError::Disk(_))), "{refused:?}");
+        assert_matches!(refused, Err(AppendError::Disk(_)));
         // Only the process is started again, not the machine, so the refused write
         // can still be read.
         journal.close().await;
@@ -457,11 +395,8 @@ async fn what_a_failed_sync_left_is_written_again_before_a_start_answers_from_it
         disk.crash();
         let journal = open(&disk, &clock).unwrap();
         let subscription = subscribe(&journal).await;
-        let ids: Vec<_> = served(subscription.as_ref())
-            .await
-            .iter()
-            .map(|record| record.id)
-            .collect();
+        let records = served(&subscription).await;
+        let ids: Vec<_> = records.iter().map(|record| record.id).collect();
         assert_eq!(ids, [record], "disk {seed}");
     }
     assert!(replayed > 0, "it was never read after the start");
@@ -473,7 +408,7 @@ async fn two_processes_never_share_a_directory() {
     let clock: Arc<ManualClock> = Arc::new(ManualClock::at(NOW));
     let first = Wal::open(dir.path(), options(), clock.clone()).unwrap();
     let second = Wal::open(dir.path(), options(), clock.clone());
-    assert!(matches!(second, Err(OpenError::Dir(_))), "{second:?}");
+    assert_matches!(second, Err(OpenError::Dir(_)));
     drop(first);
     // A process that another test starts at this moment has all files of this one until it runs its own program.
     for _ in 0..3_000 {

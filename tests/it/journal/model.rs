@@ -16,7 +16,7 @@ pub(crate) enum Fate {
     /// have left on disk counts any more, so the journal must never return the event.
     Dead,
     /// The journal has stored the event durably.
-    There(RecordId),
+    Stored(RecordId),
 }
 
 #[derive(Clone, Debug)]
@@ -41,6 +41,12 @@ pub(crate) fn end_of(n: usize) -> End {
         2 if n % 3 == 0 => End::DeadLettered,
         _ => End::Observed,
     }
+}
+
+/// Returns the number of an event, which is a part of its id.
+pub(crate) fn number_of(record: &Record) -> usize {
+    let number = record.event.event_id.strip_prefix("event-");
+    number.unwrap().parse().unwrap()
 }
 
 #[derive(Debug, Default)]
@@ -68,11 +74,11 @@ impl Model {
     }
 
     /// Notes in the model that the journal has confirmed event number `n`, and under which id the event is stored.
-    pub(crate) fn there(&mut self, n: usize, id: RecordId) {
+    pub(crate) fn acknowledged(&mut self, n: usize, id: RecordId) {
         if let Some(other) = self.positions.insert(id.position, n) {
             assert_eq!(other, n, "{id} was given twice");
         }
-        self.sent[n].fate = Fate::There(id);
+        self.sent[n].fate = Fate::Stored(id);
         self.something_was_durable();
     }
 
@@ -87,7 +93,7 @@ impl Model {
         if let Some(other) = self.positions.insert(id.position, n) {
             assert_eq!(other, n, "{id} was given twice");
         }
-        self.sent[n].fate = Fate::There(id);
+        self.sent[n].fate = Fate::Stored(id);
     }
 
     /// Notes in the model that a write to the journal has succeeded. This ends the uncertainty about earlier events
@@ -117,14 +123,7 @@ impl Model {
         );
         let mut there = BTreeMap::new();
         for record in records {
-            let n: usize = record
-                .event
-                .event_id
-                .split('-')
-                .nth(1)
-                .unwrap()
-                .parse()
-                .unwrap();
+            let n = number_of(record);
             assert_eq!(record.event, self.sent[n].event, "event {n}");
             assert_ne!(
                 self.sent[n].fate,
@@ -135,7 +134,7 @@ impl Model {
                 !self.sent[n].ended,
                 "event {n} is served, though it has its end"
             );
-            if let Fate::There(id) = self.sent[n].fate {
+            if let Fate::Stored(id) = self.sent[n].fate {
                 assert_eq!(id, record.id, "event {n} changed its identity");
             } else {
                 self.served_early(n, record.id);
@@ -152,7 +151,7 @@ impl Model {
             .filter(|(n, _)| n % per == ingestor)
         {
             match sent.fate {
-                Fate::There(id) if !sent.ended && !there.contains_key(&n) => {
+                Fate::Stored(id) if !sent.ended && !there.contains_key(&n) => {
                     assert!(sent.tried, "event {n}, {id}, was acknowledged and is lost");
                     assert!(settled, "an end that nobody answered");
                     // The commit had succeeded although it was not answered.
@@ -176,7 +175,7 @@ impl Model {
             .enumerate()
             .filter(|(n, _)| n % per == ingestor)
         {
-            let Fate::There(_) = sent.fate else { continue };
+            let Fate::Stored(_) = sent.fate else { continue };
             match sent.event.origin {
                 zen_fabric::journal::Origin::Request => tally.requests += 1,
                 zen_fabric::journal::Origin::Replay { .. } => tally.replays += 1,

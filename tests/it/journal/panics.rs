@@ -3,32 +3,31 @@
 use std::{
     io,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use futures::FutureExt as _;
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Bucket, Epoch, Event, Holder, IngestorUid, Journal as _, Key, KeyHash, Millis,
-        SubscriptionError,
-        batch::{Batch, NotTaken, Sourced},
+        AppendError, Event, IngestorUid, Journal as _, SubscriptionError,
+        batch::NotTaken,
         wal::{Options, Wal},
     },
-    testing::{clock::ManualClock, disk::SimDisk, subscriber},
+    testing::{clock::ManualClock, disk::SimDisk},
 };
 
 use crate::{
-    common,
-    sync_hook::{Synced, Syncs},
+    common::{
+        self, assert_matches,
+        journal::{NOW, batch, subscribe_all},
+    },
+    sync_hook::{Hooked, SyncHook},
 };
-
-const NOW: Millis = Millis(1_790_000_000_000);
 
 /// Whether syncs of the disk panic. They wait while the mutex is locked.
 type Armed = Mutex<bool>;
 
-impl Syncs for Armed {
+impl SyncHook for Armed {
     fn sync(&self) -> io::Result<()> {
         let armed = *self.lock().unwrap();
         assert!(!armed, "planted");
@@ -41,21 +40,7 @@ fn uid() -> IngestorUid {
 }
 
 fn event(n: u8) -> Event {
-    common::event(&uid(), SpecDigest::of("{}"), vec![n])
-}
-
-/// Returns an event that comes from a watch inside the cluster, not from a webhook.
-fn sourced(n: u8) -> Sourced {
-    Sourced {
-        id: format!("{n}").into(),
-        key: Key {
-            hash: KeyHash([n; 16]),
-            window: Duration::from_secs(60),
-            named: false,
-        },
-        headers: Vec::new(),
-        body: vec![n; 4_000].into(),
-    }
+    common::journal::event(&uid(), SpecDigest::of("{}"), vec![n])
 }
 
 async fn soon<T>(what: impl Future<Output = T>) -> T {
@@ -65,7 +50,7 @@ async fn soon<T>(what: impl Future<Output = T>) -> T {
 #[tokio::test]
 async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it() {
     let (disk, armed) = (SimDisk::new(1), Arc::<Armed>::default());
-    let mined = Synced {
+    let panicking = Hooked {
         inner: disk.clone(),
         syncs: Arc::clone(&armed),
     };
@@ -74,12 +59,9 @@ async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it()
         cache_bytes: 0,
         ..Options::default()
     };
-    let journal = Wal::open_on(Arc::new(mined), options.clone(), clock.clone(), 1).unwrap();
+    let journal = Wal::open_on(Arc::new(panicking), options.clone(), clock.clone(), 1).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
-    let claims = subscriber::claims([Bucket::of(&uid())]);
-    let subscription = subscriber::subscribe(journal.as_ref(), "core#1", claims)
-        .await
-        .unwrap();
+    let subscription = subscribe_all(&*journal).await;
     journal.append(event(0)).await.unwrap();
     subscription.ready().await.unwrap();
     *armed.lock().unwrap() = true;
@@ -89,10 +71,7 @@ async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it()
     let refused =
         |error: &AppendError| matches!(error, AppendError::Disk(_) | AppendError::Closing);
     assert!(lost.as_ref().is_err_and(refused), "{lost:?}");
-    assert!(
-        matches!(ready, Err(SubscriptionError::Closing)),
-        "{ready:?}"
-    );
+    assert_matches!(ready, Err(SubscriptionError::Closing));
     soon(journal.broken().cancelled()).await;
     let later = soon(journal.append(event(2))).await;
     assert!(later.as_ref().is_err_and(refused), "{later:?}");
@@ -112,7 +91,7 @@ async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it()
 #[tokio::test]
 async fn a_batch_without_room_is_refused_once_its_beginning_is_in_the_log() {
     let locked = Arc::<Armed>::default();
-    let disk = Synced {
+    let disk = Hooked {
         inner: SimDisk::new(1),
         syncs: Arc::clone(&locked),
     };
@@ -123,19 +102,13 @@ async fn a_batch_without_room_is_refused_once_its_beginning_is_in_the_log() {
     let clock = Arc::new(ManualClock::at(NOW));
     let journal = Wal::open_on(Arc::new(disk), options, clock, 1).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
-    let mut append = journal.append_all(Batch {
-        ingestor: uid(),
-        holder: Holder("core#1".into()),
-        epoch: Epoch(1),
-        accepted_at: NOW,
-        events: (0..3).map(sourced).collect(),
-    });
+    let mut append = journal.append_all(batch(&uid(), 3));
     let syncs = locked.lock().unwrap();
     let early = (&mut append).now_or_never();
     assert_eq!(early, None, "two events aren't in the log yet");
     drop(syncs);
     let refused = soon(append).await;
-    assert!(matches!(refused, Err(NotTaken::Full(_))), "{refused:?}");
+    assert_matches!(refused, Err(NotTaken::Full(_)));
     assert_eq!(journal.tally(&uid()).requests, 2);
     journal.close().await;
 }

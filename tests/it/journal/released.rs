@@ -8,82 +8,49 @@ use zen_fabric::{
     api::SpecDigest,
     journal::{
         AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, Journal,
-        LetterId, LetterSummary, Local, LogId, Millis, RecordId, Share, Source, SpecText, Stats,
+        LetterId, LetterSummary, Local, LogId, RecordId, Share, Source, SpecText, Stats,
         Subscription, SubscriptionError, Tally,
-        batch::{Batch, NotTaken},
+        batch::NotTaken,
         cases::{CASES, INTAKE, Limits, Nothing, Storage},
         wal::Wal,
     },
     testing::{clock::ManualClock, disk::SimDisk},
 };
 
-use super::{Simulated, clock, options};
+use super::{Simulated, clock, delegate, options};
+use crate::common::journal::batch;
 
 /// An implementation of the trait `Journal` by a user of this crate, with only the methods of the first release.
 #[derive(Debug)]
-struct Theirs(Arc<dyn Journal>);
+struct FirstRelease(Arc<dyn Journal>);
 
-impl Journal for Theirs {
-    fn log(&self) -> LogId {
-        self.0.log()
-    }
-    fn put_spec(
-        &self,
-        ingestor: &IngestorUid,
-        text: Arc<str>,
-    ) -> BoxFuture<'_, Result<SpecDigest, AppendError>> {
-        self.0.put_spec(ingestor, text)
-    }
-    fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
-        self.0.spec_in_force(ingestor)
-    }
-    fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>> {
-        self.0.forget(ingestor)
-    }
-    fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>> {
-        self.0.append(event)
-    }
-    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>> {
-        self.0.ended(record)
-    }
-    fn tally(&self, ingestor: &IngestorUid) -> Tally {
-        self.0.tally(ingestor)
-    }
-    fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
-        self.0.tallies()
-    }
-    fn share(&self, ingestor: &IngestorUid) -> Share {
-        self.0.share(ingestor)
-    }
-    fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError> {
-        self.0.subscribe(holder)
-    }
-    fn highest_epoch(&self) -> Epoch {
-        self.0.highest_epoch()
-    }
-    fn letters(&self, after: Option<LetterId>, limit: usize) -> BoxFuture<'_, Vec<LetterSummary>> {
-        self.0.letters(after, limit)
-    }
-    fn letter(&self, id: LetterId) -> BoxFuture<'_, Option<DeadLetter>> {
-        self.0.letter(id)
-    }
-    fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>> {
-        self.0.replay(event, force)
-    }
-    fn stats(&self) -> Stats {
-        self.0.stats()
-    }
-    fn close(&self) -> BoxFuture<'_, ()> {
-        self.0.close()
+impl Journal for FirstRelease {
+    delegate! {
+        fn log(&self) -> LogId;
+        fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
+        fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
+        fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
+        fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
+        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+        fn tally(&self, ingestor: &IngestorUid) -> Tally;
+        fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
+        fn share(&self, ingestor: &IngestorUid) -> Share;
+        fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
+        fn highest_epoch(&self) -> Epoch;
+        fn letters(&self, after: Option<LetterId>, limit: usize) -> BoxFuture<'_, Vec<LetterSummary>>;
+        fn letter(&self, id: LetterId) -> BoxFuture<'_, Option<DeadLetter>>;
+        fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>>;
+        fn stats(&self) -> Stats;
+        fn close(&self) -> BoxFuture<'_, ()>;
     }
 }
 
 #[derive(Debug)]
-struct TheirStorage(Simulated);
+struct FirstReleaseStorage(Simulated);
 
-impl Storage for TheirStorage {
+impl Storage for FirstReleaseStorage {
     fn open(&self, limits: Limits) -> Arc<dyn Journal> {
-        Arc::new(Theirs(self.0.open(limits)))
+        Arc::new(FirstRelease(self.0.open(limits)))
     }
     fn cut_power(&self) {
         self.0.cut_power();
@@ -106,7 +73,7 @@ async fn a_journal_written_for_the_first_release_works() {
     let later: Vec<&str> = later.collect();
     for (name, case) in CASES.iter().filter(|(name, _)| !later.contains(name)) {
         println!("case: {name}");
-        case(&TheirStorage(Simulated::new(3))).await;
+        case(&FirstReleaseStorage(Simulated::new(3))).await;
     }
 }
 
@@ -120,18 +87,12 @@ async fn methods_are_called_as_in_the_first_release() {
     let digest = journal.put_spec(&uid, "{}".into()).await.unwrap();
     assert_eq!(journal.spec_in_force(&uid).unwrap().digest, digest);
 
-    let theirs = Theirs(Arc::clone(&journal) as Arc<dyn Journal>);
+    let theirs = FirstRelease(Arc::clone(&journal) as Arc<dyn Journal>);
     let source = Local::new(Arc::new(theirs), Arc::new(Nothing::default()));
     assert_eq!(source.log(), journal.log());
     assert_eq!(source.highest_epoch().await, Ok(journal.highest_epoch()));
     assert_eq!(source.tallies(), journal.tallies());
     // It can't say who owns a bucket, so it takes no events of sources.
-    let batch = Batch {
-        ingestor: uid,
-        holder: Holder("core-0#1".into()),
-        epoch: Epoch(1),
-        accepted_at: Millis(0),
-        events: Vec::new(),
-    };
+    let batch = batch(&uid, 0);
     assert_eq!(source.append(batch).await, Err(NotTaken::Unsupported));
 }

@@ -21,7 +21,7 @@ use zen_fabric::{
     testing::clock::ManualClock,
 };
 
-use self::world::{Fleet, Gateway, Switch};
+use self::world::{Fleet, Gateway, RestartableSource};
 use super::Simulated;
 
 /// A journal on a simulated disk, which the tests use over gRPC.
@@ -29,7 +29,7 @@ use super::Simulated;
 struct Networked {
     disk: Simulated,
     fleet: Fleet,
-    switch: Arc<Switch>,
+    source: Arc<RestartableSource>,
     gateway: Mutex<Option<Gateway>>,
 }
 
@@ -38,7 +38,7 @@ impl Networked {
         Self {
             disk: Simulated::new(seed),
             fleet: Fleet::new(),
-            switch: Arc::default(),
+            source: Arc::default(),
             gateway: Mutex::default(),
         }
     }
@@ -48,7 +48,7 @@ impl Networked {
         let address = match served {
             Some(address) => address,
             None => {
-                let source = Arc::clone(&self.switch) as Arc<dyn Source>;
+                let source = Arc::clone(&self.source) as Arc<dyn Source>;
                 let gateway = self.fleet.gateway(source).await;
                 let address = gateway.address();
                 *self.gateway.lock().unwrap() = Some(gateway);
@@ -66,7 +66,7 @@ impl Storage for Networked {
     }
 
     fn cut_power(&self) {
-        self.switch.set(None);
+        self.source.set(None);
         self.disk.cut_power();
     }
 
@@ -76,7 +76,7 @@ impl Storage for Networked {
 
     fn source(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Arc<dyn Source>> {
         let local = Local::new(journal, Arc::new(Nothing::default()));
-        self.switch.set(Some(Arc::new(local)));
+        self.source.set(Some(Arc::new(local)));
         self.connect().boxed()
     }
 

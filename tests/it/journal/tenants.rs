@@ -10,7 +10,7 @@ use zen_fabric::{
     ops::time::SystemClock,
 };
 
-use crate::common::event;
+use crate::common::journal::event;
 
 /// Size in bytes of the body of each event that the test stores.
 const BODY: usize = 1_000;

@@ -4,21 +4,22 @@
 //! `ZEN_JOURNAL_RECORDS=2000000` runs the bar's size, with the segments of production and the time
 //! of the restart held against two seconds; without it a smaller one, on which no time is judged.
 
-use std::{num::NonZeroU32, os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::Duration};
+use std::{os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::Duration};
 
 use sha2::{Digest as _, Sha256};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        Event, FetchLimit, IngestorUid, Journal, Key, KeyHash, Millis, PayloadDigest, Stats,
-        Subscription,
+        Event, IngestorUid, Journal, Millis, PayloadDigest, Stats, Subscription,
         wal::{Options, Wal},
     },
     ops::time::{Clock, SystemClock},
-    testing::subscriber,
 };
 
-use crate::common::{self, observed};
+use crate::common::{
+    self,
+    journal::{delivery_key, fetch_all, observed, subscribe_all},
+};
 
 const BATCH: u64 = 250;
 
@@ -31,41 +32,23 @@ fn event(n: u64, ingestor: &IngestorUid, now: Millis) -> Event {
     let hash = Sha256::digest(n.to_le_bytes());
     Event {
         event_id: format!("{n:032x}").into(),
-        key: Some(Key {
-            hash: KeyHash(hash.first_chunk().copied().unwrap()),
-            window: Duration::from_hours(24),
-            named: false,
-        }),
+        key: Some(delivery_key(n.to_le_bytes())),
         payload: PayloadDigest(hash.into()),
         accepted_at: now,
         headers: vec![("content-type".into(), "application/json".into())],
-        ..common::event(ingestor, SpecDigest::of("{}"), body)
+        ..common::journal::event(ingestor, SpecDigest::of("{}"), body)
     }
 }
 
-async fn subscribe(journal: &Wal) -> Arc<dyn Subscription> {
-    subscriber::subscribe(journal, "core#1", subscriber::everything())
-        .await
-        .unwrap()
-}
-
-async fn finish(subscription: &dyn Subscription, ingestor: &IngestorUid) -> usize {
-    let limit = FetchLimit {
-        records: NonZeroU32::new(2000).unwrap(),
-        bytes: 8 << 20,
-    };
+async fn finish(subscription: &Arc<dyn Subscription>, ingestor: &IngestorUid) -> usize {
     let mut finished = 0;
     loop {
-        let records = subscription
-            .fetch(ingestor, None, limit)
-            .await
-            .unwrap()
-            .records;
+        let records = fetch_all(subscription, ingestor).await;
         if records.is_empty() {
             return finished;
         }
         finished += records.len();
-        let ends = records.iter().map(|record| observed(record.id.position));
+        let ends = records.iter().map(|record| observed(record.id));
         subscription.commit(ingestor, ends.collect()).await.unwrap();
     }
 }
@@ -86,7 +69,7 @@ struct Peak {
     stats: Stats,
 }
 
-fn look(dir: &Path, journal: &Wal, options: &Options, peak: &mut Option<Peak>) {
+fn measure_disk(dir: &Path, journal: &Wal, options: &Options, peak: &mut Option<Peak>) {
     // Take the higher value of before and after, because what a commit frees in between is trimmed
     // only in the next round.
     let stats = journal.stats();
@@ -126,7 +109,7 @@ async fn a_paused_ingestor_costs_no_more_than_its_own_records() {
     for ingestor in [&paused, &busy] {
         journal.put_spec(ingestor, "{}".into()).await.unwrap();
     }
-    let subscription = subscribe(&journal).await;
+    let subscription = subscribe_all(&*journal).await;
     let now = clock.now();
     let (mut kept, mut peak) = (0, None);
     for batch in 0..records / BATCH {
@@ -138,9 +121,9 @@ async fn a_paused_ingestor_costs_no_more_than_its_own_records() {
             appended.unwrap();
         }
         kept += usize::try_from(BATCH / 10).unwrap();
-        look(dir.path(), &journal, &options, &mut peak);
-        finish(subscription.as_ref(), &busy).await;
-        look(dir.path(), &journal, &options, &mut peak);
+        measure_disk(dir.path(), &journal, &options, &mut peak);
+        finish(&subscription, &busy).await;
+        measure_disk(dir.path(), &journal, &options, &mut peak);
     }
     let Peak { over, disk, stats } = peak.unwrap();
     println!("{disk} on disk, {over} above the bound, at the worst: {stats:?}");
@@ -166,9 +149,9 @@ async fn a_paused_ingestor_costs_no_more_than_its_own_records() {
         (tally.requests, tally.observed, tally.backlog),
         (records / 10 * 9, records / 10 * 9, 0)
     );
-    let subscription = subscribe(&journal).await;
+    let subscription = subscribe_all(&*journal).await;
     assert_eq!(
-        finish(subscription.as_ref(), &paused).await,
+        finish(&subscription, &paused).await,
         kept,
         "the paused one lost nothing"
     );

@@ -1,19 +1,16 @@
 //! Tests rules that start Jobs, on a real API server: each Observation gets one Job, and never more are unfinished than
 //! the rule allows, whichever core is killed. No Job controller runs here, so the tests finish the Jobs themselves.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
-use futures::future::join_all;
-use http::Method;
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::User;
 
 use super::{
-    killed::{self, Death, Seen, mortal},
+    killed::{Death, die_at_every_call, with_dying_core},
     rules::{ingestor, observation},
-    world::{Team, World, call, role},
+    world::{Team, World, role},
 };
-use crate::common::found;
+use crate::common::{assert_contains, eventually, found};
 
 /// Number of unfinished Jobs that a rule has at most if it doesn't say otherwise.
 const AT_ONCE: usize = 10;
@@ -64,27 +61,17 @@ async fn prepare(team: &Team) -> Value {
 }
 
 async fn jobs(team: &Team) -> Vec<Value> {
-    let uri = format!(
-        "/apis/batch/v1/namespaces/{}/jobs?labelSelector=zen.io%2Frule%3Dscan",
-        team.name
-    );
-    let mut all = call(&team.client, Method::GET, &uri, &Value::Null)
-        .await
-        .unwrap();
+    let path = "batch/v1/jobs?labelSelector=zen.io%2Frule%3Dscan";
+    let mut all = team.get(path).await;
     serde_json::from_value(all["items"].take()).unwrap()
 }
 
 async fn status(team: &Team) -> Value {
-    let zen = format!("/apis/zen.watcher.io/v1/namespaces/{}", team.name);
-    let uri = format!("{zen}/remediationrules/scan");
-    let mut rule = call(&team.client, Method::GET, &uri, &Value::Null)
-        .await
-        .unwrap();
-    rule["status"].take()
+    team.get("zen.watcher.io/v1/remediationrules/scan").await["status"].take()
 }
 
 /// Waits until the condition `Ready` of the rule has this reason, and returns its message.
-async fn says(team: &Team, reason: &str) -> String {
+async fn until_reason(team: &Team, reason: &str) -> String {
     found(reason, async || {
         let status = status(team).await;
         let conditions = status["conditions"].as_array()?;
@@ -96,8 +83,13 @@ async fn says(team: &Team, reason: &str) -> String {
     .await
 }
 
+async fn until_started(team: &Team, jobs: usize) {
+    let has_counted = async || status(team).await["made"] == jobs;
+    eventually("the rule has started all Jobs", has_counted).await;
+}
+
 /// Checks that each event has exactly one Job.
-fn check(jobs: &[Value], events: usize) {
+fn assert_one_job_each(jobs: &[Value], events: usize) {
     let about = jobs
         .iter()
         .map(|job| job["metadata"]["annotations"]["zen.io/observation"].to_string());
@@ -139,14 +131,14 @@ async fn a_rule_says_what_its_job_lacks_and_starts_it_then() {
         let mut wrong = rule();
         json_patch::merge(&mut wrong, &change);
         let refused = team.create(&wrong).await.unwrap_err();
-        assert!(refused.contains(why), "{refused}");
+        assert_contains(&refused, why);
     }
     team.create(&rule()).await.unwrap();
     let mut event = observation(&source, "door");
     event["spec"]["resource"]["name"] = "$(DB_PASSWORD); rm -rf /".into();
     team.create(&event).await.unwrap();
 
-    let yaml = says(&team, "Forbidden").await;
+    let yaml = until_reason(&team, "Forbidden").await;
     let roles: Vec<Value> = serde_saphyr::from_multiple(&yaml).unwrap();
     let rules = json!([
         { "apiGroups": ["batch"], "resources": ["cronjobs"], "verbs": ["get"] },
@@ -156,22 +148,14 @@ async fn a_rule_says_what_its_job_lacks_and_starts_it_then() {
     for role in &roles {
         team.create(role).await.unwrap();
     }
-    let why = says(&team, "EnvInCommand").await;
-    assert!(
-        why.contains("container scan has $(IMAGE) in a script"),
-        "{why}"
-    );
-    let uri = format!(
-        "/apis/batch/v1/namespaces/{}/cronjobs/scan-image",
-        team.name
-    );
+    let why = until_reason(&team, "EnvInCommand").await;
+    assert_contains(&why, "container scan has $(IMAGE) in a script");
+    let path = "batch/v1/cronjobs/scan-image";
     let right = cron_job(&json!(["--", "$(IMAGE)"]));
-    call(&team.client, Method::PATCH, &uri, &right)
-        .await
-        .unwrap();
-    says(&team, "AsExpected").await;
+    team.patch(path, &right).await.unwrap();
+    until_reason(&team, "AsExpected").await;
     let all = jobs(&team).await;
-    check(&all, 1);
+    assert_one_job_each(&all, 1);
     let env = &all[0]["spec"]["template"]["spec"]["containers"][0]["env"];
     assert_eq!(
         *env,
@@ -187,49 +171,17 @@ async fn survives(world: &World, name: &str, death: Death) -> bool {
     for door in ["front", "back"] {
         team.create(&observation(&source, door)).await.unwrap();
     }
-    let seen = Arc::new(Seen::default());
-    let core = |death| {
-        let client = world.cluster.client(&User::core()).unwrap();
-        World::core_with(mortal(client, &team, death, &seen), &team)
-    };
-    let first = core(Some(death));
-    let goes_on = async {
-        seen.dead.cancelled().await;
-        drop(first);
-        let _second = core(None);
-        std::future::pending::<()>().await;
-    };
-    let ends = found("the rule has started all Jobs", async || {
-        (status(&team).await["made"] == 2).then_some(())
-    });
-    tokio::select! {
-        () = goes_on => {}
-        () = ends => {}
-    }
-    check(&jobs(&team).await, 2);
-    seen.dead.is_cancelled()
+    let requests = with_dying_core(world, &team, death, until_started(&team, 2)).await;
+    assert_one_job_each(&jobs(&team).await, 2);
+    requests.dead.is_cancelled()
 }
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn a_core_that_dies_at_any_call_leaves_one_job_for_each_event() {
     let world = World::new().await;
-    for is_done in [false, true] {
-        let mut call = 1;
-        loop {
-            let deaths = (call..call + killed::AT_ONCE).map(|call| Death { call, is_done });
-            let names = deaths.map(|death| (format!("scans-{is_done}-{}", death.call), death));
-            let names: Vec<_> = names.collect();
-            let cases = names
-                .iter()
-                .map(|(name, death)| survives(&world, name, *death));
-            let died = join_all(cases).await;
-            call += killed::AT_ONCE;
-            if died.contains(&false) {
-                break;
-            }
-        }
-    }
+    let case = async |name: String, death| survives(&world, &name, death).await;
+    die_at_every_call("scans", case).await;
 }
 
 #[tokio::test]
@@ -270,11 +222,9 @@ async fn a_limit_holds_while_core_after_core_is_killed() {
             }
             for job in unfinished {
                 let name = job["metadata"]["name"].as_str().unwrap();
-                let uri = format!("/apis/batch/v1/namespaces/{}/jobs/{name}/status", team.name);
+                let path = format!("batch/v1/jobs/{name}/status");
                 let done = json!({ "status": { "succeeded": 1 } });
-                call(&team.client, Method::PATCH, &uri, &done)
-                    .await
-                    .unwrap();
+                team.patch(&path, &done).await.unwrap();
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
@@ -284,9 +234,6 @@ async fn a_limit_holds_while_core_after_core_is_killed() {
         () = works => {}
     }
     let _last = world.core(&team);
-    found("the rule has counted all Jobs", async || {
-        (status(&team).await["made"] == events).then_some(())
-    })
-    .await;
-    check(&jobs(&team).await, events);
+    until_started(&team, events).await;
+    assert_one_job_each(&jobs(&team).await, events);
 }

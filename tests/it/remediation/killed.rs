@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use zen_fabric::testing::cluster::User;
 
-use super::world::{Team, World, call, config_map, remediation};
+use super::world::{Team, World, config_map, remediation};
 
 /// Number of simulated cores that the test kills at the same time.
-pub(super) const AT_ONCE: usize = 8;
+const AT_ONCE: usize = 8;
 
 /// Moment at which a simulated core dies: at its API request number `call`. `is_done`: the API server still
 /// executes this request, but the core gets no answer.
@@ -28,7 +28,7 @@ pub(super) struct Death {
 
 /// Record of the API requests that the simulated cores of one namespace have sent.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Requests {
     calls: AtomicUsize,
     /// Number of changes that the API server has made to the object that the remediation is to change. It must be 1
     /// in the end.
@@ -38,25 +38,25 @@ pub(super) struct Seen {
 
 /// Returns a Kubernetes client for a simulated core, which dies at the moment `death`. From then on, none of its
 /// requests is answered.
-pub(super) fn mortal(inner: Client, team: &Team, death: Option<Death>, seen: &Arc<Seen>) -> Client {
-    let (home, seen) = (format!("/namespaces/{}/", team.name), Arc::clone(seen));
+fn mortal(inner: Client, team: &Team, death: Option<Death>, requests: &Arc<Requests>) -> Client {
+    let (home, requests) = (format!("/namespaces/{}/", team.name), Arc::clone(requests));
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (inner, home, seen) = (inner.clone(), home.clone(), Arc::clone(&seen));
+        let (inner, home, requests) = (inner.clone(), home.clone(), Arc::clone(&requests));
         async move {
             let (head, body) = request.into_parts();
             let body = body.collect_bytes().await.unwrap();
             let uri = head.uri.to_string();
             let counts = death.is_some() && uri.contains(&home);
             let call = if counts {
-                seen.calls.fetch_add(1, Ordering::SeqCst) + 1
+                requests.calls.fetch_add(1, Ordering::SeqCst) + 1
             } else {
                 0
             };
             let dies = death.filter(|death| death.call == call);
             if dies.is_some_and(|death| !death.is_done) {
-                seen.dead.cancel();
+                requests.dead.cancel();
             }
-            if death.is_some() && seen.dead.is_cancelled() {
+            if death.is_some() && requests.dead.is_cancelled() {
                 std::future::pending::<()>().await;
             }
             let is_trial = uri.contains("dryRun")
@@ -68,16 +68,67 @@ pub(super) fn mortal(inner: Client, team: &Team, death: Option<Death>, seen: &Ar
                 .send(Request::from_parts(head, body.to_vec().into()))
                 .await?;
             if is_change && answer.status().is_success() {
-                seen.changes.fetch_add(1, Ordering::SeqCst);
+                requests.changes.fetch_add(1, Ordering::SeqCst);
             }
             if dies.is_some() {
-                seen.dead.cancel();
+                requests.dead.cancel();
                 std::future::pending::<()>().await;
             }
             Ok::<_, kube::Error>(answer)
         }
     });
     Client::new(service, "default")
+}
+
+/// Runs a core that dies at the moment `death`, and then another one, until `ends` has finished.
+pub(super) async fn with_dying_core(
+    world: &World,
+    team: &Team,
+    death: Death,
+    ends: impl Future,
+) -> Arc<Requests> {
+    let requests = Arc::new(Requests::default());
+    let core = |death| {
+        let client = world.cluster.client(&User::core()).unwrap();
+        World::core_with(mortal(client, team, death, &requests), team)
+    };
+    let first = core(Some(death));
+    let goes_on = async {
+        requests.dead.cancelled().await;
+        drop(first);
+        let _second = core(None);
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        () = goes_on => {}
+        _ = ends => {}
+    }
+    requests
+}
+
+/// Runs `case` with a death before and with one after each call, until it returns that the core made no such call.
+/// Each case gets a namespace's name that begins with `prefix`. Returns how many rounds either kind of death took.
+pub(super) async fn die_at_every_call(
+    prefix: &str,
+    case: impl AsyncFn(String, Death) -> bool,
+) -> [usize; 2] {
+    let mut rounds = [0, 0];
+    for (is_done, round) in [false, true].into_iter().zip(&mut rounds) {
+        loop {
+            let one = |call| {
+                case(
+                    format!("{prefix}-{is_done}-{call}"),
+                    Death { call, is_done },
+                )
+            };
+            let calls = *round * AT_ONCE + 1..=(*round + 1) * AT_ONCE;
+            *round += 1;
+            if join_all(calls.map(one)).await.contains(&false) {
+                break;
+            }
+        }
+    }
+    rounds
 }
 
 /// Creates a Deployment without Pods. No Deployment controller runs in this test, so the status says in advance
@@ -94,13 +145,8 @@ async fn deployment(team: &Team) {
     });
     team.create(&object).await.unwrap();
     let status = json!({ "status": { "observedGeneration": 1_000 } });
-    let uri = format!(
-        "/apis/apps/v1/namespaces/{}/deployments/colors/status",
-        team.name
-    );
-    call(&team.client, Method::PATCH, &uri, &status)
-        .await
-        .unwrap();
+    let path = "apps/v1/deployments/colors/status";
+    team.patch(path, &status).await.unwrap();
 }
 
 /// Kills a core while it executes a remediation, and starts another one. Returns whether the first core reached the
@@ -116,30 +162,15 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
         team.create(&config_map()).await.unwrap();
     }
     team.create(&object).await.unwrap();
-    let seen = Arc::new(Seen::default());
-    let core = |death| {
-        let client = world.cluster.client(&User::core()).unwrap();
-        World::core_with(mortal(client, &team, death, &seen), &team)
-    };
-    let first = core(Some(death));
-    let goes_on = async {
-        seen.dead.cancelled().await;
-        drop(first);
-        let _second = core(None);
-        std::future::pending::<()>().await;
-    };
     let ends = async {
         let shown = team.until("one", "Proposed").await;
         team.approve("one", &shown, "admin").await.unwrap();
         team.until("one", "Succeeded").await;
     };
-    tokio::select! {
-        () = goes_on => {}
-        () = ends => {}
-    }
-    let changes = seen.changes.load(Ordering::SeqCst);
+    let requests = with_dying_core(world, &team, death, ends).await;
+    let changes = requests.changes.load(Ordering::SeqCst);
     assert_eq!(changes, 1, "{action} with {death:?}");
-    seen.dead.is_cancelled()
+    requests.dead.is_cancelled()
 }
 
 #[tokio::test]
@@ -152,21 +183,8 @@ async fn a_core_that_dies_at_any_call_leaves_each_change_made_once() {
         ("delete", json!({ "delete": {} })),
     ];
     for (word, action) in &actions {
-        for is_done in [false, true] {
-            let mut call = 1;
-            loop {
-                let deaths = (call..call + AT_ONCE).map(|call| Death { call, is_done });
-                let names = deaths.map(|death| (format!("{word}-{is_done}-{}", death.call), death));
-                let names: Vec<_> = names.collect();
-                let cases = names.iter();
-                let cases = cases.map(|(name, death)| survives(&world, name, action, *death));
-                let died = join_all(cases).await;
-                call += AT_ONCE;
-                if died.contains(&false) {
-                    assert!(call > AT_ONCE + 1, "{word}: it has made too few calls");
-                    break;
-                }
-            }
-        }
+        let case = async |name: String, death| survives(&world, &name, action, death).await;
+        let rounds = die_at_every_call(word, case).await;
+        assert!(rounds.iter().all(|n| *n > 1), "{word}: too few calls");
     }
 }

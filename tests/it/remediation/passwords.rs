@@ -1,12 +1,18 @@
 //! Tests that no value of a target that may be a password reaches a remediation's status or an Observation, which
 //! Destinations send to chats.
 
-use http::Method;
 use serde_json::{Value, json};
 
-use super::world::{World, call};
+use super::world::{World, remediation};
 
 const PASSWORD: &str = "hunter2";
+
+/// Returns the remediation `a`, which patches the object `db` of this kind.
+fn patching(version: &str, kind: &str, patch: &str) -> Value {
+    let mut object = remediation("a", &json!({ "patch": patch }));
+    object["spec"]["target"] = json!({ "apiVersion": version, "kind": kind, "name": "db" });
+    object
+}
 
 /// Returns an object with a Pod template whose container has a password in its `env`.
 fn with_password(version: &str, kind: &str) -> Value {
@@ -52,15 +58,13 @@ async fn a_refused_patch_shows_its_reason_and_no_password() {
         let team = world.namespace(&format!("refused-{number}")).await;
         let _engine = world.core(&team);
         team.create(&with_password(version, kind)).await.unwrap();
-        let target = json!({ "apiVersion": version, "kind": kind, "name": "db" });
-        let one = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "ZenAgentRemediation", "metadata": { "name": "a" },
-            "spec": { "target": target, "action": { "patch": patch } },
-        });
-        team.create(&one).await.unwrap();
+        team.create(&patching(version, kind, patch)).await.unwrap();
         let status = team.until_reason("a", "Refused").await.to_string();
-        let told = team.told("remediation_failed").await.to_string();
-        for text in [status, told] {
+        let observation = team
+            .until_observation("remediation_failed")
+            .await
+            .to_string();
+        for text in [status, observation] {
             assert!(text.contains(reason) && !text.contains(PASSWORD), "{text}");
         }
     }
@@ -78,27 +82,16 @@ async fn a_plan_shows_no_password_and_an_undo_puts_it_back() {
     team.create(&deployment).await.unwrap();
     let patch =
         "spec: { template: { spec: { containers: [{ name: db, image: 'postgres:18' }] } } }";
-    let one = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "ZenAgentRemediation", "metadata": { "name": "a" },
-        "spec": {
-            "target": { "apiVersion": "apps/v1", "kind": "Deployment", "name": "db" },
-            "action": { "patch": patch },
-        },
-    });
+    let one = patching("apps/v1", "Deployment", patch);
     team.create(&one).await.unwrap();
     let status = team.until("a", "Proposed").await;
-    let told = team.told("remediation_proposed").await;
+    let observation = team.until_observation("remediation_proposed").await;
     assert!(status.to_string().contains("postgres:18"), "{status}");
-    for text in [status.to_string(), told.to_string()] {
+    for text in [status.to_string(), observation.to_string()] {
         assert!(!text.contains(PASSWORD), "{text}");
     }
     let env = "/spec/template/spec/containers/0/env/0/value";
-    let deployed = async || {
-        let uri = "/apis/apps/v1/namespaces/planned/deployments/db";
-        call(&team.client, Method::GET, uri, &Value::Null)
-            .await
-            .unwrap()
-    };
+    let deployed = async || team.get("apps/v1/deployments/db").await;
     team.approve("a", &status, "admin").await.unwrap();
     let changed = team.until("a", "Succeeded").await;
     assert_eq!(deployed().await.pointer(env), None);

@@ -6,13 +6,10 @@ use std::time::Instant;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{RemediationRule, ZenAgentRemediation, remediation::Phase},
-    testing::cluster::User,
-};
+use zen_fabric::api::{RemediationRule, ZenAgentRemediation, remediation::Phase};
 
 use super::world::{Team, World};
-use crate::common::found;
+use crate::common::{assert_contains, eventually, found};
 
 /// Number of Observations that the test creates at once, each about another object.
 const AT_ONCE: i64 = 30;
@@ -99,10 +96,7 @@ async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
 
     let begun = Instant::now();
     observe(&team, &source, "door-0").await;
-    found("the first door is green", async || {
-        (green(&team).await == 1).then_some(())
-    })
-    .await;
+    eventually("a door is green", async || green(&team).await == 1).await;
     println!("from the Observation to the change: {:?}", begun.elapsed());
 
     let doors: Vec<String> = (1..AT_ONCE)
@@ -111,12 +105,12 @@ async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
     futures::future::join_all(doors.iter().map(|door| observe(&team, &source, door))).await;
     drop(core);
     let _next = world.core(&team);
-    let told = found("the rule has looked at all", async || {
+    let status = found("the rule has looked at all", async || {
         let status = status().await;
         (status.made + status.passed_over == AT_ONCE).then_some(status)
     })
     .await;
-    assert_eq!(told.failed, 0, "{told:?}");
+    assert_eq!(status.failed, 0, "{status:?}");
 
     let remediations: Api<ZenAgentRemediation> = Api::namespaced(team.client.clone(), &team.name);
     let all = found("each remediation waits or has ended", async || {
@@ -131,7 +125,7 @@ async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
         all.iter().all(settled).then_some(all)
     })
     .await;
-    assert_eq!(i64::try_from(all.len()).unwrap(), told.made);
+    assert_eq!(i64::try_from(all.len()).unwrap(), status.made);
     let phase = |wanted| {
         let phases = all.iter().filter_map(|one| one.status.as_ref()?.phase);
         phases.filter(|phase| *phase == wanted).count()
@@ -146,11 +140,8 @@ async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
 async fn who_writes_an_automatic_rule_must_be_able_to_approve() {
     let world = World::new().await;
     let team = world.namespace("written").await;
-    let writer = team.by(&User::new("writer", []));
+    let writer = world.as_user(&team, "writer");
     let refused = writer.create(&rule("Automatic")).await.unwrap_err();
-    assert!(
-        refused.contains("writer lacks the verb approve"),
-        "{refused}"
-    );
+    assert_contains(&refused, "writer lacks the verb approve");
     writer.create(&rule("Required")).await.unwrap();
 }

@@ -22,7 +22,7 @@ use zen_fabric::{
     testing::cluster::{self, RealCluster, User},
 };
 
-use crate::common::PATIENCE;
+use crate::common::{PATIENCE, found};
 
 /// Manifests of this project's roles and policies for remediations, as an installation without Helm applies them.
 const FILES: [&str; 3] = [
@@ -30,6 +30,9 @@ const FILES: [&str; 3] = [
     include_str!("../../../deploy/rbac/remediation.yaml"),
     include_str!("../../../deploy/admission/approval.yaml"),
 ];
+
+const REMEDIATIONS: &str = "zen.watcher.io/v1/zenagentremediations";
+pub(super) const COLORS: &str = "v1/configmaps/colors";
 
 pub(super) struct World {
     pub(super) cluster: RealCluster,
@@ -43,7 +46,6 @@ pub(super) struct Team {
     pub(super) name: String,
     pub(super) uid: IngestorUid,
     pub(super) client: Client,
-    world: Arc<dyn Fn(&User) -> Client + Send + Sync>,
 }
 
 /// A core that executes the remediations of one namespace until it is dropped.
@@ -74,12 +76,7 @@ pub(super) fn remediation(name: &str, action: &Value) -> Value {
 }
 
 /// Sends a request to the API server, and returns the body of the answer. An error is the API server's message.
-pub(super) async fn call(
-    client: &Client,
-    method: Method,
-    uri: &str,
-    body: &Value,
-) -> Result<Value, String> {
+async fn call(client: &Client, method: Method, uri: &str, body: &Value) -> Result<Value, String> {
     let kind = if method == Method::PATCH {
         "application/merge-patch+json"
     } else {
@@ -202,21 +199,16 @@ impl World {
             }
             name.push_str("-again");
         };
-        let users = self.cluster.users().to_vec();
-        let configs = users
-            .into_iter()
-            .map(|user| (user.clone(), self.cluster.config(&user).unwrap()));
-        let configs: Vec<_> = configs.collect();
+        let client = self.admin.clone();
+        Team { name, uid, client }
+    }
+
+    /// Returns a test namespace, accessed with the rights of another user.
+    pub(super) fn as_user(&self, team: &Team, user: &str) -> Team {
         Team {
-            name,
-            uid,
-            client: self.admin.clone(),
-            world: Arc::new(move |wanted| {
-                let found = configs
-                    .iter()
-                    .find(|(user, _)| user.name() == wanted.name());
-                Client::try_from(found.unwrap().1.clone()).unwrap()
-            }),
+            name: team.name.clone(),
+            uid: team.uid.clone(),
+            client: self.cluster.client(&User::new(user, [])).unwrap(),
         }
     }
 
@@ -249,27 +241,42 @@ impl World {
 }
 
 impl Team {
-    /// Returns the same test namespace, accessed with the rights of another user.
-    pub(super) fn by(&self, user: &User) -> Self {
-        Self {
-            name: self.name.clone(),
-            uid: self.uid.clone(),
-            client: (self.world)(user),
-            world: Arc::clone(&self.world),
-        }
-    }
-
     pub(super) async fn create(&self, object: &Value) -> Result<Value, String> {
         create(&self.client, &self.name, object).await
     }
 
-    fn uri(&self, name: &str) -> String {
-        let zen = format!("/apis/zen.watcher.io/v1/namespaces/{}", self.name);
-        format!("{zen}/zenagentremediations/{name}")
+    /// Returns the API path of objects in this namespace. `path` is like `batch/v1/jobs/NAME`.
+    fn uri(&self, path: &str) -> String {
+        let (group, rest) = path.split_once("v1/").unwrap();
+        let root = if group.is_empty() { "api" } else { "apis" };
+        format!("/{root}/{group}v1/namespaces/{}/{rest}", self.name)
     }
 
+    pub(super) async fn get(&self, path: &str) -> Value {
+        let answer = call(&self.client, Method::GET, &self.uri(path), &Value::Null).await;
+        answer.unwrap()
+    }
+
+    pub(super) async fn patch(&self, path: &str, patch: &Value) -> Result<Value, String> {
+        call(&self.client, Method::PATCH, &self.uri(path), patch).await
+    }
+
+    /// Changes a remediation.
     pub(super) async fn merge(&self, name: &str, patch: &Value) -> Result<Value, String> {
-        call(&self.client, Method::PATCH, &self.uri(name), patch).await
+        self.patch(&format!("{REMEDIATIONS}/{name}"), patch).await
+    }
+
+    /// Returns the data of the `ConfigMap` that the remediations change.
+    pub(super) async fn colors(&self) -> Value {
+        self.get(COLORS).await["data"].take()
+    }
+
+    /// Waits until an Observation of this event type exists, and returns it.
+    pub(super) async fn until_observation(&self, event_type: &str) -> Value {
+        let path =
+            format!("zen.watcher.io/v1/observations?fieldSelector=spec.eventType%3D{event_type}");
+        let first = async || self.get(&path).await["items"].get(0).cloned();
+        found(event_type, first).await
     }
 
     pub(super) async fn approve(
@@ -293,37 +300,6 @@ impl Team {
         self.merge(name, &patch).await
     }
 
-    pub(super) async fn map(&self) -> Value {
-        let uri = format!("/api/v1/namespaces/{}/configmaps/colors", self.name);
-        call(&self.client, Method::GET, &uri, &Value::Null)
-            .await
-            .unwrap()
-    }
-
-    /// Waits until an Observation of this event type exists, and returns it.
-    pub(super) async fn told(&self, event_type: &str) -> Value {
-        let zen = format!("/apis/zen.watcher.io/v1/namespaces/{}", self.name);
-        let uri = format!("{zen}/observations?fieldSelector=spec.eventType%3D{event_type}");
-        let waiting = async {
-            loop {
-                let all = call(&self.client, Method::GET, &uri, &Value::Null).await;
-                if let Some(one) = all.unwrap()["items"].get(0) {
-                    return one.clone();
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        let waited = tokio::time::timeout(PATIENCE, waiting).await;
-        waited.unwrap_or_else(|_| panic!("nobody is told of {event_type}"))
-    }
-
-    pub(super) async fn merge_map(&self, patch: &Value) {
-        let uri = format!("/api/v1/namespaces/{}/configmaps/colors", self.name);
-        call(&self.client, Method::PATCH, &uri, patch)
-            .await
-            .unwrap();
-    }
-
     /// Waits until the remediation `name` is in this phase, and returns its status.
     pub(super) async fn until(&self, name: &str, phase: &str) -> Value {
         self.until_is(name, phase, |status| status["phase"] == phase)
@@ -340,11 +316,7 @@ impl Team {
         let mut last = Value::Null;
         let waiting = async {
             loop {
-                let uri = self.uri(name);
-                let mut one = call(&self.client, Method::GET, &uri, &Value::Null)
-                    .await
-                    .unwrap();
-                last = one["status"].take();
+                last = self.get(&format!("{REMEDIATIONS}/{name}")).await["status"].take();
                 if is(&last) {
                     return;
                 }

@@ -14,26 +14,31 @@ use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
 use tokio::sync::oneshot;
 use tonic::{Code, Status, Streaming};
 use zen_fabric::journal::{
-    Bucket, Epoch, Fetched, Holder, Source as _,
+    Bucket, Epoch, FetchLimit, Fetched, Holder, Source as _,
     remote::{
         MESSAGE,
-        pb::{self, ask::What as Asked, tell::What as Told},
+        pb::{self, ask::What as Request, tell::What as Response},
     },
 };
 
-use super::world::{
-    Core, Fleet, Gateway, append, claim, journal, limit, local, observed, soon, uid, until,
+use super::world::{Core, Fleet, Gateway, append, claim, commit, holding, journal, local, uid};
+use crate::{
+    common::{
+        assert_matches,
+        journal::{fetch_all, fetch_limit},
+        soon, until,
+    },
+    interceptor::{Interceptor, intercept},
 };
-use crate::interceptor::{Way, behind};
 
-fn open(holder: &str) -> Asked {
-    Asked::Open(pb::Open {
+fn open(holder: &str) -> Request {
+    Request::Open(pb::Open {
         holder: holder.to_owned(),
     })
 }
 
-fn take(n: usize, epoch: u64) -> Asked {
-    Asked::Claim(pb::ClaimBuckets {
+fn take(n: usize, epoch: u64) -> Request {
+    Request::Claim(pb::ClaimBuckets {
         call: 0,
         claims: vec![pb::Claim {
             bucket: u32::from(Bucket::of(&uid(n)).0),
@@ -42,8 +47,8 @@ fn take(n: usize, epoch: u64) -> Asked {
     })
 }
 
-fn fetch(call: u64, n: usize) -> Asked {
-    Asked::Fetch(pb::Fetch {
+fn fetch(call: u64, n: usize) -> Request {
+    Request::Fetch(pb::Fetch {
         call,
         ingestor: uid(n).0.to_string(),
         after: None,
@@ -57,7 +62,7 @@ fn fetch(call: u64, n: usize) -> Asked {
 async fn ask(
     core: &Core,
     gateway: &Gateway,
-    asks: Vec<Option<Asked>>,
+    asks: Vec<Option<Request>>,
 ) -> Result<(oneshot::Sender<()>, Streaming<pb::Tell>), Status> {
     let asks = stream::iter(asks.into_iter().map(|what| pb::Ask { what }));
     let (open, ended) = oneshot::channel::<()>();
@@ -70,7 +75,7 @@ async fn ask(
 }
 
 /// Sends these messages to a gateway's journal and returns the gRPC status with which the gateway ends the stream.
-async fn end(core: &Core, gateway: &Gateway, asks: Vec<Option<Asked>>) -> Status {
+async fn end(core: &Core, gateway: &Gateway, asks: Vec<Option<Request>>) -> Status {
     let ending = async {
         let (_open, mut tells) = ask(core, gateway, asks).await?;
         while tells.message().await?.is_some() {}
@@ -88,13 +93,13 @@ async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
     let gateway = fleet.gateway(local(&journal)).await;
     let core = fleet.core(None).await;
     let good = core.connect(gateway.address()).await;
-    let standing = good.open(Holder("core-9#1".into())).await.unwrap();
-    assert_eq!(standing.claim(vec![claim(0, 5)]).await, Ok(Vec::new()));
-    let opened = |asks: Vec<Asked>| {
+    let good_core = good.open(Holder("core-9#1".into())).await.unwrap();
+    assert_eq!(good_core.claim(vec![claim(0, 5)]).await, Ok(Vec::new()));
+    let opened = |asks: Vec<Request>| {
         let all = [open("core-0#1")].into_iter().chain(asks);
         all.map(Some).collect::<Vec<_>>()
     };
-    let claims = |claims: Vec<pb::Claim>| Asked::Claim(pb::ClaimBuckets { call: 1, claims });
+    let claims = |claims: Vec<pb::Claim>| Request::Claim(pb::ClaimBuckets { call: 1, claims });
     let one = |bucket, epoch| claims(vec![pb::Claim { bucket, epoch }]);
     let mut strange_end = pb::Commit {
         call: 1,
@@ -102,7 +107,7 @@ async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
         ends: vec![pb::Ended::default()],
     };
     strange_end.ends[0].end = 77;
-    let malformed: Vec<Vec<Option<Asked>>> = vec![
+    let malformed: Vec<Vec<Option<Request>>> = vec![
         vec![None],
         vec![Some(take(0, 9))],
         vec![Some(open("core-0"))],
@@ -112,26 +117,23 @@ async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
         opened(vec![one(1024, Some(9))]),
         opened(vec![one(0, Some(1 << 52))]),
         opened(vec![claims(vec![pb::Claim::default(); 1025])]),
-        opened(vec![Asked::Release(pb::ReleaseBuckets {
+        opened(vec![Request::Release(pb::ReleaseBuckets {
             buckets: vec![u32::MAX],
         })]),
-        opened(vec![Asked::Fetch(pb::Fetch::default())]),
-        opened(vec![Asked::Commit(strange_end)]),
-        opened(vec![Asked::GetSpec(pb::GetSpec {
+        opened(vec![Request::Fetch(pb::Fetch::default())]),
+        opened(vec![Request::Commit(strange_end)]),
+        opened(vec![Request::GetSpec(pb::GetSpec {
             call: 1,
             digest: b"short".as_slice().into(),
         })]),
-        opened(vec![Asked::GetOldest(pb::GetOldest::default())]),
+        opened(vec![Request::GetOldest(pb::GetOldest::default())]),
     ];
     let count = u64::try_from(malformed.len()).unwrap();
     for asks in malformed {
         let shown = format!("{asks:?}");
         let status = end(&core, &gateway, asks).await;
-        assert_eq!(
-            status.code(),
-            Code::InvalidArgument,
-            "{shown:.200}: {status}"
-        );
+        let code = status.code();
+        assert_eq!(code, Code::InvalidArgument, "{shown:.200}: {status}");
     }
     assert_eq!(gateway.refused("malformed"), count);
     let mut bare = core.bare(gateway.address());
@@ -143,7 +145,7 @@ async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
         message: "x".repeat(MESSAGE),
         ..Default::default()
     };
-    let large = Asked::Commit(pb::Commit {
+    let large = Request::Commit(pb::Commit {
         call: 1,
         ingestor: uid(0).0.to_string(),
         ends: vec![pb::Ended {
@@ -155,16 +157,9 @@ async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
     assert_eq!(status.code(), Code::OutOfRange, "{status}");
     // None of this had an effect, and a core that follows the rules can go on.
     assert_eq!(journal.highest_epoch(), Epoch(5));
-    assert_eq!(soon("ready", standing.ready()).await, Ok(vec![uid(0)]));
-    let records = standing
-        .fetch(&uid(0), None, limit(5))
-        .await
-        .unwrap()
-        .records;
-    standing
-        .commit(&uid(0), vec![observed(records[0].id)])
-        .await
-        .unwrap();
+    assert_eq!(soon("ready", good_core.ready()).await, Ok(vec![uid(0)]));
+    let records = fetch_all(&good_core, &uid(0)).await;
+    commit(&good_core, 0, records[0].id).await.unwrap();
     assert_eq!(journal.tally(&uid(0)).observed, 1);
     until("only one subscription is left", || {
         gateway.subscriptions() == 1
@@ -183,25 +178,24 @@ async fn the_largest_record_passes_in_pieces() {
     append(&journal, 0, b"after it".to_vec()).await;
     let gateway = fleet.gateway(local(&journal)).await;
     let source = fleet.core(None).await.connect(gateway.address()).await;
-    let core = source.open(Holder("core-0#1".into())).await.unwrap();
-    assert_eq!(core.claim(vec![claim(0, 1)]).await, Ok(Vec::new()));
-    let records = core.fetch(&uid(0), None, limit(10)).await.unwrap().records;
+    let limit = FetchLimit {
+        bytes: 1 << 20,
+        ..fetch_limit(10)
+    };
+    let core = holding(&source, &[(0, 1)]).await;
+    let records = core.fetch(&uid(0), None, limit).await.unwrap().records;
     assert_eq!(records.len(), 1, "it passes the bytes that were asked for");
     assert!(records[0].event.body == body);
-    let rest = core
-        .fetch(&uid(0), Some(records[0].id.position), limit(10))
-        .await
-        .unwrap()
-        .records;
-    assert_eq!(rest[0].event.body, "after it");
+    let rest = core.fetch(&uid(0), Some(records[0].id.position), limit);
+    assert_eq!(rest.await.unwrap().records[0].event.body, "after it");
 }
 
 /// Wraps a journal, and counts the bytes of the events that the gateway reads from it for cores that never read the
 /// gateway's answers.
 #[derive(Debug)]
-struct Counted(Arc<AtomicUsize>);
+struct ByteCounter(Arc<AtomicUsize>);
 
-impl Way for Counted {
+impl Interceptor for ByteCounter {
     fn fetched(&self, holder: &Holder, fetched: &Fetched) -> BoxFuture<'_, ()> {
         if holder.0.starts_with("deaf") {
             let sizes = fetched.records.iter().map(|record| record.event.body.len());
@@ -220,7 +214,7 @@ async fn who_asks_and_never_reads_gets_no_more_than_its_bound() {
         append(&journal, n % 3, vec![7; 512 << 10]).await;
     }
     let bytes = Arc::new(AtomicUsize::new(0));
-    let source = behind(local(&journal), Counted(Arc::clone(&bytes)));
+    let source = intercept(local(&journal), ByteCounter(Arc::clone(&bytes)));
     let gateway = fleet.gateway(source).await;
     let core = fleet.core(None).await;
     let mut deaf = Vec::new();
@@ -230,8 +224,8 @@ async fn who_asks_and_never_reads_gets_no_more_than_its_bound() {
         let (open, mut tells) = ask(&core, &gateway, asks).await.unwrap();
         // The peer reads until it has the bucket, and then never again.
         loop {
-            let told = soon("an answer", tells.message()).await.unwrap().unwrap();
-            if matches!(told.what, Some(Told::Claimed(_))) {
+            let message = soon("an answer", tells.message()).await.unwrap().unwrap();
+            if matches!(message.what, Some(Response::Claimed(_))) {
                 break;
             }
         }
@@ -239,21 +233,13 @@ async fn who_asks_and_never_reads_gets_no_more_than_its_bound() {
     }
     // Cores that follow the rules aren't hindered.
     let good = core.connect(gateway.address()).await;
-    let subscription = good.open(Holder("core-0#1".into())).await.unwrap();
-    assert_eq!(subscription.claim(vec![claim(3, 1)]).await, Ok(Vec::new()));
+    let subscription = holding(&good, &[(3, 1)]).await;
     for n in 0..100 {
         let id = append(&journal, 3, format!("{n}").into_bytes()).await;
         let working = async {
-            let records = subscription
-                .fetch(&uid(3), None, limit(5))
-                .await
-                .unwrap()
-                .records;
+            let records = fetch_all(&subscription, &uid(3)).await;
             assert_eq!(records[0].id, id);
-            subscription
-                .commit(&uid(3), vec![observed(id)])
-                .await
-                .unwrap();
+            commit(&subscription, 3, id).await.unwrap();
         };
         soon("a record passes", working).await;
     }
@@ -288,7 +274,7 @@ async fn a_pod_has_a_few_subscriptions_and_the_newest_ones() {
             .await
             .unwrap()
             .unwrap();
-        assert!(matches!(first.what, Some(Told::Opened(_))), "{first:?}");
+        assert_matches!(first.what, Some(Response::Opened(_)));
         streams.push((open, tells));
     }
     until("the oldest have left", || gateway.subscriptions() == 4).await;

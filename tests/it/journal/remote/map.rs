@@ -12,19 +12,18 @@ use zen_fabric::journal::{
     remote::view::{MapView, Named},
 };
 
-use super::world::{
-    Fleet, append, claim, is_unreachable, journal, limit, local, observed, soon, uid,
-};
+use super::world::{Fleet, Setup, append, claim, commit, is_unreachable, journal, local, uid};
+use crate::common::{assert_matches, journal::fetch_limit, soon};
 
 /// A simulated ShardMap, which names the owner of each bucket. The test sets it, as if the gateway had received it
 /// from the API server.
 #[derive(Debug, Default)]
-struct Written {
+struct FakeMap {
     named: Mutex<BTreeMap<Bucket, Named>>,
     changes: watch::Sender<u64>,
 }
 
-impl Written {
+impl FakeMap {
     fn write(&self, n: usize, version: u64, holder: &str, epoch: u64) {
         let named = Named {
             version,
@@ -39,7 +38,7 @@ impl Written {
     }
 }
 
-impl MapView for Written {
+impl MapView for FakeMap {
     fn bucket(&self, bucket: Bucket) -> Option<Named> {
         self.named.lock().unwrap().get(&bucket).cloned()
     }
@@ -61,9 +60,12 @@ fn held(n: usize, epoch: u64, holder: &str) -> Fenced {
 async fn a_map_that_names_another_refuses_and_ends_a_claim() {
     let fleet = Fleet::new();
     let journal = journal(11);
-    let map = Arc::new(Written::default());
-    let view = Arc::clone(&map) as Arc<dyn MapView>;
-    let gateway = fleet.gateway_at("127.0.0.1:0", local(&journal), view).await;
+    let map = Arc::new(FakeMap::default());
+    let setup = Setup {
+        map: map.clone(),
+        ..Setup::default()
+    };
+    let gateway = fleet.gateway_with(local(&journal), setup).await;
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(gateway.address()).await;
     let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
@@ -84,27 +86,21 @@ async fn a_map_that_names_another_refuses_and_ends_a_claim() {
     // A newer map names another holder for a bucket that is held under a lower epoch. The claim
     // ends, even before the other holder has claimed anything.
     map.write(1, 8, "core-2#1", 8);
-    let told = soon("the claim ends", subscription.ready()).await;
-    assert_eq!(told, Err(held(1, 8, "core-2#1").into()));
-    let late = subscription.commit(&uid(1), vec![observed(record)]).await;
-    assert!(
-        matches!(late, Err(SubscriptionError::Fenced(_))),
-        "{late:?}"
-    );
+    let notice = soon("the claim ends", subscription.ready()).await;
+    assert_eq!(notice, Err(held(1, 8, "core-2#1").into()));
+    let late = commit(&subscription, 1, record).await;
+    assert_matches!(late, Err(SubscriptionError::Fenced(_)));
     assert_eq!(
         subscription.epoch(Bucket::of(&uid(2))),
         Some(Epoch(7)),
         "the rest stays"
     );
-    let kept = subscription.fetch(&uid(2), None, limit(1)).await;
+    let kept = subscription.fetch(&uid(2), None, fetch_limit(1)).await;
     assert_eq!(kept.unwrap().records, []);
     // Now a map names this holder for the bucket, so it may claim again.
     map.write(1, 12, "core-0#1", 12);
     assert_eq!(subscription.claim(vec![claim(1, 12)]).await, Ok(Vec::new()));
-    assert_eq!(
-        subscription.commit(&uid(1), vec![observed(record)]).await,
-        Ok(())
-    );
+    assert_eq!(commit(&subscription, 1, record).await, Ok(()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,15 +1,10 @@
 //! Tests a core with a gateway of an earlier release, which lacks the newest method of the journal's gRPC service.
 
-use std::sync::Arc;
-
 use tonic::service::Routes;
-use zen_fabric::journal::{
-    Epoch, Holder, Millis, Source as _,
-    batch::{Batch, NotTaken},
-    remote::{server::Service, view::NoMap},
-};
+use zen_fabric::journal::{Holder, Source as _, batch::NotTaken, remote::server::Service};
 
-use super::world::{Fleet, journal, local, uid};
+use super::world::{Fleet, Setup, journal, local, uid};
+use crate::common::journal::batch;
 
 /// Methods of the journal's gRPC service that a gateway of an earlier release has. The newest one, `Append`, is
 /// missing.
@@ -28,18 +23,14 @@ fn without_append(service: Service) -> Routes {
 #[tokio::test]
 async fn a_gateway_that_knows_no_batches_says_so_and_goes_on() {
     let fleet = Fleet::new();
-    let (source, map) = (local(&journal(1)), Arc::new(NoMap::default()));
-    let gateway = fleet.gateway_with("127.0.0.1:0", source, map, without_append);
-    let gateway = gateway.await;
+    let setup = Setup {
+        routes: without_append,
+        ..Setup::default()
+    };
+    let gateway = fleet.gateway_with(local(&journal(1)), setup).await;
     let core = fleet.core(None).await;
     let remote = core.connect(gateway.address()).await;
-    let batch = Batch {
-        ingestor: uid(0),
-        holder: Holder("core-0#1".into()),
-        epoch: Epoch(1),
-        accepted_at: Millis(0),
-        events: Vec::new(),
-    };
+    let batch = batch(&uid(0), 0);
     assert_eq!(remote.append(batch).await, Err(NotTaken::Unsupported));
     let subscription = remote.open(Holder("core-0#1".into())).await;
     assert!(subscription.is_ok(), "{subscription:?}");

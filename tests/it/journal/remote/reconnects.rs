@@ -5,8 +5,11 @@ use std::{sync::Arc, time::Duration};
 
 use zen_fabric::journal::{Bucket, Epoch, Fenced, Holder, Source as _, SubscriptionError};
 
-use super::world::{
-    Fleet, append, claim, is_unreachable, journal, limit, local, observed, soon, uid, until,
+use super::world::{Fleet, append, claim, commit, holding, is_unreachable, journal, local, uid};
+use crate::common::{
+    assert_matches,
+    journal::{fetch_all, fetch_limit, observed},
+    soon, until,
 };
 
 fn holder(name: &str) -> Holder {
@@ -21,14 +24,12 @@ async fn a_gateway_that_restarts_is_gone_for_a_moment_only() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = source.open(holder("core-0#1")).await.unwrap();
-    let both = vec![claim(0, 5), claim(1, 6)];
-    assert_eq!(subscription.claim(both).await, Ok(Vec::new()));
+    let subscription = holding(&source, &[(0, 5), (1, 6)]).await;
     let first = append(&journal, 0, b"first".to_vec()).await;
     assert_eq!(soon("ready", subscription.ready()).await, Ok(vec![uid(0)]));
 
     gateway.stop().await;
-    let failed = subscription.commit(&uid(0), vec![observed(first)]).await;
+    let failed = commit(&subscription, 0, first).await;
     assert!(is_unreachable(&failed), "{failed:?}");
     assert!(is_unreachable(&subscription.claim(vec![claim(2, 7)]).await));
     let unreached = source.highest_epoch().await;
@@ -49,21 +50,14 @@ async fn a_gateway_that_restarts_is_gone_for_a_moment_only() {
         Ok(vec![uid(0)]),
         "every queue with records is named"
     );
-    let records = subscription
-        .fetch(&uid(0), None, limit(10))
-        .await
-        .unwrap()
-        .records;
+    let records = fetch_all(&subscription, &uid(0)).await;
     assert_eq!(records.len(), 2);
     let ends = records.iter().map(|record| observed(record.id)).collect();
     assert_eq!(subscription.commit(&uid(0), ends).await, Ok(()));
     let tally = journal.tally(&uid(0));
     assert_eq!((tally.observed, tally.backlog), (2, 0));
-    let released = subscription.fetch(&uid(1), None, limit(1)).await;
-    assert!(
-        matches!(released, Err(SubscriptionError::Fenced(_))),
-        "{released:?}"
-    );
+    let released = subscription.fetch(&uid(1), None, fetch_limit(1)).await;
+    assert_matches!(released, Err(SubscriptionError::Fenced(_)));
     assert_eq!(gateway.subscriptions(), 1);
     drop(subscription);
     until("nothing is held for it", || gateway.subscriptions() == 0).await;
@@ -77,9 +71,7 @@ async fn who_was_replaced_meanwhile_hears_of_it_bucket_by_bucket() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let stale = source.open(holder("core-0#1")).await.unwrap();
-    let both = vec![claim(0, 5), claim(1, 5)];
-    assert_eq!(stale.claim(both).await, Ok(Vec::new()));
+    let stale = holding(&source, &[(0, 5), (1, 5)]).await;
     gateway.stop().await;
     // Another core takes one of the two buckets while this one can't reach the log.
     let other = journal.subscribe(holder("core-1#1")).unwrap();
@@ -92,25 +84,22 @@ async fn who_was_replaced_meanwhile_hears_of_it_bucket_by_bucket() {
         epoch: Epoch(8),
         holder: holder("core-1#1"),
     };
-    let told = soon("the loss is told", stale.ready()).await;
-    assert_eq!(told, Err(fenced.clone().into()));
+    let notice = soon("the loss is told", stale.ready()).await;
+    assert_eq!(notice, Err(fenced.clone().into()));
     assert_eq!(stale.epoch(fenced.bucket), None);
     assert_eq!(
         soon("the other flows", stale.ready()).await,
         Ok(vec![uid(1)])
     );
-    assert_eq!(stale.commit(&uid(1), vec![observed(own)]).await, Ok(()));
-    let late = stale.commit(&uid(0), vec![observed(record)]).await;
+    assert_eq!(commit(&stale, 1, own).await, Ok(()));
+    let late = commit(&stale, 0, record).await;
     assert_eq!(late, Err(fenced.clone().into()));
     let again = stale.claim(vec![claim(0, 5), claim(0, 8)]).await;
     assert_eq!(again, Ok(vec![fenced]), "an equal epoch is another's");
     assert_eq!(journal.tally(&uid(0)).backlog, 1);
     assert_eq!(stale.claim(vec![claim(0, 9)]).await, Ok(Vec::new()));
-    let told = soon("the other hears", other.ready()).await;
-    assert!(
-        matches!(told, Err(SubscriptionError::Fenced(_))),
-        "{told:?}"
-    );
+    let notice = soon("the other hears", other.ready()).await;
+    assert_matches!(notice, Err(SubscriptionError::Fenced(_)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,12 +110,11 @@ async fn another_log_is_another_source() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = source.open(holder("core-0#1")).await.unwrap();
-    assert_eq!(subscription.claim(vec![claim(0, 5)]).await, Ok(Vec::new()));
+    let subscription = holding(&source, &[(0, 5)]).await;
     gateway.stop().await;
     let _gateway = fleet.again(address, &new).await;
     assert_eq!(soon("the successor", source.succeeded()).await, new.log());
-    let failed = subscription.fetch(&uid(0), None, limit(1)).await;
+    let failed = subscription.fetch(&uid(0), None, fetch_limit(1)).await;
     assert!(is_unreachable(&failed), "{failed:?}");
     assert!(is_unreachable(&source.open(holder("core-0#1")).await));
     assert_eq!(new.highest_epoch(), Epoch(0), "nothing was claimed there");
@@ -145,8 +133,7 @@ async fn breaks_lose_nothing_and_double_nothing() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = source.open(holder("core-0#1")).await.unwrap();
-    assert_eq!(subscription.claim(vec![claim(0, 1)]).await, Ok(Vec::new()));
+    let subscription = holding(&source, &[(0, 1)]).await;
     for n in 0..RECORDS {
         append(&journal, 0, format!("{n}").into_bytes()).await;
     }
@@ -155,7 +142,7 @@ async fn breaks_lose_nothing_and_double_nothing() {
         tokio::spawn(async move {
             let mut epoch = 1;
             loop {
-                let records = match subscription.fetch(&uid(0), None, limit(7)).await {
+                let records = match subscription.fetch(&uid(0), None, fetch_limit(7)).await {
                     Ok(fetched) if fetched.records.is_empty() => return,
                     Ok(fetched) => fetched.records,
                     Err(SubscriptionError::Unreachable(_)) => {

@@ -17,21 +17,17 @@ use zen_fabric::{
     ops::tasks::Tasks,
 };
 
-use super::world::{Core, Fleet, PATIENCE, journal, local, soon};
+use super::world::{Core, Fleet, journal, local};
+use crate::common::{PATIENCE, soon};
 
 /// A simulated DNS server whose answers the test sets.
-struct Names {
+#[derive(Debug)]
+struct FakeDns {
     core: Core,
     answer: Mutex<io::Result<Vec<SocketAddr>>>,
 }
 
-impl std::fmt::Debug for Names {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Names").finish_non_exhaustive()
-    }
-}
-
-impl Names {
+impl FakeDns {
     fn answer(&self, addresses: &[SocketAddr]) {
         *self.answer.lock().unwrap() = Ok(addresses.to_vec());
     }
@@ -41,7 +37,7 @@ impl Names {
     }
 }
 
-impl Network for Names {
+impl Network for FakeDns {
     fn look_up<'a>(&'a self, entry: &'a str) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         assert_eq!(entry, "gateways:7443");
         let answer = match &*self.answer.lock().unwrap() {
@@ -77,7 +73,7 @@ async fn gateways_appear_and_leave_with_their_logs() {
     let one = fleet.gateway(local(&a)).await;
     let two = fleet.gateway(local(&b)).await;
     let (at_one, at_two) = (one.address(), two.address());
-    let names = Arc::new(Names {
+    let names = Arc::new(FakeDns {
         core: fleet.core(Some("core-0")).await,
         answer: Mutex::new(Ok(vec![at_one])),
     });

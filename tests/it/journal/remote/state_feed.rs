@@ -5,22 +5,16 @@ use std::{sync::Arc, time::Duration};
 
 use zen_fabric::{
     api::SpecDigest,
-    journal::{
-        Holder, Local, Source as _,
-        facts::{FactSource, Facts},
-        remote::pb,
-    },
+    journal::{Local, Source as _, facts::Facts, remote::pb},
 };
 
-use super::world::{Fleet, append, claim, journal, observed, soon, uid, until};
-use crate::common::Known;
+use super::world::{Fleet, append, commit, holding, journal, uid};
+use crate::common::{self, journal::FakeFacts, soon, until};
 
 fn serving(generation: i64) -> Facts {
     Facts {
-        generation: Some(generation),
-        serving: true,
         endpoint: Some("https://in.example/hooks/a".to_owned()),
-        ..Facts::default()
+        ..common::journal::serving(generation)
     }
 }
 
@@ -28,11 +22,11 @@ fn serving(generation: i64) -> Facts {
 async fn a_snapshot_comes_first_and_then_what_changes() {
     let fleet = Fleet::new();
     let journal = journal(21);
-    let known = Arc::new(Known::default());
+    let facts = Arc::new(FakeFacts::default());
     let record = append(&journal, 0, b"one".to_vec()).await;
-    known.set(&uid(0), Some(serving(1)));
-    let facts = Arc::clone(&known) as Arc<dyn FactSource>;
-    let local = Arc::new(Local::new(Arc::clone(&journal), facts));
+    facts.set(&uid(0), Some(serving(1)));
+
+    let local = Arc::new(Local::new(Arc::clone(&journal), facts.clone()));
     let gateway = fleet.gateway(local).await;
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(gateway.address()).await;
@@ -44,23 +38,19 @@ async fn a_snapshot_comes_first_and_then_what_changes() {
     assert_eq!(source.spec_in_force(&uid(1)).await, None);
 
     let mut changes = source.changes();
-    known.set(&uid(0), Some(serving(2)));
-    known.set(&uid(1), Some(serving(7)));
+    facts.set(&uid(0), Some(serving(2)));
+    facts.set(&uid(1), Some(serving(7)));
     soon("facts change", changes.changed()).await.unwrap();
     until("both are known", || {
         source.facts(&uid(0)) == Some(serving(2)) && source.facts(&uid(1)) == Some(serving(7))
     })
     .await;
-    known.set(&uid(0), None);
+    facts.set(&uid(0), None);
     until("it is forgotten", || source.facts(&uid(0)).is_none()).await;
 
-    let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
-    assert_eq!(subscription.claim(vec![claim(0, 3)]).await, Ok(Vec::new()));
+    let subscription = holding(&source, &[(0, 3)]).await;
     assert_eq!(source.highest_epoch().await.unwrap().0, 3);
-    subscription
-        .commit(&uid(0), vec![observed(record)])
-        .await
-        .unwrap();
+    commit(&subscription, 0, record).await.unwrap();
     until("the tally follows", || {
         source.tallies() == [(uid(0), journal.tally(&uid(0)))]
     })
@@ -73,9 +63,9 @@ async fn a_snapshot_comes_first_and_then_what_changes() {
 async fn where_nothing_changes_nothing_is_sent_and_much_is_told_at_once() {
     let fleet = Fleet::new();
     let journal = journal(22);
-    let known = Arc::new(Known::default());
-    let facts = Arc::clone(&known) as Arc<dyn FactSource>;
-    let local = Arc::new(Local::new(Arc::clone(&journal), facts));
+    let facts = Arc::new(FakeFacts::default());
+
+    let local = Arc::new(Local::new(Arc::clone(&journal), facts.clone()));
     let gateway = fleet.gateway(local).await;
     let core = fleet.core(None).await;
     let mut bare = core.bare(gateway.address());

@@ -8,14 +8,13 @@ use std::{
 
 use futures::{FutureExt as _, future::BoxFuture};
 use prometheus::Registry;
-use tempfile::TempDir;
 use tokio::{net::TcpListener, sync::watch};
 use tonic::{service::Routes, transport::Channel};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        Appended, Bucket, Claim, Ended, Epoch, FetchLimit, Holder, IngestorUid, Journal, Local,
-        LogId, RecordId, Source, SpecText, Subscription, SubscriptionError, Tally,
+        Bucket, Claim, Epoch, Holder, IngestorUid, Journal, Local, LogId, RecordId, Source,
+        SpecText, Subscription, SubscriptionError, Tally,
         batch::{Batch, NotTaken, Taken},
         cases::Nothing,
         facts::Facts,
@@ -29,24 +28,42 @@ use zen_fabric::{
         wal::{Options, Wal},
     },
     ops::tasks::Tasks,
-    peer::{self, Bounds, Credentials, Expected, PeerIdentity, Role, ca::Dev},
+    peer::{self, Bounds, Credentials, Expected, Role},
     testing::disk::SimDisk,
 };
 
 use super::super::clock;
-pub(super) use crate::common::{PATIENCE, soon, until};
-use crate::common::{counter, event};
+use crate::common::{
+    PATIENCE, counter,
+    journal::{accepted, event, observed},
+    soon,
+    tls::PeerCa,
+};
 
 // === the fleet ===
 
-pub(super) struct Fleet {
-    ca: Dev,
-    _dir: TempDir,
+/// The certificate authority of a test's gateways and cores.
+#[derive(Debug)]
+pub(super) struct Fleet(PeerCa);
+
+/// Differences between a test's gateway and a usual one.
+pub(super) struct Setup {
+    pub(super) address: SocketAddr,
+    pub(super) map: Arc<dyn MapView>,
+    /// Rate limit for events from watches inside the cluster.
+    pub(super) limit: Arc<dyn SourceLimit>,
+    /// Selects the methods of the service, so that a test can leave some out, as in an older gateway.
+    pub(super) routes: fn(server::Service) -> Routes,
 }
 
-impl std::fmt::Debug for Fleet {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Fleet").finish_non_exhaustive()
+impl Default for Setup {
+    fn default() -> Self {
+        Self {
+            address: ([127, 0, 0, 1], 0).into(),
+            map: Arc::new(NoMap::default()),
+            limit: Arc::new(Unlimited),
+            routes: Routes::new,
+        }
     }
 }
 
@@ -57,6 +74,7 @@ pub(super) struct Gateway {
     tasks: Tasks,
 }
 
+#[derive(Debug)]
 pub(super) struct Core {
     credentials: Arc<Credentials>,
     pub(super) tasks: Tasks,
@@ -64,84 +82,38 @@ pub(super) struct Core {
 
 impl Fleet {
     pub(super) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        Self {
-            ca: Dev::create(dir.path()).unwrap(),
-            _dir: dir,
-        }
-    }
-
-    async fn credentials(&self, role: Role, pod: Option<&str>) -> (Arc<Credentials>, Registry) {
-        let identity = PeerIdentity::new("f", role, pod).unwrap();
-        let registry = Registry::new();
-        let files = self.ca.issue(&identity).unwrap();
-        let credentials = Credentials::load(files, &registry).await.unwrap();
-        (credentials, registry)
+        Self(PeerCa::new())
     }
 
     pub(super) async fn gateway(&self, source: Arc<dyn Source>) -> Gateway {
-        self.gateway_at("127.0.0.1:0", source, Arc::new(NoMap::default()))
-            .await
+        self.gateway_with(source, Setup::default()).await
     }
 
     /// Starts a gateway that offers a journal at the address of one that was stopped.
     pub(super) async fn again(&self, address: SocketAddr, journal: &Arc<dyn Journal>) -> Gateway {
-        let map = Arc::new(NoMap::default());
-        self.gateway_at(&address.to_string(), local(journal), map)
-            .await
+        let setup = Setup {
+            address,
+            ..Setup::default()
+        };
+        self.gateway_with(local(journal), setup).await
     }
 
-    pub(super) async fn gateway_at(
-        &self,
-        address: &str,
-        source: Arc<dyn Source>,
-        map: Arc<dyn MapView>,
-    ) -> Gateway {
-        self.gateway_with(address, source, map, Routes::new).await
-    }
-
-    /// Starts a gateway that offers the journal `source` over gRPC. `routes` selects the methods of the service, so
-    /// that a test can leave some out, as in an older gateway.
-    pub(super) async fn gateway_with(
-        &self,
-        address: &str,
-        source: Arc<dyn Source>,
-        map: Arc<dyn MapView>,
-        routes: impl FnOnce(server::Service) -> Routes,
-    ) -> Gateway {
-        self.gateway_within(Arc::new(Unlimited), address, source, map, routes)
-            .await
-    }
-
-    /// Starts a gateway that offers a journal over gRPC, with a rate limit for events from watches inside the
-    /// cluster.
-    pub(super) async fn gateway_within(
-        &self,
-        limit: Arc<dyn SourceLimit>,
-        address: &str,
-        source: Arc<dyn Source>,
-        map: Arc<dyn MapView>,
-        routes: impl FnOnce(server::Service) -> Routes,
-    ) -> Gateway {
-        let (credentials, registry) = self.credentials(Role::Gateway, Some("gw-0")).await;
-        let tasks = Tasks::new();
+    pub(super) async fn gateway_with(&self, source: Arc<dyn Source>, setup: Setup) -> Gateway {
+        let (registry, tasks) = (Registry::new(), Tasks::new());
+        let files = self.0.issue("f", Role::Gateway, Some("gw-0"));
+        let credentials = Credentials::load(files, &registry).await.unwrap();
         // The previous gateway may not have closed the address yet.
         let listener = loop {
-            match TcpListener::bind(address).await {
+            match TcpListener::bind(setup.address).await {
                 Ok(listener) => break listener,
                 Err(_) => tokio::time::sleep(Duration::from_millis(5)).await,
             }
         };
         let address = listener.local_addr().unwrap();
-        let service = server::service_within(limit, source, map, &registry, &tasks).unwrap();
-        peer::serve(
-            listener,
-            credentials,
-            Expected::role(Role::Core),
-            routes(service),
-            &tasks,
-            Bounds::default(),
-        );
+        let service = server::service_within(setup.limit, source, setup.map, &registry, &tasks);
+        let routes = (setup.routes)(service.unwrap());
+        let (cores, bounds) = (Expected::role(Role::Core), Bounds::default());
+        peer::serve(listener, credentials, cores, routes, &tasks, bounds);
         Gateway {
             address,
             registry,
@@ -150,9 +122,8 @@ impl Fleet {
     }
 
     pub(super) async fn core(&self, pod: Option<&str>) -> Core {
-        let (credentials, _) = self.credentials(Role::Core, pod).await;
         Core {
-            credentials,
+            credentials: self.0.core("f", pod).await,
             tasks: Tasks::new(),
         }
     }
@@ -200,13 +171,13 @@ impl Core {
 
 /// A journal that a test can remove and restore, as when a gateway restarts.
 #[derive(Debug)]
-pub(super) struct Switch {
+pub(super) struct RestartableSource {
     current: Mutex<Option<Arc<dyn Source>>>,
     log: Mutex<LogId>,
     changes: watch::Sender<u64>,
 }
 
-impl Default for Switch {
+impl Default for RestartableSource {
     fn default() -> Self {
         Self {
             current: Mutex::default(),
@@ -216,7 +187,7 @@ impl Default for Switch {
     }
 }
 
-impl Switch {
+impl RestartableSource {
     pub(super) fn set(&self, source: Option<Arc<dyn Source>>) {
         if let Some(source) = &source {
             *self.log.lock().unwrap() = source.log();
@@ -229,7 +200,7 @@ impl Switch {
     }
 }
 
-impl Source for Switch {
+impl Source for RestartableSource {
     fn log(&self) -> LogId {
         *self.log.lock().unwrap()
     }
@@ -298,10 +269,8 @@ pub(super) fn journal(seed: u64) -> Arc<dyn Journal> {
 }
 
 pub(super) fn local(journal: &Arc<dyn Journal>) -> Arc<dyn Source> {
-    Arc::new(Local::new(
-        Arc::clone(journal),
-        Arc::new(Nothing::default()),
-    ))
+    let facts = Arc::new(Nothing::default());
+    Arc::new(Local::new(Arc::clone(journal), facts))
 }
 
 // === what flows ===
@@ -327,22 +296,23 @@ pub(super) fn claim(n: usize, epoch: u64) -> Claim {
 pub(super) async fn append(journal: &Arc<dyn Journal>, n: usize, body: Vec<u8>) -> RecordId {
     journal.put_spec(&uid(n), "{}".into()).await.unwrap();
     let event = event(&uid(n), SpecDigest::of("{}"), body);
-    match journal.append(event).await.unwrap() {
-        Appended::Accepted(id) => id,
-        Appended::Replayed(seen) => panic!("{seen:?}"),
-    }
+    accepted(journal.append(event).await)
 }
 
-pub(super) fn observed(record: RecordId) -> Ended {
-    crate::common::observed(record.position)
+/// Opens a subscription as `core-0#1`, and claims the buckets of these Ingestors at these epochs.
+pub(super) async fn holding(source: &Remote, claims: &[(usize, u64)]) -> Arc<dyn Subscription> {
+    let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
+    let claims = claims.iter().map(|(n, epoch)| claim(*n, *epoch)).collect();
+    assert_eq!(subscription.claim(claims).await, Ok(Vec::new()));
+    subscription
 }
 
-pub(super) fn limit(records: u32) -> FetchLimit {
-    FetchLimit {
-        records: records.try_into().unwrap(),
-        bytes: 1 << 20,
-    }
+/// Stores that an event of the Ingestor `n` became an Observation.
+pub(super) async fn commit(core: &Arc<dyn Subscription>, n: usize, record: RecordId) -> Committed {
+    core.commit(&uid(n), vec![observed(record)]).await
 }
+
+type Committed = Result<(), SubscriptionError>;
 
 pub(super) fn is_unreachable<T>(result: &Result<T, SubscriptionError>) -> bool {
     matches!(result, Err(SubscriptionError::Unreachable(_)))

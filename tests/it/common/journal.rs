@@ -1,0 +1,189 @@
+//! Makes events for a journal, and reads and ends them as a core does.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
+use tokio::sync::watch;
+use zen_fabric::{
+    api::SpecDigest,
+    journal::{
+        AppendError, Appended, End, Ended, Epoch, Event, FetchLimit, Holder, IngestorUid, Items,
+        Journal, Key, KeyHash, Letter, Millis, Origin, PayloadDigest, Record, RecordId,
+        Subscription, Tally,
+        batch::{Batch, Sourced},
+        facts::{FactSource, Facts},
+    },
+    testing::subscriber,
+};
+
+/// Time at which the events of these tests are accepted.
+pub(crate) const NOW: Millis = Millis(1_790_000_000_000);
+
+/// Returns an event as a webhook request without headers brings it.
+pub(crate) fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<Bytes>) -> Event {
+    let body = body.into();
+    Event {
+        ingestor: ingestor.clone(),
+        spec,
+        event_id: "id".into(),
+        key: None,
+        payload: PayloadDigest(Sha256::digest(&body).into()),
+        accepted_at: NOW,
+        origin: Origin::Request,
+        traceparent: None,
+        headers: Vec::new(),
+        query: "".into(),
+        body,
+    }
+}
+
+/// Returns a key by which the journal recognises a repeated delivery for a day.
+pub(crate) fn delivery_key(name: impl AsRef<[u8]>) -> Key {
+    Key {
+        hash: KeyHash(Sha256::digest(name).first_chunk().copied().unwrap()),
+        window: Duration::from_hours(24),
+        named: false,
+    }
+}
+
+/// Returns `count` events of 4,000 bytes from a source inside the cluster, as `core-0#1` sends them at epoch 1.
+pub(crate) fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
+    let event = |n: u8| Sourced {
+        id: format!("object/{n}").into(),
+        key: delivery_key([n]),
+        headers: Vec::new(),
+        body: vec![n; 4_000].into(),
+    };
+    Batch {
+        ingestor: ingestor.clone(),
+        holder: Holder("core-0#1".into()),
+        epoch: Epoch(1),
+        accepted_at: NOW,
+        events: (0..count).map(event).collect(),
+    }
+}
+
+/// Returns the id of an appended event, which must be a new one.
+#[track_caller]
+pub(crate) fn accepted(appended: Result<Appended, AppendError>) -> RecordId {
+    match appended {
+        Ok(Appended::Accepted(id)) => id,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Subscribes as a core that takes over all buckets.
+pub(crate) async fn subscribe_all(journal: &dyn Journal) -> Arc<dyn Subscription> {
+    let subscribing = subscriber::subscribe(journal, "core#1", subscriber::everything());
+    subscribing.await.unwrap()
+}
+
+pub(crate) fn fetch_limit(records: u32) -> FetchLimit {
+    FetchLimit {
+        records: records.try_into().unwrap(),
+        bytes: 8 << 20,
+    }
+}
+
+/// Returns the events of an Ingestor that have no end yet, as many as one large fetch brings.
+pub(crate) async fn fetch_all(core: &Arc<dyn Subscription>, uid: &IngestorUid) -> Vec<Record> {
+    let fetched = core.fetch(uid, None, fetch_limit(2_000)).await;
+    fetched.unwrap().records
+}
+
+/// Returns the end of an event that became one Observation.
+pub(crate) fn observed(record: RecordId) -> Ended {
+    Ended {
+        position: record.position,
+        end: End::Observed,
+        items: Items {
+            observed: 1,
+            ..Items::default()
+        },
+        letters: Vec::new(),
+        observation: None,
+    }
+}
+
+/// Returns the end of an event that became a dead letter.
+pub(crate) fn dead_letter(record: RecordId, reason: &str, message: &str) -> Ended {
+    Ended {
+        end: End::DeadLettered,
+        items: Items {
+            dead_lettered: 1,
+            ..Items::default()
+        },
+        letters: vec![Letter {
+            index: 0,
+            reason: reason.into(),
+            message: message.to_owned(),
+        }],
+        ..observed(record)
+    }
+}
+
+/// Asserts that the counters include each accepted event exactly once: as processed, damaged or waiting.
+#[track_caller]
+pub(crate) fn assert_tally_adds_up(tally: &Tally) {
+    let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
+    let counted = ends + tally.damaged + tally.backlog;
+    assert_eq!(tally.requests + tally.replays, counted, "{tally:?}");
+}
+
+/// Returns the facts of a gateway that serves this generation of an Ingestor.
+pub(crate) fn serving(generation: i64) -> Facts {
+    Facts {
+        generation: Some(generation),
+        serving: true,
+        ..Facts::default()
+    }
+}
+
+/// A simulated gateway's facts about Ingestors.
+#[derive(Debug, Default)]
+pub(crate) struct FakeFacts {
+    facts: Mutex<BTreeMap<IngestorUid, Facts>>,
+    /// Facts about each Ingestor that has none of its own.
+    fallback: Option<Facts>,
+    changes: watch::Sender<u64>,
+}
+
+impl FakeFacts {
+    pub(crate) fn serving_all() -> Self {
+        Self {
+            fallback: Some(serving(1)),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn set(&self, ingestor: &IngestorUid, facts: Option<Facts>) {
+        let mut all = self.facts.lock().unwrap();
+        match facts {
+            Some(facts) => all.insert(ingestor.clone(), facts),
+            None => all.remove(ingestor),
+        };
+        drop(all);
+        self.changes.send_modify(|count| *count += 1);
+    }
+}
+
+impl FactSource for FakeFacts {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+        let own = self.facts.lock().unwrap().get(ingestor).cloned();
+        own.or_else(|| self.fallback.clone())
+    }
+
+    fn all(&self) -> Vec<(IngestorUid, Facts)> {
+        let all = self.facts.lock().unwrap().clone();
+        all.into_iter().collect()
+    }
+
+    fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+}
