@@ -1,13 +1,14 @@
 //! Test environment of one conformance case: a Kubernetes client and a namespace. It sends raw requests, so that
 //! the case sees every status, reason, cause and header.
 
-use std::{fmt::Write as _, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use futures::{AsyncBufReadExt as _, Stream, StreamExt as _, stream::BoxStream};
 use http::{HeaderMap, Method, Request, header};
 use http_body_util::BodyExt as _;
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
+use zen_fabric::testing::cluster::finalize_namespace;
 
 /// Maximum time to wait for an answer of the API server. It is longer than any answer takes, even on a machine that
 /// is busy with builds.
@@ -67,16 +68,12 @@ impl Bench {
 
     pub(crate) async fn new_namespace(&self, name: &str) {
         let body = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
-        self.post("/api/v1/namespaces", &body).await.created();
+        self.ensure("/api/v1/namespaces", &body).await;
     }
 
     /// Creates a `CustomResourceDefinition` if it is missing, and waits until its kind is served.
     pub(crate) async fn install(&self, definition: &Value) {
-        let answer = self.post(DEFINITIONS, definition).await;
-        assert!(
-            answer.code == 201 || answer.reason() == "AlreadyExists",
-            "{answer}"
-        );
+        self.ensure(DEFINITIONS, definition).await;
         let name = definition["metadata"]["name"].as_str().unwrap();
         self.wait_established(name).await;
     }
@@ -100,10 +97,7 @@ impl Bench {
                 );
                 // A real server reports the definition as established a moment before
                 // it serves the kind.
-                self.eventually("the kind is served", async || {
-                    (self.get(&list).await.code == 200).then_some(())
-                })
-                .await;
+                self.until_code(&list, 200).await;
             }
         }
     }
@@ -134,10 +128,7 @@ impl Bench {
 
     /// Returns the API path of the widgets, a test resource, in the test case's namespace.
     pub(crate) fn widgets(&self) -> String {
-        format!(
-            "/apis/conformance.test/v1/namespaces/{}/widgets",
-            self.namespace
-        )
+        widgets_in(&self.namespace)
     }
 
     pub(crate) fn widget(&self, name: &str) -> String {
@@ -151,17 +142,62 @@ impl Bench {
 
     /// Returns the API path of one of this project's kinds, such as `ingestors`, in the test case's namespace.
     pub(crate) fn zen(&self, plural: &str) -> String {
-        format!(
-            "/apis/zen.watcher.io/v1/namespaces/{}/{plural}",
-            self.namespace
-        )
+        self.path("zen.watcher.io", plural)
+    }
+
+    /// Returns the API path of a kind of any group in the test case's namespace.
+    pub(crate) fn path(&self, group: &str, plural: &str) -> String {
+        format!("/apis/{group}/v1/namespaces/{}/{plural}", self.namespace)
     }
 
     /// Creates a widget, an object of the tests' custom resource, with this name and size.
     pub(crate) async fn make(&self, name: &str, size: u32) -> Value {
-        self.post(&self.widgets(), &widget(name, json!({ "size": size })))
-            .await
-            .created()
+        self.create(name, json!({ "size": size })).await.created()
+    }
+
+    /// Asks the API server to create a widget with this spec.
+    pub(crate) async fn create(&self, name: &str, spec: Value) -> Answer {
+        self.post(&self.widgets(), &widget(name, spec)).await
+    }
+
+    /// Asks the API server to create a widget with another field in its metadata.
+    pub(crate) async fn create_with(&self, name: &str, field: &str, value: Value) -> Answer {
+        let mut body = small(name);
+        body["metadata"][field] = value;
+        self.post(&self.widgets(), &body).await
+    }
+
+    /// Creates a ConfigMap with one entry.
+    pub(crate) async fn make_config_map(&self, name: &str) -> Value {
+        let path = self.core("configmaps");
+        self.post(&path, &config_map(name)).await.created()
+    }
+
+    /// Lists the widgets in the test case's namespace.
+    pub(crate) async fn list(&self, query: &str) -> Answer {
+        self.get(&format!("{}?{query}", self.widgets())).await
+    }
+
+    pub(crate) async fn merge(&self, path: &str, patch: &Value) -> Answer {
+        self.patch(path, Patch::Merge, patch).await
+    }
+
+    /// Creates an object, unless another test case has created it already.
+    pub(crate) async fn ensure(&self, collection: &str, object: &Value) {
+        let answer = self.post(collection, object).await;
+        let exists = answer.code == 201 || answer.reason() == "AlreadyExists";
+        assert!(exists, "{answer}");
+    }
+
+    /// Waits until a GET request is answered with this status code.
+    pub(crate) async fn until_code(&self, path: &str, code: u16) {
+        let holds = async || self.get(path).await.code == code;
+        self.until(&format!("{path} answers {code}"), holds).await;
+    }
+
+    pub(crate) async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
+        self.eventually(what, async || holds().await.then_some(()))
+            .await;
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
@@ -274,26 +310,13 @@ impl Bench {
 
     /// Deletes a namespace with its objects, and waits until it is gone.
     pub(crate) async fn delete_namespace(&self, name: &str) {
-        self.delete(&format!("/api/v1/namespaces/{name}"))
-            .await
-            .accepted();
-        match self.finisher {
-            Finisher::Server => {}
-            Finisher::Test => {
-                self.delete(&format!(
-                    "/apis/conformance.test/v1/namespaces/{name}/widgets"
-                ))
-                .await
-                .accepted();
-                zen_fabric::testing::cluster::finalize_namespace(&self.client, name)
-                    .await
-                    .unwrap();
-            }
+        let path = format!("/api/v1/namespaces/{name}");
+        self.delete(&path).await.accepted();
+        if self.finisher == Finisher::Test {
+            self.delete(&widgets_in(name)).await.accepted();
+            finalize_namespace(&self.client, name).await.unwrap();
         }
-        self.eventually("the namespace is gone", async || {
-            (self.get(&format!("/api/v1/namespaces/{name}")).await.code == 404).then_some(())
-        })
-        .await;
+        self.until_code(&path, 404).await;
     }
 }
 
@@ -357,6 +380,30 @@ impl Answer {
         Refusal::new(self.json(), code, reason, asked)
     }
 
+    /// Asserts that the API server refused the request as `Invalid`, with this text in its message.
+    #[track_caller]
+    pub(crate) fn invalid(self, part: &str) -> Refusal {
+        self.refused(422, "Invalid").mentioning(part)
+    }
+
+    /// Asserts that the API server refused the request as `Invalid`, with exactly these causes.
+    #[track_caller]
+    pub(crate) fn invalid_for(self, causes: &[&str]) -> Refusal {
+        self.refused(422, "Invalid").caused_by(causes)
+    }
+
+    /// Asserts that the API server refused the request as `Forbidden`, with this text in its message.
+    #[track_caller]
+    pub(crate) fn forbidden(self, part: &str) -> Refusal {
+        self.refused(403, "Forbidden").mentioning(part)
+    }
+
+    /// Asserts that the API server refused the request as `BadRequest`, with this text in its message.
+    #[track_caller]
+    pub(crate) fn bad_request(self, part: &str) -> Refusal {
+        self.refused(400, "BadRequest").mentioning(part)
+    }
+
     /// Returns the texts of the answer's `Warning` headers.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.headers
@@ -396,11 +443,8 @@ impl Refusal {
 
     #[track_caller]
     pub(crate) fn mentioning(self, part: &str) -> Self {
-        assert!(
-            self.message().contains(part),
-            "{part:?} is not in the message: {}",
-            self.asked
-        );
+        let (message, asked) = (self.message(), &self.asked);
+        assert!(message.contains(part), "{part:?} is missing: {asked}");
         self
     }
 
@@ -408,17 +452,8 @@ impl Refusal {
     #[track_caller]
     pub(crate) fn about(self, kind: &str, group: &str, name: &str) -> Self {
         let details = &self.status["details"];
-        let found = (
-            text(&details["kind"]),
-            text(&details["group"]),
-            text(&details["name"]),
-        );
-        assert_eq!(
-            found,
-            (kind.to_owned(), group.to_owned(), name.to_owned()),
-            "{}",
-            self.asked
-        );
+        let found = ["kind", "group", "name"].map(|field| text(&details[field]));
+        assert_eq!(found, [kind, group, name], "{}", self.asked);
         self
     }
 
@@ -426,25 +461,14 @@ impl Refusal {
     /// message", in any order. A cause may occur several times in the answer.
     #[track_caller]
     pub(crate) fn caused_by(self, expected: &[&str]) -> Self {
-        let mut found: Vec<String> = self.status["details"]["causes"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|cause| {
-                let mut line = text(&cause["reason"]);
-                let _ = write!(
-                    line,
-                    " {}: {}",
-                    text(&cause["field"]),
-                    text(&cause["message"])
-                );
-                line
-            })
-            .collect();
-        let mut expected: Vec<String> = expected.iter().map(ToString::to_string).collect();
-        found.sort();
-        found.dedup();
-        expected.sort();
+        let line = |cause: &Value| {
+            let [reason, field, message] =
+                ["reason", "field", "message"].map(|it| text(&cause[it]));
+            format!("{reason} {field}: {message}")
+        };
+        let causes = self.status["details"]["causes"].as_array();
+        let found: BTreeSet<String> = causes.into_iter().flatten().map(line).collect();
+        let expected: BTreeSet<String> = expected.iter().map(ToString::to_string).collect();
         assert_eq!(found, expected, "{}", self.asked);
         self
     }
@@ -473,11 +497,8 @@ impl Watch {
         let mut names = Vec::new();
         for _ in 0..n {
             let event = self.next().await;
-            names.push(format!(
-                "{} {}",
-                text(&event["type"]),
-                text(&event["object"]["metadata"]["name"])
-            ));
+            let (kind, name) = (&event["type"], &event["object"]["metadata"]["name"]);
+            names.push(format!("{} {}", text(kind), text(name)));
         }
         names
     }
@@ -493,12 +514,21 @@ fn events(
         .map(|line| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line}")))
 }
 
-/// Returns a widget, an object of the tests' custom resource. The smallest valid spec is `{ "size": 1 }`.
+/// Returns a widget, an object of the tests' custom resource.
 pub(crate) fn widget(name: &str, spec: Value) -> Value {
     json!({
         "apiVersion": "conformance.test/v1", "kind": "Widget",
         "metadata": { "name": name }, "spec": spec,
     })
+}
+
+/// Returns the smallest valid widget.
+pub(crate) fn small(name: &str) -> Value {
+    widget(name, json!({ "size": 1 }))
+}
+
+pub(crate) fn widgets_in(namespace: &str) -> String {
+    format!("/apis/conformance.test/v1/namespaces/{namespace}/widgets")
 }
 
 /// Returns a ConfigMap with one entry.
@@ -524,6 +554,10 @@ pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
+pub(crate) fn name_of(object: &Value) -> String {
+    text(&object["metadata"]["name"])
+}
+
 /// Returns the resource version of an object or list as a number.
 pub(crate) fn version(object: &Value) -> u64 {
     text(&object["metadata"]["resourceVersion"])
@@ -537,7 +571,7 @@ pub(crate) fn names(list: &Value) -> Vec<String> {
         .as_array()
         .unwrap_or_else(|| panic!("a list: {list}"))
         .iter()
-        .map(|item| text(&item["metadata"]["name"]))
+        .map(name_of)
         .collect()
 }
 

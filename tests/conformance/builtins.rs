@@ -8,7 +8,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::bench::{Bench, Patch, config_map};
+use crate::bench::{Bench, config_map, names};
 
 fn secret(name: &str) -> serde_json::Value {
     json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name } })
@@ -26,8 +26,7 @@ pub(crate) async fn config_map_holds_text_and_bytes(t: &Bench) {
     body["data"] = json!({ "not a key": "1" });
     t.post(&t.core("configmaps"), &body)
         .await
-        .refused(422, "Invalid")
-        .mentioning("data[not a key]: Invalid value: \"not a key\"");
+        .invalid("data[not a key]: Invalid value: \"not a key\"");
     let mut body = config_map("b");
     body["data"] = json!({ "n": 1 });
     t.post(&t.core("configmaps"), &body)
@@ -41,20 +40,18 @@ pub(crate) async fn config_map_may_be_immutable(t: &Bench) {
     body["immutable"] = true.into();
     let path = format!("{}/a", t.core("configmaps"));
     t.post(&t.core("configmaps"), &body).await.created();
-    t.patch(&path, Patch::Merge, &json!({ "data": { "a": "2" } }))
+    t.merge(&path, &json!({ "data": { "a": "2" } }))
         .await
-        .refused(422, "Invalid")
-        .caused_by(&[
+        .invalid_for(&[
             "FieldValueForbidden data: Forbidden: field is immutable when `immutable` is set",
         ]);
-    t.patch(&path, Patch::Merge, &json!({ "immutable": false }))
+    t.merge(&path, &json!({ "immutable": false }))
         .await
-        .refused(422, "Invalid")
-        .caused_by(&[
+        .invalid_for(&[
             "FieldValueForbidden immutable: Forbidden: field is immutable when `immutable` is set",
         ]);
     let label = json!({ "metadata": { "labels": { "x": "y" } } });
-    t.patch(&path, Patch::Merge, &label).await.ok();
+    t.merge(&path, &label).await.ok();
 }
 
 /// The API server stores a Secret's `stringData` as base64, where it replaces the same keys of `data`. The type is
@@ -68,10 +65,10 @@ pub(crate) async fn secret_encodes_string_data(t: &Bench) {
     assert_eq!(made.get("stringData"), None);
     assert_eq!(made["type"], "Opaque");
     let opaque = format!("{}?fieldSelector=type%3DOpaque", t.core("secrets"));
-    assert_eq!(crate::bench::names(&t.get(&opaque).await.ok()), ["a"]);
+    assert_eq!(names(&t.get(&opaque).await.ok()), ["a"]);
     let path = format!("{}/a", t.core("secrets"));
     let patch = json!({ "stringData": { "k": "third" } });
-    let after = t.patch(&path, Patch::Merge, &patch).await.ok();
+    let after = t.merge(&path, &patch).await.ok();
     assert_eq!(after["data"]["k"], "dGhpcmQ=");
 }
 
@@ -79,16 +76,11 @@ pub(crate) async fn secret_encodes_string_data(t: &Bench) {
 pub(crate) async fn secret_type_is_immutable(t: &Bench) {
     t.post(&t.core("secrets"), &secret("a")).await.created();
     let path = format!("{}/a", t.core("secrets"));
-    t.patch(
-        &path,
-        Patch::Merge,
-        &json!({ "type": "example.test/other" }),
-    )
-    .await
-    .refused(422, "Invalid")
-    .caused_by(&[
-        "FieldValueInvalid type: Invalid value: \"example.test/other\": field is immutable",
-    ]);
+    t.merge(&path, &json!({ "type": "example.test/other" }))
+        .await
+        .invalid_for(&[
+            "FieldValueInvalid type: Invalid value: \"example.test/other\": field is immutable",
+        ]);
 }
 
 /// A Secret is refused if its data is not base64.
@@ -97,8 +89,7 @@ pub(crate) async fn secret_data_is_base64(t: &Bench) {
     body["data"] = json!({ "k": "not base64!" });
     t.post(&t.core("secrets"), &body)
         .await
-        .refused(400, "BadRequest")
-        .mentioning("illegal base64 data at input byte 3");
+        .bad_request("illegal base64 data at input byte 3");
 }
 
 /// A Secret with more than one mebibyte of data is refused.
@@ -107,8 +98,7 @@ pub(crate) async fn secret_has_a_bound(t: &Bench) {
     body["stringData"] = json!({ "k": "x".repeat(1024 * 1024 + 1) });
     t.post(&t.core("secrets"), &body)
         .await
-        .refused(422, "Invalid")
-        .caused_by(&["FieldValueTooLong data: Too long: may not be more than 1048576 bytes"]);
+        .invalid_for(&["FieldValueTooLong data: Too long: may not be more than 1048576 bytes"]);
 }
 
 /// A Lease is taken by compare-and-swap: of two clients that saw it free, only one gets it.
@@ -148,18 +138,14 @@ pub(crate) async fn lease_is_taken_once(t: &Bench) {
 
 /// A Lease whose duration is not positive is refused.
 pub(crate) async fn lease_is_validated(t: &Bench) {
-    let path = format!(
-        "/apis/coordination.k8s.io/v1/namespaces/{}/leases",
-        t.namespace
-    );
+    let path = t.path("coordination.k8s.io", "leases");
     let body = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": { "name": "a" }, "spec": { "leaseDurationSeconds": 0 },
     });
     t.post(&path, &body)
         .await
-        .refused(422, "Invalid")
-        .mentioning("spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0");
+        .invalid("spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0");
 }
 
 /// If kube-rs publishes the same Event several times, the API server has one Event object that counts them in its
@@ -204,7 +190,7 @@ pub(crate) async fn events_are_in_two_groups(t: &Bench) {
         "reportingController": "conformance.test/suite", "reportingInstance": "one",
         "regarding": { "kind": "Widget", "name": "a", "namespace": t.namespace },
     });
-    let path = format!("/apis/events.k8s.io/v1/namespaces/{}/events", t.namespace);
+    let path = t.path("events.k8s.io", "events");
     t.post(&path, &body).await.created();
     let core = t.get(&format!("{}/a.1", t.core("events"))).await.ok();
     assert_eq!(core["apiVersion"], "v1");
@@ -212,20 +198,17 @@ pub(crate) async fn events_are_in_two_groups(t: &Bench) {
     assert_eq!(core["involvedObject"]["name"], "a");
     let selector = "involvedObject.name%3Da%2Creason%3DMade";
     let about = format!("{}?fieldSelector={selector}", t.core("events"));
-    assert_eq!(crate::bench::names(&t.get(&about).await.ok()), ["a.1"]);
+    assert_eq!(names(&t.get(&about).await.ok()), ["a.1"]);
 }
 
 /// An Event must be about an object in its own namespace, and must name the controller that reports it.
 pub(crate) async fn events_are_validated(t: &Bench) {
-    let path = format!("/apis/events.k8s.io/v1/namespaces/{}/events", t.namespace);
+    let path = t.path("events.k8s.io", "events");
     let body = json!({
         "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": { "name": "a.1" },
         "type": "Normal", "reason": "Made", "action": "Making",
         "eventTime": "2026-01-02T03:04:05.678901Z",
         "regarding": { "kind": "Widget", "name": "a", "namespace": t.namespace },
     });
-    t.post(&path, &body)
-        .await
-        .refused(422, "Invalid")
-        .mentioning("reportingController");
+    t.post(&path, &body).await.invalid("reportingController");
 }

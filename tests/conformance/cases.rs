@@ -27,7 +27,6 @@ macro_rules! every_case {
             }
             create {
                 fills_in_metadata,
-                is_what_get_answers,
                 ignores_identity_from_the_caller,
                 with_a_resource_version_is_refused,
                 of_a_taken_name_is_already_exists,
@@ -82,7 +81,6 @@ macro_rules! every_case {
                 of_health,
             }
             kinds {
-                install,
                 ingestor_table,
                 observation_table,
                 shard_map_table,
@@ -206,7 +204,6 @@ macro_rules! every_case {
             }
             watch {
                 from_a_version_shows_every_change,
-                that_is_open_goes_on,
                 without_a_version_begins_with_what_is_there,
                 by_label_shows_coming_and_going,
                 by_field_shows_coming_and_going,

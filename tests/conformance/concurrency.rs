@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use serde_json::json;
 
-use crate::bench::{Bench, text, version, widget};
+use crate::bench::{Bench, name_of, names, small, text, version};
 
 /// If many clients create an object of the same name at once, one succeeds, and the others get AlreadyExists.
 pub(crate) async fn one_name_is_created_once(t: &Bench) {
-    let body = widget("a", json!({ "size": 1 }));
+    let body = small("a");
     let path = t.widgets();
     let answers = join_all((0..16).map(|_| t.post(&path, &body))).await;
     let (made, others): (Vec<_>, Vec<_>) = answers.into_iter().partition(|a| a.code == 201);
@@ -49,12 +49,7 @@ pub(crate) async fn patches_of_different_fields_all_hold(t: &Bench) {
     let patches: Vec<_> = (0..4)
         .map(|n| json!({ "spec": { "tags": { format!("k{n}"): "v" } } }))
         .collect();
-    let answers = join_all(
-        patches
-            .iter()
-            .map(|patch| t.patch(&path, crate::bench::Patch::Merge, patch)),
-    )
-    .await;
+    let answers = join_all(patches.iter().map(|patch| t.merge(&path, patch))).await;
     for answer in answers {
         answer.ok();
     }
@@ -71,15 +66,13 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
         t.watch(&t.widgets(), &query).await,
     ];
     let path = t.widgets();
-    let bodies: Vec<_> = (0..20)
-        .map(|n| widget(&format!("w{n}"), json!({ "size": 1 })))
-        .collect();
+    let bodies: Vec<_> = (0..20).map(|n| small(&format!("w{n}"))).collect();
     let answers = join_all(bodies.iter().map(|body| t.post(&path, body))).await;
     let mut made: Vec<(u64, String)> = answers
         .into_iter()
         .map(|answer| {
             let object = answer.created();
-            (version(&object), text(&object["metadata"]["name"]))
+            (version(&object), name_of(&object))
         })
         .collect();
     made.sort();
@@ -91,7 +84,7 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
             let event = watch.next().await;
             assert_eq!(event["type"], "ADDED");
             let object = &event["object"];
-            seen.push((version(object), text(&object["metadata"]["name"])));
+            seen.push((version(object), name_of(&object)));
         }
         assert_eq!(seen, made);
     }
@@ -101,13 +94,11 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
 /// are created.
 pub(crate) async fn list_and_watch_leave_no_gap(t: &Bench) {
     let path = t.widgets();
-    let bodies: Vec<_> = (0..20)
-        .map(|n| widget(&format!("w{n}"), json!({ "size": 1 })))
-        .collect();
+    let bodies: Vec<_> = (0..20).map(|n| small(&format!("w{n}"))).collect();
     let writes = join_all(bodies.iter().map(|body| t.post(&path, body)));
     let follow = async {
         let list = t.get(&path).await.ok();
-        let mut seen: BTreeSet<String> = crate::bench::names(&list).into_iter().collect();
+        let mut seen: BTreeSet<String> = names(&list).into_iter().collect();
         let mut watch = t
             .watch(&path, &format!("&resourceVersion={}", version(&list)))
             .await;

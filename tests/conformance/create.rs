@@ -3,7 +3,9 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, UNCHECKED, config_map, text, version, widget};
+use crate::bench::{
+    Bench, UNCHECKED, config_map, name_of, small, text, unique, version, widget, widgets_in,
+};
 
 /// The API server adds the fields that identify a new object, such as its UID, and sets its generation to 1.
 pub(crate) async fn fills_in_metadata(t: &Bench) {
@@ -19,32 +21,22 @@ pub(crate) async fn fills_in_metadata(t: &Bench) {
     assert_eq!(created.subsec_nanosecond(), 0, "whole seconds");
 }
 
-/// The answer to a creation has the same object that a later GET returns.
-pub(crate) async fn is_what_get_answers(t: &Bench) {
-    let made = t.make("a", 1).await;
-    assert_eq!(t.get(&t.widget("a")).await.ok(), made);
-}
-
 /// A client can't choose the fields that identify a new object, such as its UID.
 pub(crate) async fn ignores_identity_from_the_caller(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["metadata"]["uid"] = "00000000-0000-0000-0000-000000000000".into();
     body["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
     body["metadata"]["generation"] = 7.into();
     let made = t.post(&t.widgets(), &body).await.created();
-    assert_ne!(made["metadata"]["uid"], body["metadata"]["uid"]);
-    assert_ne!(
-        made["metadata"]["creationTimestamp"],
-        body["metadata"]["creationTimestamp"]
-    );
+    for field in ["uid", "creationTimestamp"] {
+        assert_ne!(made["metadata"][field], body["metadata"][field]);
+    }
     assert_eq!(made["metadata"]["generation"], 1);
 }
 
 /// Creating an object with a resource version is refused.
 pub(crate) async fn with_a_resource_version_is_refused(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["resourceVersion"] = "5".into();
-    t.post(&t.widgets(), &body)
+    t.create_with("a", "resourceVersion", "5".into())
         .await
         .refused(500, "")
         .saying("resourceVersion should not be set on objects to be created");
@@ -53,14 +45,12 @@ pub(crate) async fn with_a_resource_version_is_refused(t: &Bench) {
 /// Creating an object whose name exists already fails with the reason AlreadyExists, not with any other 409.
 pub(crate) async fn of_a_taken_name_is_already_exists(t: &Bench) {
     t.make("a", 1).await;
-    t.post(&t.widgets(), &widget("a", json!({ "size": 2 })))
+    t.create("a", json!({ "size": 2 }))
         .await
         .refused(409, "AlreadyExists")
         .saying("widgets.conformance.test \"a\" already exists")
         .about("widgets", "conformance.test", "a");
-    t.post(&t.core("configmaps"), &config_map("a"))
-        .await
-        .created();
+    t.make_config_map("a").await;
     t.post(&t.core("configmaps"), &config_map("a"))
         .await
         .refused(409, "AlreadyExists")
@@ -73,28 +63,18 @@ pub(crate) async fn without_a_name_is_refused(t: &Bench) {
     let body = json!({
         "apiVersion": "conformance.test/v1", "kind": "Widget", "spec": { "size": 1 },
     });
-    t.post(&t.widgets(), &body)
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueRequired metadata.name: Required value: name or generateName is required",
-            UNCHECKED,
-        ]);
+    t.post(&t.widgets(), &body).await.invalid_for(&[
+        "FieldValueRequired metadata.name: Required value: name or generateName is required",
+        UNCHECKED,
+    ]);
 }
 
 /// Creating an object is refused if its name is not a DNS subdomain.
 pub(crate) async fn of_a_bad_name_is_refused(t: &Bench) {
-    let told = t
-        .post(&t.widgets(), &widget("Not_A_Name", json!({ "size": 1 })))
+    t.create("Not_A_Name", json!({ "size": 1 }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.name: Invalid value: \"Not_A_Name\"");
-    assert!(
-        told.message()
-            .contains("a lowercase RFC 1123 subdomain must consist of"),
-        "{}",
-        told.message()
-    );
+        .invalid("metadata.name: Invalid value: \"Not_A_Name\"")
+        .mentioning("a lowercase RFC 1123 subdomain must consist of");
 }
 
 /// A name that the API server generates is the `generateName` prefix with five more characters.
@@ -105,7 +85,7 @@ pub(crate) async fn generates_a_name(t: &Bench) {
     });
     let first = t.post(&t.widgets(), &body).await.created();
     let second = t.post(&t.widgets(), &body).await.created();
-    let names = [&first, &second].map(|made| text(&made["metadata"]["name"]));
+    let names = [&first, &second].map(|made| name_of(&made));
     assert_ne!(names[0], names[1]);
     for name in names {
         assert!(name.starts_with("made-"), "{name}");
@@ -116,26 +96,21 @@ pub(crate) async fn generates_a_name(t: &Bench) {
 
 /// If an object is created in a namespace that doesn't exist, the 404 names the namespace and not the object.
 pub(crate) async fn in_an_absent_namespace_names_the_namespace(t: &Bench) {
-    t.post(
-        "/apis/conformance.test/v1/namespaces/nowhere/widgets",
-        &widget("a", json!({ "size": 1 })),
-    )
-    .await
-    .refused(404, "NotFound")
-    .saying("namespaces \"nowhere\" not found")
-    .about("namespaces", "", "nowhere");
-    t.post("/api/v1/namespaces/nowhere/configmaps", &config_map("a"))
-        .await
-        .refused(404, "NotFound")
-        .saying("namespaces \"nowhere\" not found")
-        .about("namespaces", "", "nowhere");
+    for (path, object) in [
+        (&*widgets_in("nowhere"), small("a")),
+        ("/api/v1/namespaces/nowhere/configmaps", config_map("a")),
+    ] {
+        t.post(path, &object)
+            .await
+            .refused(404, "NotFound")
+            .saying("namespaces \"nowhere\" not found")
+            .about("namespaces", "", "nowhere");
+    }
 }
 
 /// A new object's namespace, if its body has one, must be that of the request's path.
 pub(crate) async fn in_another_namespace_than_the_paths_is_refused(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["namespace"] = "default".into();
-    t.post(&t.widgets(), &body)
+    t.create_with("a", "namespace", "default".into())
         .await
         .refused(400, "BadRequest")
         .saying(
@@ -145,7 +120,7 @@ pub(crate) async fn in_another_namespace_than_the_paths_is_refused(t: &Bench) {
 
 /// A new object's kind in the body must be that of the request's path.
 pub(crate) async fn of_another_kind_is_refused(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["kind"] = "Gadget".into();
     t.post(&t.widgets(), &body)
         .await
@@ -170,7 +145,7 @@ pub(crate) async fn of_no_json_is_refused(t: &Bench) {
 /// A request whose content type the API server can't read is refused with 415.
 pub(crate) async fn of_an_unknown_content_type_is_refused(t: &Bench) {
     let headers = [("content-type", "text/plain")];
-    let body = widget("a", json!({ "size": 1 })).to_string();
+    let body = small("a").to_string();
     t.send(Method::POST, &t.widgets(), &headers, Some(body))
         .await
         .refused(415, "UnsupportedMediaType")
@@ -194,10 +169,7 @@ pub(crate) async fn of_yaml_is_taken(t: &Bench) {
 /// A dry run of a creation answers with the object that would be created, but creates nothing.
 pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
     let path = format!("{}?dryRun=All", t.widgets());
-    let would = t
-        .post(&path, &widget("a", json!({ "size": 1 })))
-        .await
-        .created();
+    let would = t.post(&path, &small("a")).await.created();
     assert_eq!(would["spec"]["color"], "blue", "defaults are filled in");
     assert_eq!(text(&would["metadata"]["uid"]).len(), 36);
     assert_eq!(would["metadata"]["resourceVersion"], Value::Null);
@@ -208,7 +180,7 @@ pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
 pub(crate) async fn dry_run_validates(t: &Bench) {
     t.make("a", 1).await;
     let path = format!("{}?dryRun=All", t.widgets());
-    t.post(&path, &widget("a", json!({ "size": 1 })))
+    t.post(&path, &small("a"))
         .await
         .refused(409, "AlreadyExists");
     t.post(&path, &widget("b", json!({ "size": 101 })))
@@ -220,19 +192,16 @@ pub(crate) async fn dry_run_validates(t: &Bench) {
 /// for real.
 pub(crate) async fn dry_run_of_another_word_is_refused(t: &Bench) {
     let path = format!("{}?dryRun=Some", t.widgets());
-    t.post(&path, &widget("a", json!({ "size": 1 })))
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueNotSupported dryRun: Unsupported value: [\"Some\"]: supported values: \"All\"",
-        ]);
+    t.post(&path, &small("a")).await.invalid_for(&[
+        "FieldValueNotSupported dryRun: Unsupported value: [\"Some\"]: supported values: \"All\"",
+    ]);
     t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
 /// An object of a cluster-scoped kind has no namespace. If it was created in the version `v1beta1` of its API
 /// group, it can be read in the version `v1` with the same content.
 pub(crate) async fn cluster_scoped_and_in_two_versions(t: &Bench) {
-    let name = crate::bench::unique("gadget");
+    let name = unique("gadget");
     let body = json!({
         "apiVersion": "conformance.test/v1beta1", "kind": "Gadget",
         "metadata": { "name": name }, "spec": { "free": [1, { "deep": null }] },

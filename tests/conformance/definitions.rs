@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, DEFINITIONS, Patch, condition, names, unique};
+use crate::bench::{Answer, Bench, DEFINITIONS, Patch, condition, names, unique};
 
 /// `CustomResourceDefinition` for one test case: the kind `things` in a group with a unique name.
 struct Things {
@@ -28,19 +28,25 @@ impl Things {
         Self { group, definition }
     }
 
+    /// Returns the API path of the definition.
+    fn own_path(&self) -> String {
+        format!("{DEFINITIONS}/{}", self.name())
+    }
+
+    async fn create(&self, t: &Bench, name: &str, spec: Value) -> Answer {
+        let thing = json!({
+            "apiVersion": format!("{}/v1", self.group), "kind": "Thing",
+            "metadata": { "name": name }, "spec": spec,
+        });
+        t.post(&self.path(t), &thing).await
+    }
+
     fn name(&self) -> String {
         format!("things.{}", self.group)
     }
 
     fn path(&self, t: &Bench) -> String {
-        format!("/apis/{}/v1/namespaces/{}/things", self.group, t.namespace)
-    }
-
-    fn thing(&self, name: &str, spec: Value) -> Value {
-        json!({
-            "apiVersion": format!("{}/v1", self.group), "kind": "Thing",
-            "metadata": { "name": name }, "spec": spec,
-        })
+        t.path(&self.group, "things")
     }
 }
 
@@ -60,52 +66,26 @@ pub(crate) async fn comes_into_force(t: &Bench) {
     assert_eq!(made["spec"]["names"]["listKind"], "ThingList", "by default");
     assert_eq!(made["spec"]["conversion"]["strategy"], "None", "by default");
     t.wait_established(&things.name()).await;
-    let found = t
-        .get(&format!("{DEFINITIONS}/{}", things.name()))
-        .await
-        .ok();
+    let found = t.get(&things.own_path()).await.ok();
     assert_eq!(condition(&found, "NamesAccepted").as_deref(), Some("True"));
     assert_eq!(found["status"]["storedVersions"], json!(["v1"]));
     assert_eq!(found["status"]["acceptedNames"]["kind"], "Thing");
-    t.post(&things.path(t), &things.thing("a", json!({ "a": "x" })))
-        .await
-        .created();
-    t.delete(&format!("{DEFINITIONS}/{}", things.name()))
-        .await
-        .accepted();
+    things.create(t, "a", json!({ "a": "x" })).await.created();
+    t.delete(&things.own_path()).await.accepted();
 }
 
 /// Deleting a `CustomResourceDefinition` also removes its kind and all objects of it.
 pub(crate) async fn goes_with_its_objects(t: &Bench) {
     let things = Things::new(&spec_of(json!({ "a": { "type": "string" } })));
     t.install(&things.definition).await;
-    t.post(&things.path(t), &things.thing("a", json!({})))
-        .await
-        .created();
-    t.delete(&format!("{DEFINITIONS}/{}", things.name()))
-        .await
-        .accepted();
-    t.eventually("the kind is gone", async || {
-        (t.get(&things.path(t)).await.code == 404).then_some(())
-    })
-    .await;
-    t.eventually("the definition is gone", async || {
-        (t.get(&format!("{DEFINITIONS}/{}", things.name()))
-            .await
-            .code
-            == 404)
-            .then_some(())
-    })
-    .await;
+    things.create(t, "a", json!({})).await.created();
+    t.delete(&things.own_path()).await.accepted();
+    t.until_code(&things.path(t), 404).await;
+    t.until_code(&things.own_path(), 404).await;
     t.install(&things.definition).await;
-    assert_eq!(
-        names(&t.get(&things.path(t)).await.ok()),
-        Vec::<String>::new(),
-        "made anew it has no objects"
-    );
-    t.delete(&format!("{DEFINITIONS}/{}", things.name()))
-        .await
-        .accepted();
+    let left = names(&t.get(&things.path(t)).await.ok());
+    assert_eq!(left, [""; 0], "made anew it has no objects");
+    t.delete(&things.own_path()).await.accepted();
 }
 
 /// After a change of a `CustomResourceDefinition`'s schema, new writes must match it, and its defaults also appear
@@ -113,10 +93,11 @@ pub(crate) async fn goes_with_its_objects(t: &Bench) {
 pub(crate) async fn changes_what_holds(t: &Bench) {
     let things = Things::new(&spec_of(json!({ "a": { "type": "string" } })));
     t.install(&things.definition).await;
-    t.post(&things.path(t), &things.thing("a", json!({ "a": "long" })))
+    things
+        .create(t, "a", json!({ "a": "long" }))
         .await
         .created();
-    let path = format!("{DEFINITIONS}/{}", things.name());
+    let path = things.own_path();
     let schema = spec_of(json!({
         "a": { "type": "string", "maxLength": 2 }, "b": { "type": "integer", "default": 5 },
     }));
@@ -125,11 +106,12 @@ pub(crate) async fn changes_what_holds(t: &Bench) {
     }]);
     t.patch(&path, Patch::Json, &patch).await.ok();
     let one = format!("{}/a", things.path(t));
-    t.eventually("the default is read", async || {
-        (t.get(&one).await.ok()["spec"]["b"] == 5).then_some(())
+    t.until("the default is read", async || {
+        t.get(&one).await.ok()["spec"]["b"] == 5
     })
     .await;
-    t.post(&things.path(t), &things.thing("b", json!({ "a": "long" })))
+    things
+        .create(t, "b", json!({ "a": "long" }))
         .await
         .refused(422, "Invalid");
     t.delete(&path).await.accepted();
@@ -143,8 +125,7 @@ pub(crate) async fn of_a_broken_rule_is_refused(t: &Bench) {
         json!([{ "rule": "self.nothing == 1" }]);
     t.post(DEFINITIONS, &Things::new(&schema).definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning(
+        .invalid(
             "spec.validation.openAPIV3Schema.properties[spec].x-kubernetes-validations[0].rule: \
              Invalid value",
         )
@@ -158,8 +139,7 @@ pub(crate) async fn of_a_rule_without_verdict_is_refused(t: &Bench) {
         json!([{ "rule": "self + 'x'" }]);
     t.post(DEFINITIONS, &Things::new(&schema).definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("x-kubernetes-validations[0].rule: Invalid value");
+        .invalid("x-kubernetes-validations[0].rule: Invalid value");
 }
 
 /// The name of a `CustomResourceDefinition` must be the plural name and the group of its kind.
@@ -168,8 +148,7 @@ pub(crate) async fn of_another_name_is_refused(t: &Bench) {
     definition["metadata"]["name"] = "other.things.test".into();
     t.post(DEFINITIONS, &definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.name: Invalid value: \"other.things.test\": must be spec.names.plural+\".\"+spec.group");
+        .invalid("metadata.name: Invalid value: \"other.things.test\": must be spec.names.plural+\".\"+spec.group");
 }
 
 /// Every part of a `CustomResourceDefinition`'s schema must have a type.
@@ -177,8 +156,7 @@ pub(crate) async fn of_a_schema_without_types_is_refused(t: &Bench) {
     let schema = json!({ "type": "object", "properties": { "spec": { "properties": {} } } });
     t.post(DEFINITIONS, &Things::new(&schema).definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("properties[spec].type: Required value");
+        .invalid("properties[spec].type: Required value");
 }
 
 /// A default value in a `CustomResourceDefinition` must be valid under its own schema.
@@ -186,8 +164,7 @@ pub(crate) async fn of_a_default_that_does_not_fit_is_refused(t: &Bench) {
     let schema = spec_of(json!({ "a": { "type": "string", "maxLength": 1, "default": "long" } }));
     t.post(DEFINITIONS, &Things::new(&schema).definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("properties[a].default: ");
+        .invalid("properties[a].default: ");
 }
 
 /// Exactly one version of a `CustomResourceDefinition` must be the storage version.
@@ -196,8 +173,7 @@ pub(crate) async fn of_no_stored_version_is_refused(t: &Bench) {
     definition["spec"]["versions"][0]["storage"] = false.into();
     t.post(DEFINITIONS, &definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("must have exactly one version marked as storage version");
+        .invalid("must have exactly one version marked as storage version");
 }
 
 /// A `CustomResourceDefinition` in a group of Kubernetes itself needs an approval annotation.
@@ -207,6 +183,5 @@ pub(crate) async fn of_a_protected_group_needs_approval(t: &Bench) {
     definition["metadata"]["name"] = "things.things.k8s.io".into();
     t.post(DEFINITIONS, &definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("api-approved.kubernetes.io");
+        .invalid("api-approved.kubernetes.io");
 }

@@ -1,8 +1,14 @@
 //! Tests how an API server deletes objects, with finalizers and preconditions.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::bench::{Bench, config_map, names, text, version, widget};
+use crate::bench::{Bench, config_map, names, small, text, unique, version};
+
+/// Creates the widget `a` with a finalizer.
+pub(crate) async fn make_held(t: &Bench) {
+    let finalizers = json!(["conformance.test/one"]);
+    t.create_with("a", "finalizers", finalizers).await.created();
+}
 
 /// If the API server deletes an object at once, its answer names the object.
 pub(crate) async fn answers_which_object_is_gone(t: &Bench) {
@@ -36,11 +42,8 @@ pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
 pub(crate) async fn with_another_uid_conflicts(t: &Bench) {
     let made = t.make("a", 1).await;
     let other = "00000000-0000-0000-0000-000000000000";
-    t.delete_with(
-        &t.widget("a"),
-        &json!({ "preconditions": { "uid": other } }),
-    )
-    .await
+    let options = json!({ "preconditions": { "uid": other } });
+    t.delete_with(&t.widget("a"), &options).await
     .refused(409, "Conflict")
     .saying(&format!(
         "Operation cannot be fulfilled on Widget.conformance.test \"a\": the UID in the precondition \
@@ -50,9 +53,8 @@ pub(crate) async fn with_another_uid_conflicts(t: &Bench) {
     ));
     t.get(&t.widget("a")).await.ok();
     let uid = &made["metadata"]["uid"];
-    t.delete_with(&t.widget("a"), &json!({ "preconditions": { "uid": uid } }))
-        .await
-        .ok();
+    let options = json!({ "preconditions": { "uid": uid } });
+    t.delete_with(&t.widget("a"), &options).await.ok();
 }
 
 /// A resource version as precondition prevents the deletion of an object that has changed since the client read it.
@@ -76,9 +78,13 @@ pub(crate) async fn with_a_stale_version_conflicts(t: &Bench) {
 
 /// A deleted object stays in the API server until its last finalizer is removed.
 pub(crate) async fn waits_for_finalizers(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/two"]);
-    t.post(&t.widgets(), &body).await.created();
+    t.create_with(
+        "a",
+        "finalizers",
+        json!(["conformance.test/one", "conformance.test/two"]),
+    )
+    .await
+    .created();
 
     let mut going = t.delete(&t.widget("a")).await.ok();
     assert_eq!(going["kind"], "Widget", "the object itself is the answer");
@@ -100,9 +106,7 @@ pub(crate) async fn waits_for_finalizers(t: &Bench) {
 
 /// Deleting an object again while it waits for its finalizers does not change its deletion time.
 pub(crate) async fn twice_keeps_the_first_time(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["finalizers"] = json!(["conformance.test/one"]);
-    t.post(&t.widgets(), &body).await.created();
+    make_held(t).await;
     let first = t.delete(&t.widget("a")).await.ok();
     let second = t.delete(&t.widget("a")).await.ok();
     assert_eq!(
@@ -114,31 +118,24 @@ pub(crate) async fn twice_keeps_the_first_time(t: &Bench) {
 
 /// An object that is being deleted can't get a new finalizer, but may change otherwise.
 pub(crate) async fn forbids_new_finalizers(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["finalizers"] = json!(["conformance.test/one"]);
-    t.post(&t.widgets(), &body).await.created();
+    make_held(t).await;
     let mut going = t.delete(&t.widget("a")).await.ok();
 
     going["spec"]["size"] = 2.into();
     let mut going = t.put(&t.widget("a"), &going).await.ok();
     going["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/new"]);
-    t.put(&t.widget("a"), &going)
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueForbidden metadata.finalizers: Forbidden: no new finalizers can be added \
+    t.put(&t.widget("a"), &going).await.invalid_for(&[
+        "FieldValueForbidden metadata.finalizers: Forbidden: no new finalizers can be added \
              if the object is being deleted, found new finalizers \
              []string{\"conformance.test/new\"}",
-        ]);
+    ]);
 }
 
 /// While a deleted object waits for its finalizers, no other object can have its name.
 pub(crate) async fn keeps_the_name_while_finalizers_wait(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["finalizers"] = json!(["conformance.test/one"]);
-    t.post(&t.widgets(), &body).await.created();
+    make_held(t).await;
     t.delete(&t.widget("a")).await.ok();
-    t.post(&t.widgets(), &widget("a", json!({ "size": 1 })))
+    t.create("a", json!({ "size": 1 }))
         .await
         .refused(409, "AlreadyExists");
 }
@@ -149,9 +146,8 @@ pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
     t.delete(&format!("{}?dryRun=All", t.widget("a")))
         .await
         .ok();
-    t.delete_with(&t.widget("a"), &json!({ "dryRun": ["All"] }))
-        .await
-        .ok();
+    let options = json!({ "dryRun": ["All"] });
+    t.delete_with(&t.widget("a"), &options).await.ok();
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
 }
 
@@ -159,12 +155,9 @@ pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
 /// garbage collector.
 pub(crate) async fn in_the_background_is_done_at_once(t: &Bench) {
     t.make("a", 1).await;
-    t.delete_with(
-        &t.widget("a"),
-        &json!({ "propagationPolicy": "Background", "kind": "DeleteOptions", "apiVersion": "v1" }),
-    )
-    .await
-    .ok();
+    let options =
+        json!({ "propagationPolicy": "Background", "kind": "DeleteOptions", "apiVersion": "v1" });
+    t.delete_with(&t.widget("a"), &options).await.ok();
     t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
@@ -172,9 +165,9 @@ pub(crate) async fn in_the_background_is_done_at_once(t: &Bench) {
 /// deleted objects.
 pub(crate) async fn of_a_collection_follows_the_selector(t: &Bench) {
     for (name, team) in [("a", "x"), ("b", "x"), ("c", "y")] {
-        let mut body = widget(name, json!({ "size": 1 }));
-        body["metadata"]["labels"] = json!({ "team": team });
-        t.post(&t.widgets(), &body).await.created();
+        t.create_with(name, "labels", json!({ "team": team }))
+            .await
+            .created();
     }
     let gone = t
         .delete(&format!("{}?labelSelector=team%3Dx", t.widgets()))
@@ -187,28 +180,22 @@ pub(crate) async fn of_a_collection_follows_the_selector(t: &Bench) {
 
 /// A request to delete all objects of a core kind in a namespace deletes them all, and none in another namespace.
 pub(crate) async fn of_a_collection_stays_in_its_namespace(t: &Bench) {
-    let other = crate::bench::unique("other");
+    let other = unique("other");
     t.new_namespace(&other).await;
     let elsewhere = format!("/api/v1/namespaces/{other}/configmaps");
     for path in [&t.core("configmaps"), &elsewhere] {
         t.post(path, &config_map("a")).await.created();
     }
     t.delete(&t.core("configmaps")).await.ok();
-    assert_eq!(
-        names(&t.get(&t.core("configmaps")).await.ok()),
-        Vec::<String>::new()
-    );
+    assert_eq!(names(&t.get(&t.core("configmaps")).await.ok()), [""; 0]);
     assert_eq!(names(&t.get(&elsewhere).await.ok()), ["a"]);
 }
 
 /// The name of a finalizer must be a qualified name, such as `example.com/cleanup`.
 pub(crate) async fn finalizer_of_a_bad_name_is_refused(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["metadata"]["finalizers"] = json!(["not a name"]);
-    let told = t
-        .post(&t.widgets(), &body)
+    t.post(&t.widgets(), &body)
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.finalizers: Invalid value: \"not a name\"");
-    assert_ne!(told.message(), Value::Null);
+        .invalid("metadata.finalizers: Invalid value: \"not a name\"");
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::bench::{Bench, text};
 
-fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
+fn entry<'a>(list: &'a Value, name: &str) -> &'a Value {
     list.as_array()
         .unwrap()
         .iter()
@@ -23,52 +23,36 @@ pub(crate) async fn of_a_custom_group(t: &Bench) {
     let list = t.get("/apis/conformance.test/v1").await.ok();
     assert_eq!(list["kind"], "APIResourceList");
     assert_eq!(list["groupVersion"], "conformance.test/v1");
-    let widgets = named(&list["resources"], "widgets");
+    let widgets = entry(&list["resources"], "widgets");
     assert_eq!(widgets["kind"], "Widget");
     assert_eq!(widgets["singularName"], "widget");
     assert_eq!(widgets["namespaced"], true);
     assert_eq!(widgets["shortNames"], json!(["wg"]));
     assert_eq!(widgets["categories"], json!(["workshop"]));
-    assert_eq!(
-        sorted(&widgets["verbs"]),
-        [
-            "create",
-            "delete",
-            "deletecollection",
-            "get",
-            "list",
-            "patch",
-            "update",
-            "watch"
-        ]
-    );
-    let status = named(&list["resources"], "widgets/status");
+    let verbs = "create delete deletecollection get list patch update watch";
+    assert_eq!(sorted(&widgets["verbs"]).join(" "), verbs);
+    let status = entry(&list["resources"], "widgets/status");
     assert_eq!(sorted(&status["verbs"]), ["get", "patch", "update"]);
-    assert_eq!(named(&list["resources"], "gadgets")["namespaced"], false);
+    assert_eq!(entry(&list["resources"], "gadgets")["namespaced"], false);
 }
 
 /// API discovery at `/apis` lists all groups with their versions, and the preferred version of each.
 pub(crate) async fn of_groups(t: &Bench) {
     let groups = t.get("/apis").await.ok();
     assert_eq!(groups["kind"], "APIGroupList");
-    let group = named(&groups["groups"], "conformance.test");
+    let group = entry(&groups["groups"], "conformance.test");
     assert_eq!(
         group["preferredVersion"],
         json!({ "groupVersion": "conformance.test/v1", "version": "v1" })
     );
-    let versions: Vec<String> = group["versions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|version| text(&version["version"]))
-        .collect();
-    assert_eq!(versions, ["v1", "v1beta1"]);
+    let versions = group["versions"].as_array().unwrap().iter();
+    assert!(versions.map(|it| &it["version"]).eq(["v1", "v1beta1"]));
     for name in [
         "apiextensions.k8s.io",
         "coordination.k8s.io",
         "events.k8s.io",
     ] {
-        named(&groups["groups"], name);
+        entry(&groups["groups"], name);
     }
     let one = t.get("/apis/conformance.test").await.ok();
     assert_eq!(one["kind"], "APIGroup");
@@ -87,7 +71,7 @@ pub(crate) async fn of_the_core_group(t: &Bench) {
         ("secrets", "Secret", Value::Null, true),
         ("events", "Event", json!(["ev"]), true),
     ] {
-        let found = named(&list["resources"], plural);
+        let found = entry(&list["resources"], plural);
         assert_eq!(found["kind"], kind);
         assert_eq!(found["shortNames"], short, "{plural}");
         assert_eq!(found["namespaced"], namespaced, "{plural}");
@@ -108,7 +92,7 @@ pub(crate) async fn aggregated(t: &Bench) {
         .expect("the group");
     let version = &group["versions"][0];
     assert_eq!(version["version"], "v1");
-    let widgets = named(&version["resources"], "widgets");
+    let widgets = entry(&version["resources"], "widgets");
     assert_eq!(
         widgets["responseKind"],
         json!({ "group": "conformance.test", "version": "v1", "kind": "Widget" })

@@ -5,13 +5,11 @@ use serde_json::{Value, json};
 use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::{
-    bench::{Answer, Bench, Finisher, Patch, text, unique},
-    identities::{apply, bench_of, make},
-    kinds::install,
+    bench::{Answer, Bench, text, unique},
+    identities::{Identities, bench_of},
     real::cluster,
 };
 
-const CORE: &str = include_str!("../../deploy/rbac/core.yaml");
 const FENCE: &str = include_str!("../../deploy/admission/fence.yaml");
 const TABLE: &str = include_str!("../data/kinds/ingestor.yaml");
 const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1";
@@ -46,11 +44,7 @@ impl Replica {
         let mut config = cluster.config(&User::nobody()).unwrap();
         config.auth_info.token = Some(text(&token["status"]["token"]).into());
         let bench = bench_of(admin, kube::Client::try_from(config).unwrap());
-        bench
-            .eventually("the role holds", async || {
-                (bench.get(&bench.zen("ingestors")).await.code == 200).then_some(())
-            })
-            .await;
+        bench.until_code(&bench.zen("ingestors"), 200).await;
         Self { bench, pod, uid }
     }
 
@@ -65,9 +59,7 @@ impl Replica {
 
 async fn write(bench: &Bench, ingestor: &str, status: &Value) -> Answer {
     let path = format!("{}/{ingestor}/status", bench.zen("ingestors"));
-    bench
-        .patch(&path, Patch::Merge, &json!({ "status": status }))
-        .await
+    bench.merge(&path, &json!({ "status": status })).await
 }
 
 /// Applies the admission policy from the installation files, and its binding. The binding gets a unique name and
@@ -79,7 +71,7 @@ async fn apply_fence(admin: &Bench) {
         .try_into()
         .unwrap();
     let policies = format!("{POLICIES}/validatingadmissionpolicies");
-    make(admin, &policies, &policy).await;
+    admin.ensure(&policies, &policy).await;
     let strict = format!("{policies}?dryRun=All&fieldValidation=Strict");
     let mut again = policy;
     again["metadata"]["name"] = unique("fence").into();
@@ -103,12 +95,7 @@ struct World {
 /// Creates two simulated cores and an Ingestor, and waits until the admission policy is in force.
 async fn world() -> World {
     let cluster = cluster().await;
-    let admin = Bench::new(cluster.client(&User::admin()).unwrap(), Finisher::Test).await;
-    install(&admin).await;
-    let system =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "zen-system" } });
-    make(&admin, "/api/v1/namespaces", &system).await;
-    apply(&admin, CORE, None).await;
+    let admin = Identities::new(cluster).await.admin;
     apply_fence(&admin).await;
     let mut ingestor: Value = serde_saphyr::from_str::<Value>(TABLE).unwrap()["base"].take();
     let name = unique("fenced");
@@ -123,7 +110,7 @@ async fn world() -> World {
     admin
         .eventually("the policy holds", async || {
             let body = json!({ "status": stranger });
-            (admin.patch(&path, Patch::Merge, &body).await.code == 403).then_some(())
+            (admin.merge(&path, &body).await.code == 403).then_some(())
         })
         .await;
     World {
@@ -148,34 +135,23 @@ async fn a_replica_that_lost_its_epoch_writes_nothing() {
         two,
         ingestor,
     } = world().await;
-    let refused = |answer: Answer, why: &str| {
-        answer.refused(403, "Forbidden").mentioning(why);
-    };
 
     // Nobody has claimed the Ingestor yet, so a write without `owner` is refused.
-    refused(
-        one.write(&ingestor, &json!({ "backlog": 1 })).await,
-        NOT_OWNER,
-    );
+    let status = json!({ "backlog": 1 });
+    one.write(&ingestor, &status).await.forbidden(NOT_OWNER);
     // One claims it, and then writes with `owner` and without.
     let mine = json!({ "owner": one.owner(5), "backlog": 1 });
     one.write(&ingestor, &mine).await.ok();
     one.write(&ingestor, &json!({ "backlog": 2 })).await.ok();
     // Two can't write while one is the owner: not without `owner`, not in the name of one, and not
     // in its own name at the same epoch.
-    refused(
-        two.write(&ingestor, &json!({ "backlog": 9 })).await,
-        NOT_OWNER,
-    );
-    refused(
-        two.write(&ingestor, &json!({ "owner": one.owner(6) }))
-            .await,
-        NOT_ITSELF,
-    );
+    let status = json!({ "backlog": 9 });
+    two.write(&ingestor, &status).await.forbidden(NOT_OWNER);
+    let status = json!({ "owner": one.owner(6) });
+    two.write(&ingestor, &status).await.forbidden(NOT_ITSELF);
     two.write(&ingestor, &json!({ "owner": two.owner(5) }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("a later owner has written");
+        .invalid("a later owner has written");
     // Two takes over at the next epoch.
     let theirs = json!({ "owner": two.owner(6), "backlog": 3 });
     two.write(&ingestor, &theirs).await.ok();
@@ -183,22 +159,16 @@ async fn a_replica_that_lost_its_epoch_writes_nothing() {
     // and with its removal.
     one.write(&ingestor, &mine)
         .await
-        .refused(422, "Invalid")
-        .mentioning("its epoch never falls");
-    refused(
-        one.write(&ingestor, &json!({ "backlog": 9 })).await,
-        NOT_OWNER,
-    );
+        .invalid("its epoch never falls");
+    let status = json!({ "backlog": 9 });
+    one.write(&ingestor, &status).await.forbidden(NOT_OWNER);
     let without = one
         .write(&ingestor, &json!({ "owner": null, "backlog": 9 }))
         .await;
     assert!(matches!(without.code, 403 | 422), "{without}");
     // Nor may one make another replica the owner.
-    refused(
-        one.write(&ingestor, &json!({ "owner": two.owner(7) }))
-            .await,
-        NOT_ITSELF,
-    );
+    let status = json!({ "owner": two.owner(7) });
+    one.write(&ingestor, &status).await.forbidden(NOT_ITSELF);
 
     let path = format!("{}/{ingestor}", admin.zen("ingestors"));
     let stored = admin.get(&path).await.ok();
@@ -223,14 +193,12 @@ async fn a_pod_is_its_uid() {
     owner["podUID"] = two.uid.clone().into();
     one.write(&ingestor, &json!({ "owner": owner }))
         .await
-        .refused(403, "Forbidden")
-        .mentioning(NOT_ITSELF);
+        .forbidden(NOT_ITSELF);
     let mut owner = one.owner(1);
     owner["holder"] = format!("{}-b#1", one.pod).into();
     one.write(&ingestor, &json!({ "owner": owner }))
         .await
-        .refused(403, "Forbidden")
-        .mentioning(NOT_ITSELF);
+        .forbidden(NOT_ITSELF);
 }
 
 /// Nobody but a core may write an Ingestor's status, whatever their role allows, because administrators rely on it.
@@ -264,13 +232,11 @@ async fn nobody_else_writes_a_status() {
     ] {
         write(&admin, &ingestor, &wrong)
             .await
-            .refused(403, "Forbidden")
-            .mentioning("only the service account zen-system/zen-fabric-core");
+            .forbidden("only the service account zen-system/zen-fabric-core");
     }
     write(&admin, &ingestor, &json!({ "owner": one.owner(2) }))
         .await
-        .refused(403, "Forbidden")
-        .mentioning(NOT_ITSELF);
+        .forbidden(NOT_ITSELF);
     let gone = write(&admin, &ingestor, &json!({ "owner": null })).await;
     assert!(matches!(gone.code, 403 | 422), "{gone}");
 
@@ -285,7 +251,7 @@ async fn nobody_else_writes_a_status() {
     // Whoever has a role for it may write the spec, which leaves the status as it is.
     let path = format!("{}/{ingestor}", admin.zen("ingestors"));
     let spec = json!({ "spec": { "enabled": false }, "status": { "backlog": 7 } });
-    let after = admin.patch(&path, Patch::Merge, &spec).await.ok();
+    let after = admin.merge(&path, &spec).await.ok();
     assert_eq!(after["status"]["owner"], one.owner(1));
     assert_eq!(after["status"]["backlog"], 5);
 }

@@ -21,12 +21,9 @@ pub(crate) struct Identities {
 
 impl Identities {
     pub(crate) async fn new(cluster: &RealCluster) -> Self {
-        let admin = Bench::new(client(cluster, &User::admin()), Finisher::Test).await;
+        let admin = Bench::new(cluster.client(&User::admin()).unwrap(), Finisher::Test).await;
         install(&admin).await;
-        let system = json!({
-            "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "zen-system" },
-        });
-        make(&admin, "/api/v1/namespaces", &system).await;
+        admin.new_namespace("zen-system").await;
         for file in [CORE, GATEWAY] {
             apply(&admin, file, None).await;
         }
@@ -36,20 +33,12 @@ impl Identities {
         });
         admin.post(&admin.core("secrets"), &secret).await.created();
         for user in [User::core(), User::gateway()] {
-            let bench = bench_of(&admin, client(cluster, &user));
+            let bench = bench_of(&admin, cluster.client(&user).unwrap());
             // The authorizer reads roles from a cache, which may be behind for a moment.
-            bench
-                .eventually("the role holds", async || {
-                    (bench.get(&bench.zen("ingestors")).await.code == 200).then_some(())
-                })
-                .await;
+            bench.until_code(&bench.zen("ingestors"), 200).await;
         }
         Self { admin }
     }
-}
-
-fn client(cluster: &RealCluster, user: &User) -> kube::Client {
-    cluster.client(user).unwrap()
 }
 
 /// Returns a test environment for another Kubernetes client in the administrator's test namespace.
@@ -60,15 +49,6 @@ pub(crate) fn bench_of(admin: &Bench, client: kube::Client) -> Bench {
         finisher: Finisher::Test,
         kept: None,
     }
-}
-
-/// Creates an object under the API path `collection`, unless another test has created it already.
-pub(crate) async fn make(admin: &Bench, collection: &str, object: &Value) {
-    let answer = admin.post(collection, object).await;
-    assert!(
-        answer.code == 201 || answer.reason() == "AlreadyExists",
-        "{answer}"
-    );
 }
 
 /// Creates every object of a YAML file, all in `namespace` if one is given.
@@ -85,12 +65,8 @@ pub(crate) async fn apply(admin: &Bench, file: &str, namespace: Option<&str>) {
             None => String::new(),
         };
         let plural = format!("{}s", text(&document["kind"]).to_lowercase());
-        make(
-            admin,
-            &format!("/{root}/{version}{scope}/{plural}"),
-            &document,
-        )
-        .await;
+        let collection = format!("/{root}/{version}{scope}/{plural}");
+        admin.ensure(&collection, &document).await;
     }
 }
 

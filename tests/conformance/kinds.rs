@@ -9,7 +9,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 use zen_fabric::testing::samples;
 
-use crate::bench::{Answer, Bench, DEFINITIONS, Patch, from_yaml, names, text, unique};
+use crate::bench::{Answer, Bench, DEFINITIONS, from_yaml, name_of, names, text, unique};
 
 const INGESTORS: &str = include_str!("../../crds/zen.watcher.io_ingestors.yaml");
 pub(crate) const OBSERVATIONS: &str = include_str!("../../crds/zen.watcher.io_observations.yaml");
@@ -38,12 +38,12 @@ fn object(base: &Value, patch: &Value) -> Value {
     if !patch.is_null() {
         json_patch::merge(&mut object, patch);
     }
-    write_out(&mut object);
+    expand_repeats(&mut object);
     object
 }
 
 /// Replaces every `{x*N}` in the strings of a JSON value by N times `x`, for test cases with long texts.
-fn write_out(value: &mut Value) {
+fn expand_repeats(value: &mut Value) {
     static TIMES: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\{(.)\*(\d+)\}").unwrap());
     match value {
         Value::String(text) => {
@@ -53,14 +53,14 @@ fn write_out(value: &mut Value) {
                 })
                 .into_owned();
         }
-        Value::Array(items) => items.iter_mut().for_each(write_out),
+        Value::Array(items) => items.iter_mut().for_each(expand_repeats),
         Value::Object(fields) => {
             *fields = std::mem::take(fields)
                 .into_iter()
                 .map(|(name, mut field)| {
                     let mut name = Value::String(name);
-                    write_out(&mut name);
-                    write_out(&mut field);
+                    expand_repeats(&mut name);
+                    expand_repeats(&mut field);
                     (text(&name), field)
                 })
                 .collect();
@@ -71,7 +71,7 @@ fn write_out(value: &mut Value) {
 
 /// Compares the API server's answer with the expected one in `row`, a test case of the table. Returns how they
 /// differ, or `None`.
-fn wrong(row: &Value, answer: &Answer) -> Option<String> {
+fn mismatch(row: &Value, answer: &Answer) -> Option<String> {
     let complaint = match (&row["refused"], &row["unknown"]) {
         (Value::String(field), _) => {
             let status = answer.json();
@@ -105,7 +105,7 @@ async fn check_table(t: &Bench, plural: &str, table: &str) {
     for row in table["creates"].as_array().unwrap() {
         rows += 1;
         let body = object(&table["base"], &row["set"]);
-        faults.extend(wrong(row, &create(t, plural, &body).await));
+        faults.extend(mismatch(row, &create(t, plural, &body).await));
     }
     for row in table["updates"].as_array().unwrap() {
         rows += 1;
@@ -115,26 +115,22 @@ async fn check_table(t: &Bench, plural: &str, table: &str) {
         for field in ["name", "resourceVersion"] {
             new["metadata"][field] = old["metadata"][field].clone();
         }
-        let path = format!("{}/{}", t.zen(plural), text(&new["metadata"]["name"]));
-        faults.extend(wrong(row, &t.put(&path, &new).await));
+        let path = format!("{}/{}", t.zen(plural), name_of(&new));
+        faults.extend(mismatch(row, &t.put(&path, &new).await));
     }
     for row in table["statuses"].as_array().into_iter().flatten() {
         rows += 1;
         let mut made = create(t, plural, &object(&table["base"], &Value::Null))
             .await
             .created();
-        let path = format!(
-            "{}/{}/status",
-            t.zen(plural),
-            text(&made["metadata"]["name"])
-        );
+        let path = format!("{}/{}/status", t.zen(plural), name_of(&made));
         made["status"] = row["from"].clone();
         let mut held = t.put(&path, &made).await.ok();
         match &row["to"] {
             Value::Null => drop(held.as_object_mut().unwrap().remove("status")),
             status => held["status"] = status.clone(),
         }
-        faults.extend(wrong(row, &t.put(&path, &held).await));
+        faults.extend(mismatch(row, &t.put(&path, &held).await));
     }
     assert!(rows > 40, "the table is read: {rows} rows");
     assert!(
@@ -186,7 +182,7 @@ pub(crate) async fn change_details(t: &Bench, from: &Value, to: &Value) -> Answe
         "stored as they were given"
     );
     object["spec"]["details"] = to.clone();
-    let name = text(&object["metadata"]["name"]);
+    let name = name_of(&object);
     t.put(&format!("{}/{name}", t.zen("observations")), &object)
         .await
 }
@@ -231,37 +227,23 @@ pub(crate) async fn details_are_compared_deeply(t: &Bench) {
 /// that is no change.
 pub(crate) async fn details_in_another_order_are_the_same(t: &Bench) {
     install(t).await;
-    let made = create(
-        t,
-        "observations",
-        &observation(&json!({ "a": 1, "b": { "c": [1], "d": null } })),
-    )
-    .await
-    .created();
+    let body = observation(&json!({ "a": 1, "b": { "c": [1], "d": null } }));
+    let made = create(t, "observations", &body).await.created();
     let mut same = made.clone();
     same["spec"]["details"] = json!({ "b": { "d": null, "c": [1] }, "a": 1 });
-    let path = format!(
-        "{}/{}",
-        t.zen("observations"),
-        text(&made["metadata"]["name"])
-    );
+    let path = t.zen(&format!("observations/{}", name_of(&made)));
     assert_eq!(t.put(&path, &same).await.ok(), made);
 }
 
 /// Consumers of an Observation may write its status, but nobody can change its spec.
 pub(crate) async fn observation_status_is_free(t: &Bench) {
     install(t).await;
-    let made = create(t, "observations", &observation(&json!({})))
-        .await
-        .created();
-    let path = format!(
-        "{}/{}/status",
-        t.zen("observations"),
-        text(&made["metadata"]["name"])
-    );
+    let body = observation(&json!({}));
+    let made = create(t, "observations", &body).await.created();
+    let path = t.zen(&format!("observations/{}/status", name_of(&made)));
     for processed in [true, false] {
         let patch = json!({ "status": { "processed": processed } });
-        let after = t.patch(&path, Patch::Merge, &patch).await.ok();
+        let after = t.merge(&path, &patch).await.ok();
         assert_eq!(after["status"]["processed"], processed);
         assert_eq!(after["spec"], made["spec"]);
     }
@@ -328,7 +310,7 @@ pub(crate) async fn definitions_bring_no_warnings(t: &Bench) {
     install(t).await;
     for file in [INGESTORS, OBSERVATIONS, SHARD_MAPS] {
         let mut definition: Value = from_yaml(file);
-        let path = format!("{DEFINITIONS}/{}", text(&definition["metadata"]["name"]));
+        let path = format!("{DEFINITIONS}/{}", name_of(&definition));
         let found = t.get(&path).await.ok();
         definition["metadata"]["resourceVersion"] = found["metadata"]["resourceVersion"].clone();
         let asked = format!("{path}?dryRun=All&fieldValidation=Strict");

@@ -1,12 +1,7 @@
 //! Runs the same kubectl commands on the embedded API and on a real API server. Output and exit code must be the
 //! same, except for times, ages, versions and UIDs.
 
-use std::{
-    net::{Ipv4Addr, SocketAddr},
-    path::PathBuf,
-    process::Stdio,
-    sync::{Arc, LazyLock},
-};
+use std::{path::PathBuf, process::Stdio, sync::LazyLock};
 
 use regex::Regex;
 use tempfile::TempDir;
@@ -15,8 +10,8 @@ use tokio::{
     process::Command,
 };
 use zen_fabric::{
-    embedded::{Handle, Options, Server},
-    ops::{tasks::Tasks, time::SystemClock},
+    embedded::Handle,
+    ops::tasks::Tasks,
     testing::cluster::{Tool, User, find_tool},
 };
 
@@ -30,7 +25,7 @@ struct Kubectl {
     kubeconfig: PathBuf,
     namespace: String,
     folder: TempDir,
-    said: Vec<(String, String)>,
+    transcript: Vec<(String, String)>,
     _handle: Option<Handle>,
 }
 
@@ -63,30 +58,15 @@ fn normalized(text: &str, namespace: &str) -> String {
 
 impl Kubectl {
     async fn on_real(namespace: &str) -> Self {
-        let bench = Bench::new(
-            cluster().await.client(&User::admin()).unwrap(),
-            Finisher::Test,
-        )
-        .await;
+        let bench = crate::real::bench().await;
         let kubeconfig = cluster().await.kubeconfig(&User::admin());
-        Self::with(
-            kubeconfig,
-            namespace,
-            tempfile::tempdir().unwrap(),
-            None,
-            bench,
-        )
-        .await
+        let folder = tempfile::tempdir().unwrap();
+        Self::with(kubeconfig, namespace, folder, None, bench).await
     }
 
     async fn on_embedded(namespace: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let options = Options {
-            data_dir: None,
-            bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-            clock: Arc::new(SystemClock),
-        };
-        let handle = Server::start(options, &Tasks::new()).await.unwrap();
+        let handle = crate::tls::start(&folder, &Tasks::new()).await;
         let kubeconfig = folder.path().join("kubeconfig");
         handle.write_kubeconfig(&kubeconfig).unwrap();
         let bench = Bench::new(handle.client(), Finisher::Server).await;
@@ -109,7 +89,7 @@ impl Kubectl {
             kubeconfig,
             namespace: namespace.to_owned(),
             folder,
-            said: Vec::new(),
+            transcript: Vec::new(),
             _handle: handle,
         }
     }
@@ -159,7 +139,7 @@ impl Kubectl {
             String::from_utf8_lossy(&output.stderr),
             output.status.code().unwrap_or(-1)
         );
-        self.said
+        self.transcript
             .push((line.to_owned(), normalized(&printed, &self.namespace)));
     }
 }
@@ -185,11 +165,11 @@ async fn compare(scenario: impl AsyncFn(&mut Kubectl)) {
     let mut embedded = Kubectl::on_embedded(&namespace).await;
     scenario(&mut real).await;
     scenario(&mut embedded).await;
-    assert_eq!(real.said.len(), embedded.said.len());
+    assert_eq!(real.transcript.len(), embedded.transcript.len());
     let differing: Vec<String> = real
-        .said
+        .transcript
         .iter()
-        .zip(&embedded.said)
+        .zip(&embedded.transcript)
         .filter(|(real, embedded)| real != embedded)
         .map(|((line, real), (_, embedded))| {
             format!("$ kubectl {line}\n--- real\n{real}\n--- embedded\n{embedded}\n")
@@ -199,7 +179,7 @@ async fn compare(scenario: impl AsyncFn(&mut Kubectl)) {
         differing.is_empty(),
         "{} of {} differ:\n{}",
         differing.len(),
-        real.said.len(),
+        real.transcript.len(),
         differing.join("\n")
     );
 }
@@ -449,7 +429,7 @@ async fn watches() {
         }
         watch.kill().await.unwrap();
         let namespace = kubectl.namespace.clone();
-        kubectl.said.push((
+        kubectl.transcript.push((
             "get obs --watch".to_owned(),
             normalized(&rows.join("\n"), &namespace),
         ));

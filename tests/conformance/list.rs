@@ -2,16 +2,14 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, config_map, names, text, unique, version, widget};
+use crate::bench::{Bench, names, small, text, unique, version, widgets_in};
 
 async fn labeled(t: &Bench, name: &str, labels: Value) {
-    let mut body = widget(name, json!({ "size": 1 }));
-    body["metadata"]["labels"] = labels;
-    t.post(&t.widgets(), &body).await.created();
+    t.create_with(name, "labels", labels).await.created();
 }
 
 async fn selected(t: &Bench, query: &str) -> Vec<String> {
-    names(&t.get(&format!("{}?{query}", t.widgets())).await.ok())
+    names(&t.list(query).await.ok())
 }
 
 /// A list of objects has a kind and a resource version of its own. Its items are ordered by name.
@@ -32,9 +30,7 @@ pub(crate) async fn is_ordered_by_name(t: &Bench) {
 /// In a list of a core kind, such as Secrets, the items don't repeat the kind and API version, which follow from
 /// the list's own.
 pub(crate) async fn of_a_core_kind_leaves_out_the_items_kind(t: &Bench) {
-    t.post(&t.core("configmaps"), &config_map("a"))
-        .await
-        .created();
+    t.make_config_map("a").await;
     let list = t.get(&t.core("configmaps")).await.ok();
     assert_eq!(list["kind"], "ConfigMapList");
     assert_eq!(list["items"][0].get("kind"), None);
@@ -54,23 +50,15 @@ pub(crate) async fn spans_namespaces(t: &Bench) {
     t.new_namespace(&other).await;
     let mark = unique("mark");
     for namespace in [&t.namespace, &other] {
-        let mut body = widget("a", json!({ "size": 1 }));
+        let mut body = small("a");
         body["metadata"]["labels"] = json!({ "mark": mark });
-        let path = format!("/apis/conformance.test/v1/namespaces/{namespace}/widgets");
+        let path = widgets_in(&namespace);
         t.post(&path, &body).await.created();
     }
-    let list = t
-        .get(&format!(
-            "/apis/conformance.test/v1/widgets?labelSelector=mark%3D{mark}"
-        ))
-        .await
-        .ok();
-    let mut found: Vec<String> = list["items"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|item| text(&item["metadata"]["namespace"]))
-        .collect();
+    let path = format!("/apis/conformance.test/v1/widgets?labelSelector=mark%3D{mark}");
+    let list = t.get(&path).await.ok();
+    let items = list["items"].as_array().unwrap().iter();
+    let mut found: Vec<_> = items.map(|it| text(&it["metadata"]["namespace"])).collect();
     let mut expected = vec![t.namespace.clone(), other];
     expected.sort();
     found.sort();
@@ -83,7 +71,7 @@ pub(crate) async fn pages_show_one_version(t: &Bench) {
     for name in ["a", "b", "c", "d", "e"] {
         t.make(name, 1).await;
     }
-    let first = t.get(&format!("{}?limit=2", t.widgets())).await.ok();
+    let first = t.list("limit=2").await.ok();
     assert_eq!(names(&first), ["a", "b"]);
     assert_eq!(first["metadata"]["remainingItemCount"], 3);
     t.make("bb", 1).await;
@@ -92,10 +80,7 @@ pub(crate) async fn pages_show_one_version(t: &Bench) {
     let mut token = text(&first["metadata"]["continue"]);
     let mut rest = Vec::new();
     while !token.is_empty() {
-        let page = t
-            .get(&format!("{}?limit=2&continue={token}", t.widgets()))
-            .await
-            .ok();
+        let page = t.list(&format!("limit=2&continue={token}")).await.ok();
         assert_eq!(version(&page), version(&first));
         rest.extend(names(&page));
         token = text(&page["metadata"]["continue"]);
@@ -109,7 +94,7 @@ pub(crate) async fn last_page_has_no_continuation(t: &Bench) {
         t.make(name, 1).await;
     }
     for limit in ["2", "3", "0"] {
-        let page = t.get(&format!("{}?limit={limit}", t.widgets())).await.ok();
+        let page = t.list(&format!("limit={limit}")).await.ok();
         assert_eq!(names(&page), ["a", "b"], "limit {limit}");
         assert_eq!(text(&page["metadata"]["continue"]), "", "limit {limit}");
         assert_eq!(page["metadata"].get("remainingItemCount"), None);
@@ -121,10 +106,7 @@ pub(crate) async fn selected_pages_dont_count_the_rest(t: &Bench) {
     for name in ["a", "b", "c"] {
         labeled(t, name, json!({ "x": "1" })).await;
     }
-    let page = t
-        .get(&format!("{}?limit=1&labelSelector=x", t.widgets()))
-        .await
-        .ok();
+    let page = t.list("limit=1&labelSelector=x").await.ok();
     assert_eq!(names(&page), ["a"]);
     assert!(page["metadata"]["continue"].is_string());
     assert_eq!(page["metadata"].get("remainingItemCount"), None);
@@ -132,10 +114,9 @@ pub(crate) async fn selected_pages_dont_count_the_rest(t: &Bench) {
 
 /// A list request is refused if its `continue` token is not one that the API server has issued.
 pub(crate) async fn of_a_made_up_continuation_is_refused(t: &Bench) {
-    t.get(&format!("{}?limit=1&continue=bm9uc2Vuc2U", t.widgets()))
+    t.list("limit=1&continue=bm9uc2Vuc2U")
         .await
-        .refused(400, "BadRequest")
-        .mentioning("continue key is not valid");
+        .bad_request("continue key is not valid");
 }
 
 /// Label selectors of a list support equality, sets and existence, alone and together.
@@ -156,18 +137,15 @@ pub(crate) async fn label_selectors(t: &Bench) {
         ("tier%2C%21env", vec!["c"]),
         ("", vec!["a", "b", "c", "d"]),
     ] {
-        assert_eq!(
-            selected(t, &format!("labelSelector={selector}")).await,
-            expected,
-            "{selector}"
-        );
+        let found = selected(t, &format!("labelSelector={selector}")).await;
+        assert_eq!(found, expected, "{selector}");
     }
 }
 
 /// A list with an invalid label selector is refused.
 pub(crate) async fn of_a_bad_label_selector_is_refused(t: &Bench) {
     for selector in ["a%20b", "tier%20in%20%28", "%3Dx", "a%3D%3D%3Db"] {
-        t.get(&format!("{}?labelSelector={selector}", t.widgets()))
+        t.list(&format!("labelSelector={selector}"))
             .await
             .refused(400, "BadRequest");
     }
@@ -177,12 +155,8 @@ pub(crate) async fn of_a_bad_label_selector_is_refused(t: &Bench) {
 /// `CustomResourceDefinition` names.
 pub(crate) async fn field_selectors(t: &Bench) {
     for (name, size, color) in [("a", 1, "red"), ("b", 2, "red"), ("c", 2, "green")] {
-        t.post(
-            &t.widgets(),
-            &widget(name, json!({ "size": size, "color": color })),
-        )
-        .await
-        .created();
+        let spec = json!({ "size": size, "color": color });
+        t.create(name, spec).await.created();
     }
     t.make("d", 1).await;
     let own = format!("metadata.namespace%3D{}", t.namespace);
@@ -196,35 +170,27 @@ pub(crate) async fn field_selectors(t: &Bench) {
         (own.as_str(), vec!["a", "b", "c", "d"]),
         ("metadata.namespace%3Delsewhere", vec![]),
     ] {
-        assert_eq!(
-            selected(t, &format!("fieldSelector={selector}")).await,
-            expected,
-            "{selector}"
-        );
+        let found = selected(t, &format!("fieldSelector={selector}")).await;
+        assert_eq!(found, expected, "{selector}");
     }
 }
 
 /// A list is refused if its field selector names a field that isn't selectable, rather than returned empty.
 pub(crate) async fn of_an_unselectable_field_is_refused(t: &Bench) {
-    t.get(&format!("{}?fieldSelector=spec.note%3Dx", t.widgets()))
+    t.list("fieldSelector=spec.note%3Dx")
         .await
         .refused(400, "BadRequest")
         .saying("field label not supported: spec.note");
-    t.get(&format!(
-        "{}?fieldSelector=data.a%3D1",
-        t.core("configmaps")
-    ))
-    .await
-    .refused(400, "BadRequest")
-    .mentioning("data.a");
+    let path = t.core("configmaps?fieldSelector=data.a%3D1");
+    t.get(&path).await.bad_request("data.a");
 }
 
 /// A list with resource version 0 accepts any state of the objects, so the API server answers without waiting.
 pub(crate) async fn at_any_version(t: &Bench) {
     t.make("a", 1).await;
     // The answer may come from a cache that is behind, but not for ever.
-    t.eventually("the object is listed", async || {
-        (selected(t, "resourceVersion=0").await == ["a"]).then_some(())
+    t.until("the object is listed", async || {
+        selected(t, "resourceVersion=0").await == ["a"]
     })
     .await;
 }
@@ -232,35 +198,22 @@ pub(crate) async fn at_any_version(t: &Bench) {
 /// A list with a known resource version shows the objects as they were at this version or later.
 pub(crate) async fn not_older_than_a_version(t: &Bench) {
     let made = t.make("a", 1).await;
-    let list = t
-        .get(&format!(
-            "{}?resourceVersion={}",
-            t.widgets(),
-            version(&made)
-        ))
-        .await
-        .ok();
+    let query = format!("resourceVersion={}", version(&made));
+    let list = t.list(&query).await.ok();
     assert!(version(&list) >= version(&made));
     assert_eq!(names(&list), ["a"]);
 }
 
 /// A list is refused if its resource version isn't a number.
 pub(crate) async fn of_a_bad_version_is_refused(t: &Bench) {
-    t.get(&format!("{}?resourceVersion=abc", t.widgets()))
-        .await
-        .refused(400, "BadRequest")
-        .mentioning("abc");
+    t.list("resourceVersion=abc").await.bad_request("abc");
 }
 
 /// The parameter `resourceVersionMatch` of a list can be given only together with a resource version.
 pub(crate) async fn of_a_match_without_version_is_refused(t: &Bench) {
-    t.get(&format!(
-        "{}?resourceVersionMatch=NotOlderThan",
-        t.widgets()
-    ))
-    .await
-    .refused(422, "Invalid")
-    .mentioning("resourceVersionMatch is forbidden unless resourceVersion is provided");
+    t.list("resourceVersionMatch=NotOlderThan")
+        .await
+        .invalid("resourceVersionMatch is forbidden unless resourceVersion is provided");
 }
 
 /// The API server can return only the metadata of an object or of the items in a list.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, names, unique, widget};
+use crate::bench::{Bench, names, small, unique, widgets_in};
 
 /// A new namespace is in the phase Active, has a finalizer, and can be selected by its name.
 pub(crate) async fn is_born_active(t: &Bench) {
@@ -33,13 +33,11 @@ pub(crate) async fn default_is_there(t: &Bench) {
 pub(crate) async fn goes_with_its_contents(t: &Bench) {
     let name = unique("going");
     t.new_namespace(&name).await;
-    let path = format!("/apis/conformance.test/v1/namespaces/{name}/widgets");
-    t.post(&path, &widget("a", json!({ "size": 1 })))
-        .await
-        .created();
+    let path = widgets_in(&name);
+    t.post(&path, &small("a")).await.created();
     t.delete_namespace(&name).await;
     assert_eq!(names(&t.get(&path).await.ok()), Vec::<String>::new());
-    t.post(&path, &widget("b", json!({ "size": 1 })))
+    t.post(&path, &small("b"))
         .await
         .refused(404, "NotFound")
         .about("namespaces", "", &name);
@@ -50,8 +48,8 @@ pub(crate) async fn goes_with_its_contents(t: &Bench) {
 pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
     let name = unique("going");
     t.new_namespace(&name).await;
-    let path = format!("/apis/conformance.test/v1/namespaces/{name}/widgets");
-    let mut body = widget("held", json!({ "size": 1 }));
+    let path = widgets_in(&name);
+    let mut body = small("held");
     body["metadata"]["finalizers"] = json!(["conformance.test/hold"]);
     t.post(&path, &body).await.created();
     t.delete(&format!("/api/v1/namespaces/{name}"))
@@ -63,7 +61,7 @@ pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
         (found["status"]["phase"] == "Terminating").then_some(())
     })
     .await;
-    t.post(&path, &widget("b", json!({ "size": 1 })))
+    t.post(&path, &small("b"))
         .await
         .refused(403, "Forbidden")
         .saying(&format!(
@@ -74,9 +72,7 @@ pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
             "NamespaceTerminating metadata.namespace: namespace {name} is being terminated"
         )]);
     let free = json!({ "metadata": { "finalizers": null } });
-    t.patch(&format!("{path}/held"), crate::bench::Patch::Merge, &free)
-        .await
-        .ok();
+    t.merge(&format!("{path}/held"), &free).await.ok();
 }
 
 /// The name of a namespace must be a DNS label.
@@ -86,6 +82,5 @@ pub(crate) async fn of_a_bad_name_is_refused(t: &Bench) {
     });
     t.post("/api/v1/namespaces", &body)
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.name: Invalid value: \"a.b\"");
+        .invalid("metadata.name: Invalid value: \"a.b\"");
 }

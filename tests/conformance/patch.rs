@@ -3,23 +3,17 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Patch, config_map, version, widget};
+use crate::bench::{Bench, Patch, config_map, version};
 
 /// A JSON merge patch sets fields, removes those that are null, and replaces whole arrays.
 pub(crate) async fn merge(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget(
-            "a",
-            json!({ "size": 1, "note": "old", "colors": ["x", "y"], "tags": { "k": "1", "l": "2" } }),
-        ),
-    )
-    .await
-    .created();
+    let spec =
+        json!({ "size": 1, "note": "old", "colors": ["x", "y"], "tags": { "k": "1", "l": "2" } });
+    t.create("a", spec).await.created();
     let patch = json!({
         "spec": { "size": 2, "note": null, "colors": ["z"], "tags": { "k": "9" } },
     });
-    let after = t.patch(&t.widget("a"), Patch::Merge, &patch).await.ok();
+    let after = t.merge(&t.widget("a"), &patch).await.ok();
     assert_eq!(
         after["spec"],
         json!({ "size": 2, "color": "blue", "colors": ["z"], "tags": { "k": "9", "l": "2" } })
@@ -29,12 +23,8 @@ pub(crate) async fn merge(t: &Bench) {
 
 /// The API server applies the operations of a JSON patch in their order.
 pub(crate) async fn json(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "note": "old", "colors": ["x"] })),
-    )
-    .await
-    .created();
+    let spec = json!({ "size": 1, "note": "old", "colors": ["x"] });
+    t.create("a", spec).await.created();
     let patch = json!([
         { "op": "test", "path": "/spec/size", "value": 1 },
         { "op": "replace", "path": "/spec/size", "value": 2 },
@@ -91,10 +81,8 @@ pub(crate) async fn merge_of_a_stale_version_conflicts(t: &Bench) {
     let made = t.make("a", 1).await;
     let resize = |size: u32, version: &Value| json!({ "metadata": { "resourceVersion": version }, "spec": { "size": size } });
     let stale = &made["metadata"]["resourceVersion"];
-    t.patch(&t.widget("a"), Patch::Merge, &resize(2, stale))
-        .await
-        .ok();
-    t.patch(&t.widget("a"), Patch::Merge, &resize(3, stale))
+    t.merge(&t.widget("a"), &resize(2, stale)).await.ok();
+    t.merge(&t.widget("a"), &resize(3, stale))
         .await
         .refused(409, "Conflict")
         .mentioning("the object has been modified");
@@ -107,10 +95,9 @@ pub(crate) async fn merge_of_another_uid_is_refused(t: &Bench) {
     let patch = json!({
         "metadata": { "uid": "00000000-0000-0000-0000-000000000000" }, "spec": { "size": 2 },
     });
-    t.patch(&t.widget("a"), Patch::Merge, &patch)
+    t.merge(&t.widget("a"), &patch)
         .await
-        .refused(422, "Invalid")
-        .caused_by(&["FieldValueInvalid metadata.uid: Invalid value: \
+        .invalid_for(&["FieldValueInvalid metadata.uid: Invalid value: \
              \"00000000-0000-0000-0000-000000000000\": field is immutable"]);
 }
 
@@ -118,13 +105,13 @@ pub(crate) async fn merge_of_another_uid_is_refused(t: &Bench) {
 pub(crate) async fn of_nothing_keeps_the_version(t: &Bench) {
     let made = t.make("a", 1).await;
     let same = json!({ "spec": { "size": 1 } });
-    let after = t.patch(&t.widget("a"), Patch::Merge, &same).await.ok();
+    let after = t.merge(&t.widget("a"), &same).await.ok();
     assert_eq!(version(&after), version(&made));
 }
 
 /// Patching an object that doesn't exist is refused with 404.
 pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    t.patch(&t.widget("a"), Patch::Merge, &json!({}))
+    t.merge(&t.widget("a"), &json!({}))
         .await
         .refused(404, "NotFound")
         .about("widgets", "conformance.test", "a");
@@ -134,13 +121,10 @@ pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
 pub(crate) async fn is_validated(t: &Bench) {
     t.make("a", 1).await;
     let large = json!({ "spec": { "size": 101 } });
-    t.patch(&t.widget("a"), Patch::Merge, &large)
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueInvalid spec.size: Invalid value: 101: spec.size in body should be less \
+    t.merge(&t.widget("a"), &large).await.invalid_for(&[
+        "FieldValueInvalid spec.size: Invalid value: 101: spec.size in body should be less \
              than or equal to 100",
-        ]);
+    ]);
 }
 
 /// A dry run of a patch answers with the object that would result, but changes nothing.
@@ -148,7 +132,7 @@ pub(crate) async fn dry_run_changes_nothing(t: &Bench) {
     let made = t.make("a", 1).await;
     let resize = json!({ "spec": { "size": 2 } });
     let path = format!("{}?dryRun=All", t.widget("a"));
-    let would = t.patch(&path, Patch::Merge, &resize).await.ok();
+    let would = t.merge(&path, &resize).await.ok();
     assert_eq!(would["spec"]["size"], 2);
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
 }

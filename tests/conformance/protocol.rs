@@ -4,7 +4,7 @@
 use http::Method;
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, widget};
+use crate::bench::{Bench, config_map, small};
 
 /// A request for a kind that nobody defined is refused with 404, without naming an object.
 pub(crate) async fn an_unknown_kind_is_not_found(t: &Bench) {
@@ -36,7 +36,7 @@ pub(crate) async fn an_unknown_verb_is_not_allowed(t: &Bench) {
 
 /// A request with a body over 3 MiB is refused, and the client can go on with other requests.
 pub(crate) async fn a_body_that_is_too_large_is_refused(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["spec"]["free"] = json!({ "x": "y".repeat(3 * 1024 * 1024) });
     t.post(&t.widgets(), &body)
         .await

@@ -3,21 +3,13 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Patch, UNCHECKED, widget};
+use crate::bench::{Bench, UNCHECKED, config_map, small, widget};
 
 /// The API server fills in the default values of a custom resource's schema, also within list items, but not where
 /// the parent object is absent.
 pub(crate) async fn fills_in_defaults(t: &Bench) {
-    let made = t
-        .post(
-            &t.widgets(),
-            &widget(
-                "a",
-                json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "q", "count": 3 }] }),
-            ),
-        )
-        .await
-        .created();
+    let spec = json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "q", "count": 3 }] });
+    let made = t.create("a", spec).await.created();
     assert_eq!(
         made["spec"],
         json!({
@@ -32,16 +24,8 @@ pub(crate) async fn fills_in_defaults(t: &Bench) {
 /// A field that is null gets the schema's default value if there is one, stays if null is allowed, and is removed
 /// otherwise.
 pub(crate) async fn nulls(t: &Bench) {
-    let made = t
-        .post(
-            &t.widgets(),
-            &widget(
-                "a",
-                json!({ "size": 1, "color": null, "remark": null, "note": null }),
-            ),
-        )
-        .await
-        .created();
+    let spec = json!({ "size": 1, "color": null, "remark": null, "note": null });
+    let made = t.create("a", spec).await.created();
     assert_eq!(
         made["spec"],
         json!({ "size": 1, "color": "blue", "remark": null })
@@ -100,18 +84,16 @@ pub(crate) async fn strict_refuses_unknown_fields(t: &Bench) {
 /// With `fieldValidation=Strict`, the API server also finds unknown fields beside `spec` and in the metadata.
 pub(crate) async fn strict_looks_everywhere(t: &Bench) {
     let path = format!("{}?fieldValidation=Strict", t.widgets());
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["extra"] = 1.into();
     t.post(&path, &body)
         .await
-        .refused(400, "BadRequest")
-        .mentioning("unknown field \"extra\"");
-    let mut body = widget("a", json!({ "size": 1 }));
+        .bad_request("unknown field \"extra\"");
+    let mut body = small("a");
     body["metadata"]["nickname"] = "b".into();
     t.post(&path, &body)
         .await
-        .refused(400, "BadRequest")
-        .mentioning("unknown field \"metadata.nickname\"");
+        .bad_request("unknown field \"metadata.nickname\"");
 }
 
 /// With `fieldValidation=Strict`, an object is also refused if a field occurs twice.
@@ -122,8 +104,7 @@ pub(crate) async fn strict_refuses_duplicate_fields(t: &Bench) {
     let headers = [("content-type", "application/json")];
     t.send(http::Method::POST, &path, &headers, Some(body.to_owned()))
         .await
-        .refused(400, "BadRequest")
-        .mentioning("duplicate field \"spec.size\"");
+        .bad_request("duplicate field \"spec.size\"");
 }
 
 /// `fieldValidation=Strict` also applies to updates and to the fields of a patch.
@@ -131,35 +112,31 @@ pub(crate) async fn strict_holds_for_updates_and_patches(t: &Bench) {
     let mut object = t.make("a", 1).await;
     let path = format!("{}?fieldValidation=Strict", t.widget("a"));
     let patch = json!({ "spec": { "bogus": 1 } });
-    t.patch(&path, Patch::Merge, &patch)
+    t.merge(&path, &patch)
         .await
-        .refused(422, "Invalid")
-        .mentioning("strict decoding error: unknown field \"spec.bogus\"");
+        .invalid("strict decoding error: unknown field \"spec.bogus\"");
     object["spec"]["bogus"] = 1.into();
     t.put(&path, &object)
         .await
-        .refused(400, "BadRequest")
-        .mentioning("unknown field \"spec.bogus\"");
+        .bad_request("unknown field \"spec.bogus\"");
 }
 
 /// A value of `fieldValidation` other than `Ignore`, `Warn` and `Strict` is refused.
 pub(crate) async fn unknown_field_validation_is_refused(t: &Bench) {
     let path = format!("{}?fieldValidation=Maybe", t.widgets());
-    t.post(&path, &widget("a", json!({ "size": 1 })))
+    t.post(&path, &small("a"))
         .await
-        .refused(422, "Invalid")
-        .mentioning("fieldValidation: Unsupported value: \"Maybe\"");
+        .invalid("fieldValidation: Unsupported value: \"Maybe\"");
 }
 
 /// `fieldValidation=Strict` also applies to core kinds, such as ConfigMap.
 pub(crate) async fn strict_holds_for_core_kinds(t: &Bench) {
     let path = format!("{}?fieldValidation=Strict", t.core("configmaps"));
-    let mut body = crate::bench::config_map("a");
+    let mut body = config_map("a");
     body["dta"] = json!({});
     t.post(&path, &body)
         .await
-        .refused(400, "BadRequest")
-        .mentioning("strict decoding error: unknown field \"dta\"");
+        .bad_request("strict decoding error: unknown field \"dta\"");
 }
 
 /// Where the schema allows any fields, the API server keeps everything, including nulls.
@@ -167,30 +144,22 @@ pub(crate) async fn keeps_what_is_free_form(t: &Bench) {
     let free = json!({
         "a": null, "b": [1, "x", { "c": 1.5 }], "big": 9_007_199_254_740_993_i64, "e": {}, "f": [],
     });
-    let made = t
-        .post(
-            &t.widgets(),
-            &widget("a", json!({ "size": 1, "free": free })),
-        )
-        .await
-        .created();
+    let spec = json!({ "size": 1, "free": free });
+    let made = t.create("a", spec).await.created();
     assert_eq!(made["spec"]["free"], free);
     assert_eq!(t.get(&t.widget("a")).await.ok()["spec"]["free"], free);
 }
 
 /// If an object has several invalid fields, the refusal names each as a cause, with the message that users see.
 pub(crate) async fn names_every_wrong_field(t: &Bench) {
-    let told = t
-        .post(
-            &t.widgets(),
-            &widget(
-                "a",
-                json!({
-                    "size": 101, "color": "pink", "note": "TOO LONG A NOTE",
-                    "parts": [{}], "tags": { "a": "", "b": "", "c": "", "d": "", "e": "" },
-                    "colors": ["a", "b", "c", "d"],
-                }),
-            ),
+    let refusal = t
+        .create(
+            "a",
+            json!({
+                "size": 101, "color": "pink", "note": "TOO LONG A NOTE",
+                "parts": [{}], "tags": { "a": "", "b": "", "c": "", "d": "", "e": "" },
+                "colors": ["a", "b", "c", "d"],
+            }),
         )
         .await
         .refused(422, "Invalid")
@@ -206,7 +175,7 @@ pub(crate) async fn names_every_wrong_field(t: &Bench) {
             "FieldValueTooMany spec.colors: Too many: 4: must have at most 3 items",
             UNCHECKED,
         ]);
-    let message = told.message();
+    let message = refusal.message();
     assert!(
         message.starts_with("Widget.conformance.test \"a\" is invalid: ["),
         "{message}"
@@ -216,41 +185,32 @@ pub(crate) async fn names_every_wrong_field(t: &Bench) {
 /// If a string doesn't match the schema's pattern, the refusal names the pattern. The CEL rules are checked all the
 /// same.
 pub(crate) async fn names_the_pattern(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "note": "LOUD" })),
-    )
-    .await
-    .refused(422, "Invalid")
-    .caused_by(&[
-        "FieldValueInvalid spec.note: Invalid value: \"LOUD\": spec.note in body should match \
+    t.create("a", json!({ "size": 1, "note": "LOUD" }))
+        .await
+        .invalid_for(&[
+            "FieldValueInvalid spec.note: Invalid value: \"LOUD\": spec.note in body should match \
              '^[a-z ]*$'",
-    ]);
+        ]);
 }
 
 /// If a field has a value of the wrong type, the refusal names the expected type.
 pub(crate) async fn names_the_type_that_was_expected(t: &Bench) {
-    t.post(&t.widgets(), &widget("a", json!({ "size": "1" })))
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueTypeInvalid spec.size: Invalid value: \"string\": spec.size in body must be of \
+    t.create("a", json!({ "size": "1" })).await.invalid_for(&[
+        "FieldValueTypeInvalid spec.size: Invalid value: \"string\": spec.size in body must be of \
              type integer: \"string\"",
-            UNCHECKED,
-        ]);
-    t.post(&t.widgets(), &widget("a", json!({ "size": 1.5 })))
+        UNCHECKED,
+    ]);
+    t.create("a", json!({ "size": 1.5 }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("spec.size in body must be of type integer: \"number\"");
-    t.post(&t.widgets(), &widget("a", json!({ "size": 1, "tags": [] })))
+        .invalid("spec.size in body must be of type integer: \"number\"");
+    t.create("a", json!({ "size": 1, "tags": [] }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("spec.tags in body must be of type object: \"array\"");
+        .invalid("spec.tags in body must be of type object: \"array\"");
 }
 
 /// If a required field is missing, the refusal names it.
 pub(crate) async fn names_what_is_missing(t: &Bench) {
-    t.post(&t.widgets(), &widget("a", json!({})))
+    t.create("a", json!({}))
         .await
         .refused(422, "Invalid")
         .saying(
@@ -262,95 +222,62 @@ pub(crate) async fn names_what_is_missing(t: &Bench) {
     body.as_object_mut().unwrap().remove("spec");
     t.post(&t.widgets(), &body)
         .await
-        .refused(422, "Invalid")
-        .caused_by(&["FieldValueRequired spec: Required value", UNCHECKED]);
+        .invalid_for(&["FieldValueRequired spec: Required value", UNCHECKED]);
 }
 
 /// A field with the schema's type int-or-string accepts a number or a string, and nothing else.
 pub(crate) async fn int_or_string(t: &Bench) {
     for (name, port) in [("a", json!(80)), ("b", json!("http"))] {
         let made = t
-            .post(
-                &t.widgets(),
-                &widget(name, json!({ "size": 1, "port": port })),
-            )
+            .create(name, json!({ "size": 1, "port": port }))
             .await
             .created();
         assert_eq!(made["spec"]["port"], port);
     }
-    t.post(
-        &t.widgets(),
-        &widget("c", json!({ "size": 1, "port": true })),
-    )
-    .await
-    .refused(422, "Invalid")
-    .mentioning("spec.port");
+    t.create("c", json!({ "size": 1, "port": true }))
+        .await
+        .invalid("spec.port");
 }
 
 /// Lists that the schema marks as set or map can't have duplicates.
 pub(crate) async fn list_types_refuse_duplicates(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "colors": ["x", "x"] })),
+    t.create("a", json!({ "size": 1, "colors": ["x", "x"] }))
+        .await
+        .invalid_for(&["FieldValueDuplicate spec.colors[1]: Duplicate value: \"x\""]);
+    t.create(
+        "a",
+        json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "p" }] }),
     )
     .await
-    .refused(422, "Invalid")
-    .caused_by(&["FieldValueDuplicate spec.colors[1]: Duplicate value: \"x\""]);
-    t.post(
-        &t.widgets(),
-        &widget(
-            "a",
-            json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "p" }] }),
-        ),
-    )
-    .await
-    .refused(422, "Invalid")
-    .caused_by(&["FieldValueDuplicate spec.parts[1]: Duplicate value: {\"name\":\"p\"}"]);
+    .invalid_for(&["FieldValueDuplicate spec.parts[1]: Duplicate value: {\"name\":\"p\"}"]);
 }
 
 /// If an object breaks a CEL rule over several fields, the refusal has the rule's own message, and no value.
 pub(crate) async fn cel_rule(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "min": 3, "max": 2 })),
-    )
+    t.create("a", json!({ "size": 1, "min": 3, "max": 2 }))
     .await
     .refused(422, "Invalid")
     .saying(
         "Widget.conformance.test \"a\" is invalid: spec: Invalid value: min must not exceed max",
     )
     .caused_by(&["FieldValueInvalid spec: Invalid value: min must not exceed max"]);
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "min": 2, "max": 2 })),
-    )
-    .await
-    .created();
+    t.create("a", json!({ "size": 1, "min": 2, "max": 2 }))
+        .await
+        .created();
 }
 
 /// A CEL rule may set the message of its refusal, the field that the refusal names, and the reason.
 pub(crate) async fn cel_message_field_and_reason(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 1, "owner": "bob" })),
-    )
-    .await
-    .refused(422, "Invalid")
-    .caused_by(&["FieldValueForbidden spec.owner: Forbidden: owner bob is no team"]);
+    t.create("a", json!({ "size": 1, "owner": "bob" }))
+        .await
+        .invalid_for(&["FieldValueForbidden spec.owner: Forbidden: owner bob is no team"]);
 }
 
 /// If an entry of a map or list breaks a CEL rule, the refusal names the entry's key or index, and its value.
 pub(crate) async fn cel_rule_names_the_entry(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget(
-            "a",
-            json!({ "size": 1, "quotas": { "x.y": 13, "z": 1 }, "parts": [{ "name": "p" }, { "name": "q", "count": 13 }] }),
-        ),
-    )
+    t.create("a", json!({ "size": 1, "quotas": { "x.y": 13, "z": 1 }, "parts": [{ "name": "p" }, { "name": "q", "count": 13 }] }))
     .await
-    .refused(422, "Invalid")
-    .caused_by(&[
+    .invalid_for(&[
         "FieldValueInvalid spec.quotas[x.y]: Invalid value: 13: must not be 13",
         "FieldValueInvalid spec.parts[1].count: Invalid value: 13: must not be 13",
     ]);
@@ -359,10 +286,7 @@ pub(crate) async fn cel_rule_names_the_entry(t: &Bench) {
 /// A CEL rule that compares an object with its old state is checked only for changes.
 pub(crate) async fn cel_transition_rule(t: &Bench) {
     let mut object = t
-        .post(
-            &t.widgets(),
-            &widget("a", json!({ "size": 1, "serial": "x" })),
-        )
+        .create("a", json!({ "size": 1, "serial": "x" }))
         .await
         .created();
     object["spec"]["size"] = 2.into();
@@ -376,7 +300,7 @@ pub(crate) async fn cel_transition_rule(t: &Bench) {
              immutable",
         );
     let patch = json!({ "spec": { "serial": "y" } });
-    t.patch(&t.widget("a"), Patch::Merge, &patch)
+    t.merge(&t.widget("a"), &patch)
         .await
         .refused(422, "Invalid");
 }
@@ -386,27 +310,19 @@ pub(crate) async fn cel_transition_rule_needs_both_values(t: &Bench) {
     t.make("a", 1).await;
     let serial = |value: Value| json!({ "spec": { "serial": value } });
     for value in [json!("x"), Value::Null, json!("y")] {
-        t.patch(&t.widget("a"), Patch::Merge, &serial(value))
-            .await
-            .ok();
+        t.merge(&t.widget("a"), &serial(value)).await.ok();
     }
 }
 
 /// The API server refuses invalid keys of labels and annotations, and invalid values of labels.
 pub(crate) async fn metadata_is_validated(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["labels"] = json!({ "x": "not a value" });
-    t.post(&t.widgets(), &body)
+    t.create_with("a", "labels", json!({ "x": "not a value" }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.labels: Invalid value: \"not a value\"");
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["annotations"] = json!({ "no key": "" });
-    t.post(&t.widgets(), &body)
+        .invalid("metadata.labels: Invalid value: \"not a value\"");
+    t.create_with("a", "annotations", json!({ "no key": "" }))
         .await
-        .refused(422, "Invalid")
-        .mentioning("metadata.annotations: Invalid value: \"no key\"");
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["labels"] = json!({ "x": 3 });
-    t.post(&t.widgets(), &body).await.refused(400, "BadRequest");
+        .invalid("metadata.annotations: Invalid value: \"no key\"");
+    t.create_with("a", "labels", json!({ "x": 3 }))
+        .await
+        .refused(400, "BadRequest");
 }

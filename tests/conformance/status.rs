@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, Patch, UNCHECKED, unique, version, widget};
+use crate::bench::{Bench, Patch, UNCHECKED, small, unique, version};
 
 /// The API server ignores the status in the body when an object is created.
 pub(crate) async fn is_not_created_with_the_object(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["status"] = json!({ "phase": "Done" });
     let made = t.post(&t.widgets(), &body).await.created();
     assert_eq!(made.get("status"), None);
@@ -17,14 +17,14 @@ pub(crate) async fn is_not_changed_with_the_object(t: &Bench) {
     t.make("a", 1).await;
     let phase = json!({ "status": { "phase": "Made" } });
     let path = format!("{}/status", t.widget("a"));
-    let mut object = t.patch(&path, Patch::Merge, &phase).await.ok();
+    let mut object = t.merge(&path, &phase).await.ok();
     object["status"]["phase"] = "Other".into();
     object["spec"]["size"] = 2.into();
     let after = t.put(&t.widget("a"), &object).await.ok();
     assert_eq!(after["status"]["phase"], "Made");
     assert_eq!(after["spec"]["size"], 2);
     let other = json!({ "status": { "phase": "Other" }, "spec": { "size": 3 } });
-    let after = t.patch(&t.widget("a"), Patch::Merge, &other).await.ok();
+    let after = t.merge(&t.widget("a"), &other).await.ok();
     assert_eq!(after["status"]["phase"], "Made");
     assert_eq!(after["spec"]["size"], 3);
 }
@@ -64,13 +64,10 @@ pub(crate) async fn is_validated(t: &Bench) {
     t.make("a", 1).await;
     let path = format!("{}/status", t.widget("a"));
     let wrong = json!({ "status": { "conditions": [{ "type": "Ready" }] } });
-    t.patch(&path, Patch::Merge, &wrong)
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueRequired status.conditions[0].status: Required value",
-            UNCHECKED,
-        ]);
+    t.merge(&path, &wrong).await.invalid_for(&[
+        "FieldValueRequired status.conditions[0].status: Required value",
+        UNCHECKED,
+    ]);
 }
 
 /// A JSON patch can add a status to an object that has none.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Patch, config_map, text, widget};
+use crate::bench::{Bench, text};
 
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
@@ -25,17 +25,13 @@ fn columns(table: &Value) -> Vec<String> {
 /// The table of a custom resource, which `kubectl get` prints, shows the name and then the printer columns of the
 /// `CustomResourceDefinition`.
 pub(crate) async fn of_a_custom_resource(t: &Bench) {
-    t.post(
-        &t.widgets(),
-        &widget("a", json!({ "size": 7, "note": "hi" })),
-    )
-    .await
-    .created();
+    let spec = json!({ "size": 7, "note": "hi" });
+    t.create("a", spec).await.created();
     t.make("b", 1).await;
     let ready = json!({ "status": { "conditions": [
         { "type": "Other", "status": "False" }, { "type": "Ready", "status": "True" },
     ]}});
-    t.patch(&format!("{}/status", t.widget("a")), Patch::Merge, &ready)
+    t.merge(&format!("{}/status", t.widget("a")), &ready)
         .await
         .ok();
 
@@ -58,28 +54,11 @@ pub(crate) async fn of_a_custom_resource(t: &Bench) {
     assert_eq!(definitions[1]["description"], "What it looks like");
     let rows = table["rows"].as_array().unwrap();
     let cells = rows[0]["cells"].as_array().unwrap();
-    assert_eq!(
-        cells[..5],
-        [
-            json!("a"),
-            json!("blue"),
-            json!(7),
-            json!("True"),
-            json!("hi")
-        ]
-    );
+    assert_eq!(json!(cells[..5]), json!(["a", "blue", 7, "True", "hi"]));
     assert!(age_like(&cells[5]), "{}", cells[5]);
-    assert_eq!(
-        rows[1]["cells"].as_array().unwrap()[..5],
-        [
-            json!("b"),
-            json!("blue"),
-            json!(1),
-            Value::Null,
-            Value::Null
-        ],
-        "what is absent is null"
-    );
+    // What is absent is null.
+    let cells = rows[1]["cells"].as_array().unwrap();
+    assert_eq!(json!(cells[..5]), json!(["b", "blue", 1, null, null]));
     assert_eq!(rows[0]["object"]["kind"], "PartialObjectMetadata");
     assert_eq!(rows[0]["object"]["metadata"]["name"], "a");
     assert!(table["metadata"]["resourceVersion"].is_string());
@@ -137,9 +116,7 @@ pub(crate) async fn of_a_watch(t: &Bench) {
 
 /// Tables of core kinds, which `kubectl get` prints, have the same columns as in a real cluster.
 pub(crate) async fn of_core_kinds(t: &Bench) {
-    t.post(&t.core("configmaps"), &config_map("a"))
-        .await
-        .created();
+    t.make_config_map("a").await;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "a" }, "stringData": { "k": "v" },
     });
@@ -148,10 +125,7 @@ pub(crate) async fn of_core_kinds(t: &Bench) {
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": { "name": "a" }, "spec": { "holderIdentity": "me" },
     });
-    let leases = format!(
-        "/apis/coordination.k8s.io/v1/namespaces/{}/leases",
-        t.namespace
-    );
+    let leases = t.path("coordination.k8s.io", "leases");
     t.post(&leases, &lease).await.created();
     let namespace = format!("/api/v1/namespaces/{}", t.namespace);
     for (path, expected, cells) in [

@@ -15,7 +15,7 @@ use zen_fabric::{
 
 use crate::bench::{Bench, Finisher, PATIENCE};
 
-async fn start(folder: &TempDir, tasks: &Tasks) -> Handle {
+pub(crate) async fn start(folder: &TempDir, tasks: &Tasks) -> Handle {
     let options = Options {
         data_dir: Some(folder.path().to_owned()),
         bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),

@@ -4,7 +4,10 @@
 use http::Method;
 use serde_json::json;
 
-use crate::{bench::widget, embedded::bench};
+use crate::{
+    bench::{DEFINITIONS, GADGET, from_yaml, small},
+    embedded::bench,
+};
 
 /// The embedded API refuses server-side apply with 415, because it doesn't store the owner of each field. The
 /// message says what to do instead.
@@ -12,7 +15,7 @@ use crate::{bench::widget, embedded::bench};
 async fn server_side_apply_is_415_with_the_remedy() {
     let t = bench().await;
     let headers = [("content-type", "application/apply-patch+yaml")];
-    let body = widget("a", json!({ "size": 1 })).to_string();
+    let body = small("a").to_string();
     for path in [
         t.widget("a"),
         format!("{}/status", t.widget("a")),
@@ -53,7 +56,7 @@ async fn pods_are_not_served() {
 #[tokio::test]
 async fn conversion_by_webhook_is_refused() {
     let t = bench().await;
-    let mut definition = crate::bench::from_yaml(crate::bench::GADGET);
+    let mut definition = from_yaml(GADGET);
     definition["metadata"]["name"] = "gizmos.conformance.test".into();
     definition["spec"]["names"] = json!({ "kind": "Gizmo", "plural": "gizmos" });
     definition["spec"]["conversion"] = json!({
@@ -62,10 +65,9 @@ async fn conversion_by_webhook_is_refused() {
             "conversionReviewVersions": ["v1"], "clientConfig": { "url": "https://localhost/convert" },
         },
     });
-    t.post(crate::bench::DEFINITIONS, &definition)
+    t.post(DEFINITIONS, &definition)
         .await
-        .refused(422, "Invalid")
-        .mentioning("spec.conversion.strategy");
+        .invalid("spec.conversion.strategy");
 }
 
 /// The embedded API doesn't delete dependents. Whatever the propagation policy, the object is deleted at once and
@@ -75,12 +77,16 @@ async fn dependents_stay() {
     let t = bench().await;
     for policy in ["Foreground", "Background", "Orphan"] {
         let owner = t.make("owner", 1).await;
-        let mut body = widget("dependent", json!({ "size": 1 }));
-        body["metadata"]["ownerReferences"] = json!([{
-            "apiVersion": "conformance.test/v1", "kind": "Widget",
-            "name": "owner", "uid": owner["metadata"]["uid"],
-        }]);
-        t.post(&t.widgets(), &body).await.created();
+        t.create_with(
+            "dependent",
+            "ownerReferences",
+            json!([{
+                "apiVersion": "conformance.test/v1", "kind": "Widget",
+                "name": "owner", "uid": owner["metadata"]["uid"],
+            }]),
+        )
+        .await
+        .created();
         t.delete_with(&t.widget("owner"), &json!({ "propagationPolicy": policy }))
             .await
             .ok();

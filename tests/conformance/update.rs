@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, version, widget};
+use crate::bench::{Bench, config_map, small, version, widget};
 
 /// Replacing an object raises its resource version, and its generation if the spec has changed.
 pub(crate) async fn raises_version_and_generation(t: &Bench) {
@@ -89,7 +89,7 @@ pub(crate) async fn of_another_uid_conflicts(t: &Bench) {
 
 /// Replacing an object that doesn't exist is refused with 404.
 pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    let mut body = widget("a", json!({ "size": 1 }));
+    let mut body = small("a");
     body["metadata"]["resourceVersion"] = "1".into();
     t.put(&t.widget("a"), &body)
         .await
@@ -126,13 +126,10 @@ pub(crate) async fn keeps_what_the_server_gave(t: &Bench) {
 pub(crate) async fn of_the_deletion_time_is_refused(t: &Bench) {
     let mut object = t.make("a", 1).await;
     object["metadata"]["deletionTimestamp"] = "2001-01-01T00:00:00Z".into();
-    t.put(&t.widget("a"), &object)
-        .await
-        .refused(422, "Invalid")
-        .caused_by(&[
-            "FieldValueInvalid metadata.deletionTimestamp: Invalid value: \
+    t.put(&t.widget("a"), &object).await.invalid_for(&[
+        "FieldValueInvalid metadata.deletionTimestamp: Invalid value: \
              \"2001-01-01T00:00:00Z\": field is immutable",
-        ]);
+    ]);
 }
 
 /// A dry run of a replacement answers with the object that would result, but changes nothing.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
-    bench::{Bench, DEFINITIONS, Patch, from_yaml, text, unique},
+    bench::{Bench, DEFINITIONS, from_yaml, name_of, unique},
     kinds::{self, OBSERVATIONS},
 };
 
@@ -46,7 +46,7 @@ async fn create(t: &Bench, path: &str) -> Value {
 async fn replace(t: &Bench, path: &str, is_atomic: bool) {
     let name = format!("{DEFINITIONS}/observations.{GROUP}");
     let spec = json!({ "spec": definition(is_atomic)["spec"] });
-    t.patch(&name, Patch::Merge, &spec).await.ok();
+    t.merge(&name, &spec).await.ok();
     t.eventually("the definition is in force", async || {
         let is_there = remembered(&create(t, path).await) == 0;
         (is_there == is_atomic).then_some(())
@@ -57,11 +57,11 @@ async fn replace(t: &Bench, path: &str, is_atomic: bool) {
 /// Writes an Observation in each way that users and cores do: its status, its count, and both by `kubectl apply
 /// --server-side`.
 async fn is_written(t: &Bench, path: &str, made: &Value) {
-    let name = text(&made["metadata"]["name"]);
+    let name = name_of(&made);
     let path = format!("{path}/{name}");
     let processed = json!({ "status": { "processed": true } });
     let status = format!("{path}/status");
-    t.patch(&status, Patch::Merge, &processed).await.ok();
+    t.merge(&status, &processed).await.ok();
     let mut now = t.get(&path).await.ok();
     assert_eq!(now["status"]["processed"], true);
     assert_eq!(now["spec"], made["spec"]);
@@ -77,8 +77,8 @@ async fn is_written(t: &Bench, path: &str, made: &Value) {
     let after = t.send(http::Method::PATCH, &apply, &headers, body).await;
     assert_eq!(after.ok()["spec"], counted["spec"]);
     let other = json!({ "spec": { "severity": "low" } });
-    let refused = t.patch(&path, Patch::Merge, &other).await;
-    refused.refused(422, "Invalid").mentioning("immutable");
+    let refused = t.merge(&path, &other).await;
+    refused.invalid("immutable");
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn observations_outlive_an_upgrade_and_a_rollback() {
     is_written(&t, &path, &new).await;
     replace(&t, &path, false).await;
     for object in [&old, &new] {
-        let name = text(&object["metadata"]["name"]);
+        let name = name_of(&object);
         let now = t.get(&format!("{path}/{name}")).await.ok();
         is_written(&t, &path, &now).await;
     }

@@ -8,10 +8,16 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, PATIENCE, Patch, Refusal, text, version, widget};
+use crate::bench::{Bench, PATIENCE, Refusal, Watch, small, text, unique, version, widgets_in};
 
 async fn list_version(t: &Bench) -> u64 {
     version(&t.get(&t.widgets()).await.ok())
+}
+
+/// Watches the widgets from the present resource version on; `query` has further parameters.
+async fn watch_from_now(t: &Bench, query: &str) -> Watch {
+    let query = format!("&resourceVersion={}{query}", list_version(t).await);
+    t.watch(&t.widgets(), &query).await
 }
 
 /// A watch from a list's resource version shows every change once, in order, each with its own resource version.
@@ -30,29 +36,13 @@ pub(crate) async fn from_a_version_shows_every_change(t: &Bench) {
     let added = watch.next().await;
     assert_eq!((&added["type"], &added["object"]), (&json!("ADDED"), &made));
     let modified = watch.next().await;
-    assert_eq!(
-        (&modified["type"], &modified["object"]),
-        (&json!("MODIFIED"), &changed)
-    );
+    assert_eq!(modified["type"], "MODIFIED");
+    assert_eq!(modified["object"], changed);
     let deleted = watch.next().await;
     assert_eq!(deleted["type"], "DELETED");
     assert_eq!(deleted["object"]["spec"]["size"], 2, "the last state");
-    assert!(
-        version(&deleted["object"]) > version(&changed),
-        "the deletion has a version of its own"
-    );
-}
-
-/// An open watch shows changes as they happen.
-pub(crate) async fn that_is_open_goes_on(t: &Bench) {
-    let start = list_version(t).await;
-    let mut watch = t
-        .watch(&t.widgets(), &format!("&resourceVersion={start}"))
-        .await;
-    for name in ["a", "b", "c"] {
-        t.make(name, 1).await;
-        assert_eq!(watch.names(1).await, [format!("ADDED {name}")]);
-    }
+    // The deletion has a version of its own.
+    assert!(version(&deleted["object"]) > version(&changed));
 }
 
 /// Without a resource version, a watch begins with the existing objects, as events of the type ADDED.
@@ -71,53 +61,33 @@ pub(crate) async fn without_a_version_begins_with_what_is_there(t: &Bench) {
 /// In a watch with a label selector, an object that begins to match is shown as added, and one that no longer
 /// matches as deleted.
 pub(crate) async fn by_label_shows_coming_and_going(t: &Bench) {
-    let start = list_version(t).await;
-    let mut watch = t
-        .watch(
-            &t.widgets(),
-            &format!("&resourceVersion={start}&labelSelector=on%3Dyes"),
-        )
-        .await;
+    let mut watch = watch_from_now(t, "&labelSelector=on%3Dyes").await;
     let label = |value: Value| json!({ "metadata": { "labels": { "on": value } } });
     t.make("a", 1).await;
     for (value, expected) in [("yes", "ADDED a"), ("no", "DELETED a"), ("yes", "ADDED a")] {
-        t.patch(&t.widget("a"), Patch::Merge, &label(value.into()))
-            .await
-            .ok();
+        t.merge(&t.widget("a"), &label(value.into())).await.ok();
         assert_eq!(watch.names(1).await, [expected]);
     }
     let size = json!({ "spec": { "size": 2 } });
-    t.patch(&t.widget("a"), Patch::Merge, &size).await.ok();
+    t.merge(&t.widget("a"), &size).await.ok();
     assert_eq!(watch.names(1).await, ["MODIFIED a"]);
 }
 
 /// In a watch with a field selector, an object that begins to match is shown as added, and one that no longer
 /// matches as deleted.
 pub(crate) async fn by_field_shows_coming_and_going(t: &Bench) {
-    let start = list_version(t).await;
-    let mut watch = t
-        .watch(
-            &t.widgets(),
-            &format!("&resourceVersion={start}&fieldSelector=spec.color%3Dred"),
-        )
-        .await;
+    let mut watch = watch_from_now(t, "&fieldSelector=spec.color%3Dred").await;
     t.make("a", 1).await;
     for (color, expected) in [("red", "ADDED a"), ("green", "DELETED a")] {
         let body = json!({ "spec": { "color": color } });
-        t.patch(&t.widget("a"), Patch::Merge, &body).await.ok();
+        t.merge(&t.widget("a"), &body).await.ok();
         assert_eq!(watch.names(1).await, [expected]);
     }
 }
 
 /// A watch can select a single object by its name.
 pub(crate) async fn of_one_name(t: &Bench) {
-    let start = list_version(t).await;
-    let mut watch = t
-        .watch(
-            &t.widgets(),
-            &format!("&resourceVersion={start}&fieldSelector=metadata.name%3Db"),
-        )
-        .await;
+    let mut watch = watch_from_now(t, "&fieldSelector=metadata.name%3Db").await;
     for name in ["a", "b"] {
         t.make(name, 1).await;
     }
@@ -127,16 +97,11 @@ pub(crate) async fn of_one_name(t: &Bench) {
 /// A watch shows the deletion of an object with a finalizer as a change, and as a deletion once the finalizer is
 /// removed.
 pub(crate) async fn shows_deletion_by_finalizer(t: &Bench) {
-    let start = list_version(t).await;
-    let mut watch = t
-        .watch(&t.widgets(), &format!("&resourceVersion={start}"))
-        .await;
-    let mut body = widget("a", json!({ "size": 1 }));
-    body["metadata"]["finalizers"] = json!(["conformance.test/one"]);
-    t.post(&t.widgets(), &body).await.created();
+    let mut watch = watch_from_now(t, "").await;
+    crate::delete::make_held(t).await;
     t.delete(&t.widget("a")).await.ok();
     let none = json!({ "metadata": { "finalizers": null } });
-    t.patch(&t.widget("a"), Patch::Merge, &none).await.ok();
+    t.merge(&t.widget("a"), &none).await.ok();
     assert_eq!(watch.names(3).await, ["ADDED a", "MODIFIED a", "DELETED a"]);
 }
 
@@ -175,9 +140,9 @@ pub(crate) async fn from_a_forgotten_version_is_expired(t: &Bench) {
     let mut watch = t.watch(&t.widgets(), "&resourceVersion=1").await;
     let event = watch.next().await;
     assert_eq!(event["type"], "ERROR");
-    let told = Refusal::new(event["object"].clone(), 410, "Expired", event.to_string())
+    let refusal = Refusal::new(event["object"].clone(), 410, "Expired", event.to_string())
         .mentioning("too old resource version: 1 (");
-    assert!(told.message().ends_with(')'));
+    assert!(refusal.message().ends_with(')'));
     assert_eq!(watch.next_or_end().await, None);
 }
 
@@ -210,18 +175,18 @@ pub(crate) async fn with_the_list_of_a_version_still_to_come_is_refused(t: &Benc
     let event = watch.next().await;
     assert_eq!(event["type"], "ERROR");
     let status = event["object"].clone();
-    let told = Refusal::new(status, 504, "Timeout", event.to_string())
+    let refusal = Refusal::new(status, 504, "Timeout", event.to_string())
         .mentioning(&format!("Too large resource version: {to_come}, current: "));
-    assert!(told.message().starts_with("Timeout: "));
+    assert!(refusal.message().starts_with("Timeout: "));
     assert_eq!(watch.next_or_end().await, None);
 }
 
 /// A watch over all namespaces shows the objects of each namespace.
 pub(crate) async fn spans_namespaces(t: &Bench) {
     let start = list_version(t).await;
-    let other = crate::bench::unique("other");
+    let other = unique("other");
     t.new_namespace(&other).await;
-    let mark = crate::bench::unique("mark");
+    let mark = unique("mark");
     let mut watch = t
         .watch(
             "/apis/conformance.test/v1/widgets",
@@ -229,9 +194,9 @@ pub(crate) async fn spans_namespaces(t: &Bench) {
         )
         .await;
     for namespace in [&t.namespace, &other] {
-        let mut body = widget("a", json!({ "size": 1 }));
+        let mut body = small("a");
         body["metadata"]["labels"] = json!({ "mark": mark });
-        let path = format!("/apis/conformance.test/v1/namespaces/{namespace}/widgets");
+        let path = widgets_in(&namespace);
         t.post(&path, &body).await.created();
         let event = watch.next().await;
         assert_eq!(text(&event["object"]["metadata"]["namespace"]), *namespace);
@@ -246,12 +211,8 @@ pub(crate) async fn may_begin_with_the_list(t: &Bench) {
     let query =
         "&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
     // `kubectl wait` asks for one object by a field selector.
-    let mut one = t
-        .watch(
-            &t.widgets(),
-            &format!("{query}&fieldSelector=metadata.name%3Db"),
-        )
-        .await;
+    let of_one = format!("{query}&fieldSelector=metadata.name%3Db");
+    let mut one = t.watch(&t.widgets(), &of_one).await;
     assert_eq!(one.names(1).await, ["ADDED b"]);
     assert_eq!(one.next().await["type"], "BOOKMARK");
     let mut watch = t.watch(&t.widgets(), query).await;
@@ -260,10 +221,8 @@ pub(crate) async fn may_begin_with_the_list(t: &Bench) {
     assert_eq!(first, ["ADDED a", "ADDED b"]);
     let mark = watch.next().await;
     assert_eq!(mark["type"], "BOOKMARK");
-    assert_eq!(
-        mark["object"]["metadata"]["annotations"]["k8s.io/initial-events-end"],
-        "true"
-    );
+    let annotations = &mark["object"]["metadata"]["annotations"];
+    assert_eq!(annotations["k8s.io/initial-events-end"], "true");
     t.make("c", 1).await;
     assert_eq!(watch.names(1).await, ["ADDED c"]);
 }

@@ -28,7 +28,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    bench::{Bench, PATIENCE, Patch, names, text},
+    bench::{Bench, PATIENCE, name_of, names},
     identities::{Identities, open_secrets},
 };
 
@@ -51,30 +51,20 @@ impl Fabric {
         let journal = opened.unwrap();
         let (registry, readiness, tasks) =
             (metrics::registry().unwrap(), Readiness::new(), Tasks::new());
-        let gateway = Gateway::start(
-            gateway::Options::loopback(),
-            Surroundings {
-                client: cluster.client(&User::gateway()).unwrap(),
-                journal: Arc::<Wal>::clone(&journal),
-                clock: Arc::clone(&clock),
-                registry: &registry,
-                readiness: &readiness,
-                tasks: &tasks,
-            },
-        )
-        .await
-        .unwrap();
-        let engine = Engine::start(
-            engine::Options::new("core".to_owned(), 7),
-            Ports {
-                client: client::from_config(cluster.config(&User::core()).unwrap()).unwrap(),
-                clock,
-            },
-            &registry,
-            &readiness,
-            &tasks,
-        )
-        .unwrap();
+        let with = Surroundings {
+            client: cluster.client(&User::gateway()).unwrap(),
+            journal: Arc::<Wal>::clone(&journal),
+            clock: Arc::clone(&clock),
+            registry: &registry,
+            readiness: &readiness,
+            tasks: &tasks,
+        };
+        let gateway = Gateway::start(gateway::Options::loopback(), with);
+        let gateway = gateway.await.unwrap();
+        let client = client::from_config(cluster.config(&User::core()).unwrap()).unwrap();
+        let options = engine::Options::new("core".to_owned(), 7);
+        let ports = Ports { client, clock };
+        let engine = Engine::start(options, ports, &registry, &readiness, &tasks).unwrap();
         let log = Local::new(Arc::<Wal>::clone(&journal), gateway.facts());
         engine.attach(Arc::new(log));
         engine.alone("core").await;
@@ -167,31 +157,24 @@ async fn events_wait_for_the_quota_of_their_namespace() {
     let allow = async |hard: &str| {
         let status = json!({ "status": { "hard": { count: hard }, "used": { count: observations(t).await.to_string() } } });
         let path = format!("{}/few/status", t.core("resourcequotas"));
-        t.patch(&path, Patch::Merge, &status).await.ok();
+        t.merge(&path, &status).await.ok();
     };
     allow("2").await;
     let fabric = Fabric::start(&cluster).await;
-    t.eventually("the first event is accepted", async || {
-        (fabric.send(&t.namespace, "d-0").await == StatusCode::ACCEPTED).then_some(())
+    t.until("the first event is accepted", async || {
+        fabric.send(&t.namespace, "d-0").await == StatusCode::ACCEPTED
     })
     .await;
     for delivery in ["d-1", "d-2", "d-3"] {
         let answer = fabric.send(&t.namespace, delivery).await;
         assert_eq!(answer, StatusCode::ACCEPTED);
     }
-    t.eventually("the condition names the quota", async || {
-        conditions(t)
-            .await
-            .contains("exceeded quota: few")
-            .then_some(())
-    })
-    .await;
+    let holds = async || conditions(t).await.contains("exceeded quota: few");
+    t.until("the condition names the quota", holds).await;
     assert_eq!(observations(t).await, 2);
     allow("9").await;
-    t.eventually("the others follow", async || {
-        (observations(t).await == 4).then_some(())
-    })
-    .await;
+    t.until("the others follow", async || observations(t).await == 4)
+        .await;
     fabric.stop().await;
 }
 
@@ -210,17 +193,13 @@ async fn a_signed_webhook_becomes_an_observation_under_the_shipped_roles() {
         fabric.send(&t.namespace, "d-0").await,
         StatusCode::SERVICE_UNAVAILABLE
     );
-    t.eventually("the condition names the missing right", async || {
-        conditions(t)
-            .await
-            .contains("SecretForbidden")
-            .then_some(())
-    })
-    .await;
+    let holds = async || conditions(t).await.contains("SecretForbidden");
+    t.until("the condition names the missing right", holds)
+        .await;
 
     open_secrets(t).await;
-    t.eventually("the event is accepted", async || {
-        (fabric.send(&t.namespace, "d-1").await == StatusCode::ACCEPTED).then_some(())
+    t.until("the event is accepted", async || {
+        fabric.send(&t.namespace, "d-1").await == StatusCode::ACCEPTED
     })
     .await;
     let written = t
@@ -232,7 +211,7 @@ async fn a_signed_webhook_becomes_an_observation_under_the_shipped_roles() {
         .await;
     assert_eq!(written["spec"]["eventType"], "github_push");
     assert_eq!(written["spec"]["resource"]["name"], "org/repo");
-    assert!(text(&written["metadata"]["name"]).starts_with("github-"));
+    assert!(name_of(&written).starts_with("github-"));
 
     t.eventually("the status counts it", async || {
         let found = t.get(&format!("{}/github", t.zen("ingestors"))).await.ok();
@@ -240,8 +219,8 @@ async fn a_signed_webhook_becomes_an_observation_under_the_shipped_roles() {
         (counters["accepted"] == 1 && counters["observed"] == 1).then_some(())
     })
     .await;
-    t.eventually("the condition is mended", async || {
-        (!conditions(t).await.contains("SecretForbidden")).then_some(())
+    t.until("the condition is mended", async || {
+        !conditions(t).await.contains("SecretForbidden")
     })
     .await;
     fabric.stop().await;
