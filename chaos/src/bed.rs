@@ -13,7 +13,7 @@ use std::{
 use harness::{
     endpoints::{LOAD, ingestor, make_secret},
     error::{Attempt as _, Result},
-    ledger::Makes,
+    ledger::Dedup,
     objects::{Answer, INGESTORS, Kind, OBSERVATIONS, Objects, SHARDMAPS, eventually},
 };
 use http::Method;
@@ -79,26 +79,26 @@ impl Bed {
         self.system.make_namespace().await?;
         self.load.make_namespace().await?;
         for kind in [INGESTORS, OBSERVATIONS, SHARDMAPS] {
-            served(&self.load, kind).await?;
+            until_served(&self.load, kind).await?;
         }
         for (folder, objects) in [
             ("deploy/rbac", &self.load),
             ("deploy/admission", &self.system),
         ] {
-            for path in shipped(folder)? {
+            for path in manifests_in(folder)? {
                 let text = fs::read_to_string(&path);
                 let text = text.attempt(format!("read {}", path.display()))?;
                 objects.apply(&text).await?;
             }
         }
         make_secret(&self.load).await?;
-        self.fenced().await
+        self.until_fenced().await
     }
 
     /// Waits until the API server enforces the project's admission policy, which happens a moment after its
     /// creation.
-    async fn fenced(&self) -> Result<()> {
-        let probe = ingestor("probe", Makes::Each);
+    async fn until_fenced(&self) -> Result<()> {
+        let probe = ingestor("probe", Dedup::Each);
         self.load.create(INGESTORS, &probe).await?;
         let path = format!("{}/probe/status?dryRun=All", self.load.path(INGESTORS));
         let body = json!({
@@ -115,7 +115,7 @@ impl Bed {
 }
 
 /// Waits until the API server can list the objects of a new kind.
-async fn served(objects: &Objects, kind: Kind) -> Result<()> {
+async fn until_served(objects: &Objects, kind: Kind) -> Result<()> {
     let what = format!("{} are served", kind.1);
     eventually(&what, SERVED_WITHIN, async || {
         let answer = objects.send(Method::GET, &objects.path(kind), None).await;
@@ -125,7 +125,7 @@ async fn served(objects: &Objects, kind: Kind) -> Result<()> {
 }
 
 /// Returns the paths of the YAML manifests in a folder of this repository, sorted.
-fn shipped(folder: &str) -> Result<Vec<PathBuf>> {
+fn manifests_in(folder: &str) -> Result<Vec<PathBuf>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let entries = fs::read_dir(root.join(folder)).attempt(format!("read {folder}"))?;
     let paths = entries.flatten().map(|entry| entry.path());

@@ -23,7 +23,7 @@ pub fn coordination(history: &History) -> Vec<Checked> {
     checks.extend(maps(history));
     let mut made = Checked::new("no Observation is made a second time");
     for (name, times) in history.observations() {
-        made.look((times > 1).then(|| format!("{name} was made {times} times")));
+        made.count_case((times > 1).then(|| format!("{name} was made {times} times")));
     }
     checks.push(made);
     checks
@@ -53,13 +53,13 @@ fn owners(history: &History) -> Vec<Checked> {
         let before = last.insert(uid, (holder, *epoch));
         let stale =
             before.filter(|(before, than)| epoch < than || (epoch == than && holder != *before));
-        epochs.look(
+        epochs.count_case(
             stale.map(|(before, than)| format!("{} after {before} at epoch {}", write(), than.0)),
         );
         let bucket = Bucket::of(&IngestorUid(uid.as_str().into()));
         let known = grants.contains(&(bucket, *epoch, holder));
         // After a gap, the map that gave the bucket may be missing.
-        granted.look((!known && history.gaps == 0).then(write));
+        granted.count_case((!known && history.gaps == 0).then(write));
     }
     vec![epochs, granted]
 }
@@ -91,13 +91,13 @@ fn maps(history: &History) -> Vec<Checked> {
                 || map.term < last.term
                 || (map.term == last.term && map.leader != last.leader)
         });
-        order.look(wrong.map(|last| format!("{} after {}", name(map), name(last))));
+        order.count_case(wrong.map(|last| format!("{} after {}", name(map), name(last))));
         for (bucket, grant) in &map.grants {
             let wrong = issued.insert(*bucket, grant).filter(|before| {
                 grant.epoch < before.epoch
                     || (grant.epoch == before.epoch && grant.owner != before.owner)
             });
-            epochs.look(wrong.map(|before| {
+            epochs.count_case(wrong.map(|before| {
                 format!(
                     "{}: bucket {}: {grant:?} after {before:?}",
                     name(map),
@@ -110,9 +110,9 @@ fn maps(history: &History) -> Vec<Checked> {
     let mut readable = Checked::new("maps: every one that was stored can be read");
     for change in history.in_order() {
         if let State::MapUnreadable(why) = &change.state {
-            readable.look(Some(why.clone()));
+            readable.count_case(Some(why.clone()));
         } else if matches!(&change.state, State::Map(_)) {
-            readable.look(None);
+            readable.count_case(None);
         }
     }
     vec![order, epochs, readable]
@@ -120,7 +120,7 @@ fn maps(history: &History) -> Vec<Checked> {
 
 /// Returns the replicas that were declared dead after `since`, in their Lease or in the ShardMap.
 #[must_use]
-pub fn deaths(history: &History, since: At) -> BTreeSet<Holder> {
+pub fn declared_dead(history: &History, since: At) -> BTreeSet<Holder> {
     let mut dead = BTreeSet::new();
     for state in history.since(since) {
         if let State::Member(holder, Life::Marked) = state {
@@ -148,11 +148,11 @@ pub fn moved(history: &History, from: At) -> usize {
 /// Returns how many buckets have different owners in two versions of the ShardMap. A bucket without an owner in one
 /// of them does not count.
 fn changed(one: &ShardMapSpec, other: &ShardMapSpec) -> usize {
-    let differs = |(bucket, grant): &(&Bucket, &Grant)| {
+    let counter_mismatch = |(bucket, grant): &(&Bucket, &Grant)| {
         let before = one.grants.get(*bucket);
         before.is_some_and(|before| before.owner != grant.owner)
     };
-    other.grants.iter().filter(differs).count()
+    other.grants.iter().filter(counter_mismatch).count()
 }
 
 #[cfg(test)]
@@ -208,7 +208,10 @@ mod tests {
             State::Member(holder("a#1"), Life::Gone),
             State::Member(holder("b#1"), Life::Marked),
         ]);
-        assert_eq!(deaths(&history, At(0)), BTreeSet::from([holder("b#1")]));
-        assert!(deaths(&history, At(21)).is_empty());
+        assert_eq!(
+            declared_dead(&history, At(0)),
+            BTreeSet::from([holder("b#1")])
+        );
+        assert!(declared_dead(&history, At(21)).is_empty());
     }
 }

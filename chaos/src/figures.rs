@@ -74,10 +74,10 @@ impl Figures {
     pub fn check(&mut self, rule: &str, wrong: Option<String>) {
         let mut known = self.checks.iter_mut();
         if let Some(checked) = known.find(|checked| checked.rule == rule) {
-            return checked.look(wrong);
+            return checked.count_case(wrong);
         }
         let mut checked = Checked::new(rule);
-        checked.look(wrong);
+        checked.count_case(wrong);
         self.checks.push(checked);
     }
 

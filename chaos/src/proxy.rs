@@ -84,12 +84,12 @@ impl Proxy {
     }
 
     /// Sets the server to which the proxy forwards new connections; `None` resets them.
-    pub fn point(&self, target: Option<SocketAddr>) {
+    pub fn set_target(&self, target: Option<SocketAddr>) {
         self.rules.send_modify(|rules| rules.target = target);
     }
 
     /// Sets how the proxy treats all connections.
-    pub fn treat(&self, mode: Mode) {
+    pub fn set_mode(&self, mode: Mode) {
         self.rules.send_modify(|rules| rules.mode = mode);
     }
 }
@@ -192,7 +192,7 @@ mod tests {
         let tasks = Tasks::new();
         let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Proxy::start(&tasks).await.unwrap();
-        proxy.point(server.local_addr().ok());
+        proxy.set_target(server.local_addr().ok());
         tasks.spawn("server", async move {
             let (mut stream, _) = server.accept().await.unwrap();
             let (mut from, mut to) = stream.split();
@@ -201,15 +201,15 @@ mod tests {
         let mut stream = TcpStream::connect(proxy.address()).await.unwrap();
         assert!(matches!(echo(&mut stream).await, Some(Ok(1))));
         for mode in [Mode::Drop, Mode::OnlyThere] {
-            proxy.treat(mode);
+            proxy.set_mode(mode);
             assert!(echo(&mut stream).await.is_none(), "{mode:?}");
         }
-        proxy.treat(Mode::Delay(Duration::ZERO));
+        proxy.set_mode(Mode::Delay(Duration::ZERO));
         assert!(
             matches!(echo(&mut stream).await, Some(Ok(1))),
             "it comes late"
         );
-        proxy.treat(Mode::Reject);
+        proxy.set_mode(Mode::Reject);
         let mut rest = Vec::new();
         assert!(stream.read_to_end(&mut rest).await.is_err());
         tasks.token().cancel();

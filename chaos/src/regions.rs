@@ -12,7 +12,7 @@ use harness::{
     endpoints::{LOAD, counted, ingestor, make_secret},
     error::{Attempt as _, Error, Result},
     judge::Counted,
-    ledger::{Key, Ledger, Makes, Shared},
+    ledger::{Dedup, Key, Ledger, Shared},
     objects::{INGESTORS, Objects, eventually},
     process::{Node, flag},
     sender::{Load, Post},
@@ -85,7 +85,7 @@ impl Regions {
         let key = Key {
             name: "key-0".to_owned(),
             uid: String::new(),
-            makes: Makes::Each,
+            dedup: Dedup::Each,
         };
         let mut regions = Self {
             all: Vec::new(),
@@ -132,7 +132,7 @@ impl Regions {
         region.node.begin()?;
         region.node.ready().await?;
         let address = region.node.address("regions")?;
-        region.link.point(Some(address));
+        region.link.set_target(Some(address));
         Ok(())
     }
 
@@ -140,14 +140,14 @@ impl Regions {
     pub fn kill(&mut self, place: usize) -> Result<PathBuf> {
         let region = self.region(place)?;
         region.node.kill()?;
-        region.link.point(None);
+        region.link.set_target(None);
         Ok(region.data.clone())
     }
 
     /// Sets how the proxies treat all connections between the regions.
-    pub fn treat_links(&self, mode: Mode) {
+    pub fn set_links(&self, mode: Mode) {
         for region in &self.all {
-            region.link.treat(mode);
+            region.link.set_mode(mode);
         }
     }
 
@@ -156,7 +156,7 @@ impl Regions {
         let objects = self.objects(place).await?;
         objects.make_namespace().await?;
         make_secret(&objects).await?;
-        let mut ingestor = ingestor("key-0", Makes::Each);
+        let mut ingestor = ingestor("key-0", Dedup::Each);
         ingestor["spec"]["placement"] = json!({ "regions": NAMES, "copies": copies });
         objects.create(INGESTORS, &ingestor).await?;
         eventually("a region serves its Ingestor", SERVED_WITHIN, async || {

@@ -22,7 +22,7 @@ use zen_fabric::{
 
 use crate::{
     bed::{Bed, FLEET, SYSTEM, fleet::Fleet},
-    check::deaths,
+    check::declared_dead,
     figures::Figures,
     history::watch,
     scenario::Options,
@@ -87,7 +87,7 @@ impl Run {
             owned: false,
         };
         let figures = Figures::new(name);
-        watch::everything(&client, &place, LOAD, &history, &tasks);
+        watch::watch_all(&client, &place, LOAD, &history, &tasks);
         let keys = make_ingestors(&bed.load, setup.each, setup.sums).await?;
         let fleet = Fleet::start(&bed, options.binary.clone(), setup.cores).await?;
         let ledger = ledger::Shared::new(Ledger::new(keys.clone()).into());
@@ -107,7 +107,7 @@ impl Run {
         };
         run.figures
             .note(format!("{} cores get {rate} events/s", setup.cores));
-        run.settled().await?;
+        run.until_settled().await?;
         Ok(run)
     }
 
@@ -139,7 +139,7 @@ impl Run {
 
     /// Checks that no core was declared dead since `before`.
     pub fn nobody_died(&mut self, before: &Mark) {
-        let dead = deaths(&self.history.lock(), before.at);
+        let dead = declared_dead(&self.history.lock(), before.at);
         let wrong = (!dead.is_empty()).then(|| format!("{dead:?} were"));
         let rule = "I11: nobody who lives is declared dead";
         self.figures.check(rule, wrong);
@@ -160,13 +160,13 @@ impl Run {
         while At::now() < until {
             let left = until.since(At::now());
             tokio::time::sleep(left.min(Duration::from_secs(1))).await;
-            self.look_after()?;
+            self.restart_exited()?;
         }
         Ok(())
     }
 
     /// Restarts gateways and cores that ended by themselves, and records their ends.
-    fn look_after(&mut self) -> Result<()> {
+    fn restart_exited(&mut self) -> Result<()> {
         for why in self.fleet.revive()? {
             self.figures.note(why.lines().next().unwrap_or_default());
             self.exits.push(why);

@@ -6,7 +6,7 @@ use zen_fabric::api::annotations;
 use crate::{
     error::Result,
     judge::Counted,
-    ledger::{Id, Key, Makes},
+    ledger::{Dedup, Id, Key},
     objects::{INGESTORS, Kind, OBSERVATIONS, Objects, text},
 };
 
@@ -31,23 +31,23 @@ pub async fn make_secret(load: &Objects) -> Result<()> {
 /// `sums` Ingestors make one Observation that counts their events.
 pub async fn make_ingestors(load: &Objects, each: usize, sums: usize) -> Result<Vec<Key>> {
     let kinds = (0..each)
-        .map(|n| (format!("key-{n}"), Makes::Each))
-        .chain((0..sums).map(|n| (format!("sum-{n}"), Makes::Sums)));
+        .map(|n| (format!("key-{n}"), Dedup::Each))
+        .chain((0..sums).map(|n| (format!("sum-{n}"), Dedup::Sums)));
     let mut keys = Vec::new();
-    for (name, makes) in kinds {
-        let made = load.create(INGESTORS, &ingestor(&name, makes)).await?;
+    for (name, dedup) in kinds {
+        let made = load.create(INGESTORS, &ingestor(&name, dedup)).await?;
         let uid = text(&made, "/metadata/uid").to_owned();
-        keys.push(Key { name, uid, makes });
+        keys.push(Key { name, uid, dedup });
     }
     Ok(keys)
 }
 
 /// Returns the manifest of an Ingestor that receives GitHub's webhooks from a sender.
 #[must_use]
-pub fn ingestor(name: &str, makes: Makes) -> Value {
-    let dedup = match makes {
-        Makes::Each => json!({ "strategy": "event" }),
-        Makes::Sums => json!({ "strategy": "aggregate", "fields": ["resource"], "window": "24h" }),
+pub fn ingestor(name: &str, dedup: Dedup) -> Value {
+    let dedup = match dedup {
+        Dedup::Each => json!({ "strategy": "event" }),
+        Dedup::Sums => json!({ "strategy": "aggregate", "fields": ["resource"], "window": "24h" }),
     };
     json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
@@ -97,7 +97,7 @@ pub async fn counted(objects: &Objects, sums: &[&str]) -> Result<Counted> {
 
 /// Lists the Observations that were made of a ledger's events, whose Ingestors are `keys`.
 pub async fn counted_of(objects: &Objects, keys: &[Key]) -> Result<Counted> {
-    let sums = keys.iter().filter(|key| key.makes == Makes::Sums);
+    let sums = keys.iter().filter(|key| key.dedup == Dedup::Sums);
     let sums: Vec<&str> = sums.map(|key| key.name.as_str()).collect();
     counted(objects, &sums).await
 }

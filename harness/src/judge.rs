@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use zen_fabric::journal::Tally;
 
-use crate::ledger::{Entry, Ledger, Makes};
+use crate::ledger::{Dedup, Entry, Ledger};
 
 /// Maximum number of violations of a rule that are described. All are counted.
 const DESCRIBED: usize = 10;
@@ -34,7 +34,7 @@ impl Checked {
     }
 
     /// Counts one case. `wrong` describes how it violates the rule; `None` if it does not.
-    pub fn look(&mut self, wrong: Option<String>) {
+    pub fn count_case(&mut self, wrong: Option<String>) {
         self.looked_at += 1;
         if let Some(wrong) = wrong {
             self.violations += 1;
@@ -103,12 +103,12 @@ fn lost(ledger: &Ledger, counted: &Counted) -> Checked {
     let mut checked = Checked::new("no acknowledged event is lost");
     for (number, entry) in ledger.since(0) {
         let key = ledger.keys.get(entry.key);
-        let Some(key) = key.filter(|key| key.makes == Makes::Each) else {
+        let Some(key) = key.filter(|key| key.dedup == Dedup::Each) else {
             continue;
         };
         if entry.acknowledged.is_some() {
             let missing = counted.lost([number]) > 0;
-            checked.look(missing.then(|| format!("event {number} of {}", key.name)));
+            checked.count_case(missing.then(|| format!("event {number} of {}", key.name)));
         }
     }
     checked
@@ -122,11 +122,11 @@ fn doubled(ledger: &Ledger, counted: &Counted) -> Checked {
         } else {
             (*objects != 1).then(|| format!("event {number} has {objects}"))
         };
-        checked.look(wrong);
+        checked.count_case(wrong);
     }
     let foreign = counted.foreign;
     if foreign > 0 {
-        checked.look(Some(format!("{foreign} are of no event of this run")));
+        checked.count_case(Some(format!("{foreign} are of no event of this run")));
     }
     checked
 }
@@ -136,9 +136,9 @@ fn doubled(ledger: &Ledger, counted: &Counted) -> Checked {
 fn sums(ledger: &Ledger, counted: &Counted) -> Checked {
     let mut checked = Checked::new("aggregates count each acknowledged event once");
     for (place, key) in ledger.keys.iter().enumerate() {
-        if key.makes == Makes::Sums {
+        if key.dedup == Dedup::Sums {
             let count = counted.sums.get(&key.name).copied().unwrap_or_default();
-            checked.look(outside(
+            checked.count_case(outside(
                 ledger,
                 place,
                 &format!("{} counts", key.name),
@@ -162,12 +162,12 @@ pub fn tallies(ledger: &Ledger, tallies: &BTreeMap<String, Tally>) -> Checked {
         let name = &key.name;
         let wrong = if accepted != ends + tally.damaged + tally.backlog {
             Some(format!("{name}: the sum is wrong: {tally:?}"))
-        } else if key.makes == Makes::Each && tally.observed + tally.backlog != accepted {
+        } else if key.dedup == Dedup::Each && tally.observed + tally.backlog != accepted {
             Some(format!("{name}: observed {} of {accepted}", tally.observed))
         } else {
             outside(ledger, place, &format!("{name} accepted"), accepted)
         };
-        checked.look(wrong);
+        checked.count_case(wrong);
     }
     checked
 }
@@ -193,12 +193,12 @@ mod tests {
     /// Returns a record of four sent events to two Ingestors: 0 and 2 to `each`, 1 and 3 to `sum`. Event 3 was not
     /// acknowledged.
     fn ledger() -> Ledger {
-        let key = |name: &str, makes| Key {
+        let key = |name: &str, dedup| Key {
             name: name.to_owned(),
             uid: format!("uid-{name}"),
-            makes,
+            dedup,
         };
-        let mut ledger = Ledger::new(vec![key("each", Makes::Each), key("sum", Makes::Sums)]);
+        let mut ledger = Ledger::new(vec![key("each", Dedup::Each), key("sum", Dedup::Sums)]);
         for _ in 0..4 {
             ledger.send(At(1));
         }

@@ -10,7 +10,7 @@ use crate::clock::At;
 
 /// How an Ingestor turns events into Observations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Makes {
+pub enum Dedup {
     /// The Ingestor makes one Observation of each event.
     Each,
     /// The Ingestor makes one Observation of all events in a time window. It counts them.
@@ -22,7 +22,7 @@ pub enum Makes {
 pub struct Key {
     pub name: String,
     pub uid: String,
-    pub makes: Makes,
+    pub dedup: Dedup,
 }
 
 /// Event that was sent.
@@ -154,7 +154,7 @@ mod tests {
         let key = |name: &str| Key {
             name: name.to_owned(),
             uid: name.to_owned(),
-            makes: Makes::Each,
+            dedup: Dedup::Each,
         };
         let mut ledger = Ledger::new(vec![key("a"), key("b")]);
         for (number, name) in [(0, "a"), (1, "b"), (2, "a")] {

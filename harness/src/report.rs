@@ -382,7 +382,7 @@ mod tests {
             Measured::of("kill", "wait", "ms", &samples, &Bar::most(250.0))
         };
         let mut broken = Checked::new("nothing is lost");
-        broken.look(Some("event 7\nlog".to_owned()));
+        broken.count_case(Some("event 7\nlog".to_owned()));
         report.keep(&[measured(&[900.0])]).unwrap();
         let rules = Measured::rules("kill", &[broken]);
         report.keep(&[measured(&[100.0, 250.4]), rules]).unwrap();

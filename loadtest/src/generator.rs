@@ -20,7 +20,7 @@ use std::{
 use harness::{
     clock::{At, millis},
     error::{Attempt as _, Result},
-    ledger::{Key, Ledger, Makes},
+    ledger::{Dedup, Key, Ledger},
 };
 use rustix::{
     buffer::spare_capacity,
@@ -116,7 +116,7 @@ impl Sender {
         let key = Key {
             name: String::new(),
             uid: uid.to_owned(),
-            makes: Makes::Each,
+            dedup: Dedup::Each,
         };
         Self {
             gateway,

@@ -7,7 +7,7 @@ use harness::{
     endpoints::{LOAD, ingestor, make_secret},
     error::{Attempt as _, Error, Result},
     judge::tallies,
-    ledger::Makes,
+    ledger::Dedup,
     objects::{INGESTORS, Objects, eventually, text},
     process::{Node, flag},
     sender::Post,
@@ -192,7 +192,7 @@ impl Rig {
 
     /// Fails unless the journal has counted exactly the events that were acknowledged: a measurement that doesn't add
     /// up has no result.
-    pub(crate) async fn adds_up(&self, sender: &Sender) -> Result<()> {
+    pub(crate) async fn check_counters(&self, sender: &Sender) -> Result<()> {
         let checked = tallies(&sender.ledger, &self.tallies().await?);
         match checked.examples.first() {
             None => Ok(()),
@@ -211,7 +211,7 @@ pub(crate) fn path_of(ingestor: &str) -> String {
 /// Returns an Ingestor that makes an Observation of each event. With `max_per_minute`, few are made, so that the way to
 /// the journal is measured.
 pub(crate) fn webhook(name: &str, max_per_minute: Option<u32>) -> Value {
-    let mut object = ingestor(name, Makes::Each);
+    let mut object = ingestor(name, Dedup::Each);
     object["spec"]["output"] = json!({ "observation": { "maxPerMinute": max_per_minute } });
     object
 }

@@ -128,7 +128,7 @@ const NOT_ITSELF: &str = "status.owner names another pod than the one that write
 /// status any more.
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_replica_that_lost_its_epoch_writes_nothing() {
+async fn stale_owner_writes_nothing() {
     let World {
         admin,
         one,

@@ -41,7 +41,7 @@ async fn ready(t: &Bench, path: &str, reason: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_condition_grants_the_right_that_a_source_lacks() {
+async fn condition_grants_missing_right() {
     // The engine would write into the statuses of other tests' Ingestors.
     let cluster = RealCluster::start().await.unwrap();
     let they = Identities::new(&cluster).await;

@@ -12,7 +12,7 @@ use crate::{
 /// The embedded API refuses server-side apply with 415, because it doesn't store the owner of each field. The
 /// message says what to do instead.
 #[tokio::test]
-async fn server_side_apply_is_415_with_the_remedy() {
+async fn server_side_apply_is_415() {
     let t = bench().await;
     let headers = [("content-type", "application/apply-patch+yaml")];
     let body = small("a").to_string();

@@ -141,7 +141,7 @@ async fn observations(t: &Bench) -> usize {
 /// A `ResourceQuota` limits the Observations of a namespace. Events beyond it wait until there is room.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn events_wait_for_the_quota_of_their_namespace() {
+async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
     let they = Identities::new(&cluster).await;
     let t = &they.admin;
@@ -180,7 +180,7 @@ async fn events_wait_for_the_quota_of_their_namespace() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_signed_webhook_becomes_an_observation_under_the_shipped_roles() {
+async fn works_with_shipped_roles() {
     let cluster = RealCluster::start().await.unwrap();
     let they = Identities::new(&cluster).await;
     let t = &they.admin;

@@ -30,7 +30,7 @@ fn waits(gateway: &str, log: &str, events: i64, since: Option<&str>) -> Waiting 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_of_a_gateway_that_never_comes_back_are_given_up() {
+async fn gives_up_events_of_lost_gateway() {
     let cluster = Cluster::new().await;
     let long_ago = Some("2026-01-01T00:00:00Z");
     let now = jiff::Timestamp::from_second(SystemClock.now().0 / 1_000).unwrap();

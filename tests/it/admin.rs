@@ -221,7 +221,7 @@ async fn metrics_and_tallies_add_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dead_letters_need_the_token_and_this_machine() {
+async fn dead_letters_need_token_and_loopback() {
     let port = AdminPort::start().await;
     let (token, _) = Token::read(port.dir()).unwrap();
     let bearer = token.bearer();
@@ -260,7 +260,7 @@ async fn dead_letters_need_the_token_and_this_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_letter_is_listed_shown_and_replayed_once() {
+async fn dead_letter_is_replayed_once() {
     let port = AdminPort::start().await;
     assert_eq!(port.events("list").await.ok(), "No dead letters.\n");
 
@@ -301,7 +301,7 @@ async fn a_dead_letter_is_listed_shown_and_replayed_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reused_key_is_replayed_under_an_id_of_its_own() {
+async fn reused_key_gets_new_id() {
     let port = AdminPort::start().await;
     let (uid, spec) = port.ingestor("github").await;
     let record = port.accept(&uid, spec, "delivery-1", "{}").await;
@@ -314,7 +314,7 @@ async fn a_reused_key_is_replayed_under_an_id_of_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_replayed_for_an_ingestor_that_is_gone() {
+async fn no_replay_for_deleted_ingestor() {
     let port = AdminPort::start().await;
     let (uid, spec) = port.ingestor("github").await;
     let record = port.accept(&uid, spec, "delivery-1", "{}").await;
@@ -343,7 +343,7 @@ async fn ask(stream: &mut TcpStream, path: &str, host: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_website_whose_name_leads_here_reads_no_metrics() {
+async fn foreign_host_reads_no_metrics() {
     let port = AdminPort::start().await;
     let url = port.url();
     let address = url.trim().trim_start_matches("http://");
@@ -360,7 +360,7 @@ async fn a_website_whose_name_leads_here_reads_no_metrics() {
 }
 
 #[tokio::test]
-async fn a_probe_is_answered_while_others_keep_their_connections() {
+async fn probe_passes_idle_connections() {
     let port = AdminPort::start().await;
     let mut kept = Vec::new();
     for _ in 0..300 {

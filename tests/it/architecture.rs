@@ -330,7 +330,7 @@ fn files_stay_short() {
 
 /// The committed code that `make proto` generates matches the `.proto` files.
 #[test]
-fn generated_code_is_that_of_its_proto_file() {
+fn generated_code_matches_proto() {
     for (proto, code) in [
         ("proto/journal.proto", "crates/proto/src/journal.rs"),
         ("proto/fleet.proto", "crates/proto/src/fleet.rs"),

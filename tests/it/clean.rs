@@ -34,7 +34,7 @@ async fn names(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_observations_go_and_those_that_still_count_events_stay() {
+async fn removes_old_observations_outside_windows() {
     let cluster = Cluster::new().await;
     let (past, future) = ("2026-01-01T00:00:00Z", "2999-01-01T00:00:00Z");
     for (name, severity, window_end) in [

@@ -41,7 +41,7 @@ async fn endpoint(status: StatusCode) -> (String, Requests) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn send_signs_as_github_does_and_prints_the_answer() {
+async fn send_signs_like_github() {
     let (url, requests) = endpoint(StatusCode::ACCEPTED).await;
     let line = format!("send --url {url} --scheme github --event push --id delivery-1 --data -");
     let environment = [("ZEN_SEND_SECRET", "It's a Secret to Everybody")];
@@ -60,7 +60,7 @@ async fn send_signs_as_github_does_and_prints_the_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn repeated_events_have_ids_of_their_own() {
+async fn send_repeats_with_new_ids() {
     let (url, requests) = endpoint(StatusCode::ACCEPTED).await;
     let flags = r#"--scheme github --secret s --repeat 20 --rate 1000 --data {"n":1} --quiet"#;
     let sent = zen_fabric(&format!("send --url {url} {flags}")).await;
@@ -74,7 +74,7 @@ async fn repeated_events_have_ids_of_their_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refusal_is_a_failure_with_the_servers_reason() {
+async fn send_fails_on_refusal() {
     let (url, _) = endpoint(StatusCode::UNAUTHORIZED).await;
     let Output { code, out, .. } = zen_fabric(&format!("send --url {url}")).await;
     assert_eq!(code, 1);
@@ -82,7 +82,7 @@ async fn a_refusal_is_a_failure_with_the_servers_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_is_not_there_is_named_with_the_cause() {
+async fn send_names_unreachable_server() {
     let url = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         format!("http://{}/hooks/a/b", listener.local_addr().unwrap())
@@ -94,7 +94,7 @@ async fn a_server_that_is_not_there_is_named_with_the_cause() {
 }
 
 #[tokio::test]
-async fn what_is_missing_to_send_is_said_before_anything_is_sent() {
+async fn send_checks_flags_first() {
     let (url, requests) = endpoint(StatusCode::ACCEPTED).await;
     for (flags, reason) in [
         ("--scheme github", "needs --secret"),
@@ -112,7 +112,7 @@ async fn what_is_missing_to_send_is_said_before_anything_is_sent() {
 }
 
 #[tokio::test]
-async fn config_prints_every_value_with_its_origin() {
+async fn config_prints_origins() {
     let environment = [("ZEN_FABRIC_ADMIN_PORT", "4")];
     let config = zen_fabric_with("config --gateway-port 3", &environment, "");
     let out = config.await.ok();
@@ -128,7 +128,7 @@ async fn config_prints_every_value_with_its_origin() {
 }
 
 #[tokio::test]
-async fn dev_refuses_a_wrong_configuration_by_name_and_starts_nothing() {
+async fn dev_refuses_wrong_configuration() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let flags = "--gateway-bind 0.0.0.0 --drain-timeout 90s --install-crds";
@@ -148,7 +148,7 @@ async fn dev_refuses_a_wrong_configuration_by_name_and_starts_nothing() {
 }
 
 #[tokio::test]
-async fn completions_know_the_subcommands_and_the_settings() {
+async fn completions_have_commands_and_flags() {
     for shell in ["bash", "zsh", "fish"] {
         let out = zen_fabric(&format!("completions {shell}")).await.ok();
         for word in ["dev", "send", "events", "journal-total-bytes"] {
@@ -158,13 +158,13 @@ async fn completions_know_the_subcommands_and_the_settings() {
 }
 
 #[tokio::test]
-async fn help_goes_to_the_output_and_mistakes_to_the_errors() {
+async fn help_to_stdout_mistakes_to_stderr() {
     assert_contains(&zen_fabric("--help").await.quiet(), "Usage: zen-fabric");
     zen_fabric("nonsense").await.fails(2, "nonsense");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dev_refuses_what_the_gateway_could_not_start_with_before_anything_is_made() {
+async fn dev_checks_gateway_before_writing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let ready = dir.path().join("ready.json");

@@ -15,7 +15,7 @@ fn read(path: &Path) -> Value {
 }
 
 #[test]
-fn the_files_are_what_the_program_prints() {
+fn files_match_the_program() {
     for (file, document, argument) in [
         ("openapi.json", openapi::document(), ""),
         ("observation.json", observation_schema(), " --observation"),

@@ -10,7 +10,7 @@ fn folder() -> std::path::PathBuf {
 }
 
 #[test]
-fn the_files_are_what_the_code_generates() {
+fn files_match_the_code() {
     for file in crd_files().unwrap() {
         let path = folder().join(&file.name);
         let text = fs::read_to_string(&path).unwrap_or_default();
@@ -33,7 +33,7 @@ fn no_file_is_left_over() {
 }
 
 #[test]
-fn a_file_reads_as_the_definition_it_was_written_from() {
+fn files_read_back_equal() {
     for (crd, file) in crds().iter().zip(crd_files().unwrap()) {
         let read: Value = serde_saphyr::from_str(&file.text).unwrap();
         let written = serde_json::to_value(crd).unwrap();
@@ -108,7 +108,7 @@ fn every_field_is_explained_and_bounded() {
 }
 
 #[test]
-fn every_rule_says_what_to_do_in_a_message() {
+fn every_rule_has_a_message() {
     for (path, node) in all_nodes() {
         let rules = node["x-kubernetes-validations"].as_array();
         for rule in rules.into_iter().flatten() {
@@ -118,7 +118,7 @@ fn every_rule_says_what_to_do_in_a_message() {
 }
 
 #[test]
-fn every_kind_is_found_by_category_and_short_name() {
+fn kinds_have_category_and_short_name() {
     let names: Vec<_> = crds().into_iter().map(|crd| crd.spec.names).collect();
     assert!(
         names

@@ -126,7 +126,7 @@ fn tree(arguments: &[&str]) -> String {
 
 /// A crate whose features differ is compiled again for the tests, with all that depend on it.
 #[test]
-fn make_run_builds_what_the_tests_use() {
+fn run_and_test_share_features() {
     let run = tree(&["--features=testing", "--edges=normal,build"]);
     let test = ["--workspace", "--features=zen-fabric/testing"];
     let test = tree(&[&test[..], &["--edges=normal,build,dev"]].concat());

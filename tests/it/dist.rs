@@ -22,7 +22,7 @@ fn release() -> Command {
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn release_has_all_that_belongs_to_a_version() {
+fn release_is_complete() {
     let helm = provided::find("helm").unwrap();
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path();
@@ -72,7 +72,7 @@ fn release_has_all_that_belongs_to_a_version() {
 }
 
 #[test]
-fn release_refuses_the_tag_of_another_version() {
+fn release_refuses_other_tag() {
     let output = release().env("TAG", "v9.9.9").output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(

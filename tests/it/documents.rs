@@ -266,7 +266,7 @@ fn every_alert_exists() {
 }
 
 #[test]
-fn troubleshooting_explains_every_reason_of_a_condition_and_of_a_dead_letter() {
+fn troubleshooting_explains_every_reason() {
     let page = fs::read_to_string(root().join("docs/troubleshooting.md")).unwrap();
     let letter = Regex::new(r#"letter\([^;]*?"([A-Z][A-Za-z]+)""#).unwrap();
     let code = fs::read_to_string(root().join("crates/decide/src/decide.rs")).unwrap();
@@ -283,7 +283,7 @@ fn troubleshooting_explains_every_reason_of_a_condition_and_of_a_dead_letter() {
 }
 
 #[test]
-fn every_reason_of_a_destination_is_explained() {
+fn destinations_explains_every_reason() {
     let page = fs::read_to_string(root().join("docs/destinations.md")).unwrap();
     let reason =
         Regex::new(r#"(?:ConditionState::new\(\s*\w+,\s*|held\()"([A-Z][A-Za-z]+)""#).unwrap();

@@ -32,7 +32,7 @@ fn status_of<T: std::fmt::Debug>(result: Result<T, kube::Error>) -> kube::core::
 }
 
 #[tokio::test]
-async fn planned_faults_meet_the_requests_they_are_meant_for() {
+async fn planned_faults_hit_their_requests() {
     let server = Server::in_memory(Arc::new(SystemClock), &Tasks::new());
     let api: Api<ConfigMap> = Api::default_namespaced(server.client());
     let creates = || On::verb(Verb::Create).resource("configmaps");

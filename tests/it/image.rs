@@ -93,7 +93,7 @@ fn an_image_serves_both_architectures() {
 }
 
 #[test]
-fn the_files_of_a_layer_have_the_programs_libraries() {
+fn layer_has_the_libraries() {
     let dir = tempfile::tempdir().unwrap();
     let mut script = Command::new(root().join("tools/image.sh"));
     run(script
@@ -106,7 +106,7 @@ fn the_files_of_a_layer_have_the_programs_libraries() {
 }
 
 #[test]
-fn the_dockerfile_has_the_compiler_of_this_repository() {
+fn dockerfile_has_our_compiler() {
     let read = |name: &str| fs::read_to_string(root().join(name)).unwrap();
     let toolchain = read("rust-toolchain.toml");
     let version = toolchain.split('"').nth(1).unwrap();

@@ -49,7 +49,7 @@ async fn names(informer: &mut Informer) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_change_comes_until_it_is_handled_and_the_next_process_goes_on_after_it() {
+async fn changes_repeat_until_handled() {
     let cluster = Cluster::new().await;
     create(&cluster, "first").await;
     let mut one = informer(&cluster, Progress::default());
@@ -68,7 +68,7 @@ async fn each_change_comes_until_it_is_handled_and_the_next_process_goes_on_afte
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn informers_of_the_same_objects_share_one_watch() {
+async fn equal_informers_share_a_watch() {
     let cluster = Cluster::new().await;
     create(&cluster, "first").await;
     let watches = Arc::new(AtomicUsize::new(0));

@@ -153,7 +153,7 @@ impl LogStorage for LogAlone {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_conformance_suite_on_a_real_disk() {
+async fn conforms_on_real_disk() {
     for (name, case) in CASES {
         println!("case: {name}");
         let dir = tempfile::tempdir().unwrap();
@@ -163,7 +163,7 @@ async fn the_conformance_suite_on_a_real_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_conformance_suite_on_a_simulated_disk() {
+async fn conforms_on_simulated_disk() {
     for seed in 0..8 {
         for (name, case) in CASES {
             println!("case: {name}, seed {seed}");
@@ -173,7 +173,7 @@ async fn the_conformance_suite_on_a_simulated_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_cases_of_a_log_need_no_more_than_a_log() {
+async fn log_cases_need_only_a_log() {
     for (name, case) in LOG {
         println!("case: {name}");
         case(&LogAlone(Simulated::new(0))).await;

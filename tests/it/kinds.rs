@@ -99,7 +99,7 @@ fn cases(kind: &str) -> Value {
 }
 
 #[test]
-fn every_rule_has_a_case_that_breaks_it() {
+fn every_rule_has_a_case() {
     for kind in ["ingestor", "observation", "shardmap"] {
         let cases = cases(kind);
         let tables = ["creates", "updates", "statuses"];
@@ -144,7 +144,7 @@ fn collect_messages(value: &Value, messages: &mut Vec<String>) {
 }
 
 #[test]
-fn defaults_come_from_the_schema_and_agree_with_the_types() {
+fn defaults_agree_with_types() {
     let base = cases("ingestor")["base"].take();
     let mut server = Server::new();
     let (code, filled) = server.create("ingestors", base.clone(), strict());
@@ -364,16 +364,16 @@ fn reads_what_is_admitted<T: DeserializeOwned>(plural: &str, kind: &str) {
 }
 
 #[test]
-fn the_type_reads_every_ingestor_that_the_server_admits() {
+fn admitted_ingestors_are_readable() {
     reads_what_is_admitted::<Ingestor>("ingestors", "Ingestor");
 }
 
 #[test]
-fn the_type_reads_every_observation_that_the_server_admits() {
+fn admitted_observations_are_readable() {
     reads_what_is_admitted::<Observation>("observations", "Observation");
 }
 
 #[test]
-fn the_type_reads_every_shard_map_that_the_server_admits() {
+fn admitted_shard_maps_are_readable() {
     reads_what_is_admitted::<ShardMap>("shardmaps", "ShardMap");
 }

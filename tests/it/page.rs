@@ -14,7 +14,7 @@ fn modules() -> PathBuf {
 
 #[test]
 #[ignore = "needs npm and chromium: make test-all"]
-fn people_see_events_try_a_mapping_and_watch_a_takeover() {
+fn works_in_a_browser() {
     let mut node = Command::new("node");
     node.arg(root().join("tests/page/browser.mjs"))
         .arg(modules())
@@ -24,7 +24,7 @@ fn people_see_events_try_a_mapping_and_watch_a_takeover() {
 
 #[test]
 #[ignore = "needs npm: make test-all"]
-fn the_scripts_have_the_types_that_they_say() {
+fn scripts_type_check() {
     let modules = modules();
     let folder = tempfile::tempdir().unwrap();
     let files = ["crates/page/src/page.js", "tests/page/browser.mjs"].map(|file| root().join(file));
@@ -45,7 +45,7 @@ fn the_scripts_have_the_types_that_they_say() {
 }
 
 #[test]
-fn no_text_of_a_sender_can_become_markup() {
+fn sender_text_is_no_markup() {
     let read = |name: &str| fs::read_to_string(root().join("crates/page/src").join(name)).unwrap();
     let (script, page) = (read("page.js"), read("page.html"));
     for word in [

@@ -101,7 +101,7 @@ async fn ask(channel: &mut Channel) -> Result<String, Box<dyn std::error::Error 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_of_the_fleet_gets_in_by_name_and_only_it() {
+async fn server_admits_only_expected_peer() {
     let dir = tempfile::tempdir().unwrap();
     let ca = Dev::create(&dir.path().join("a")).unwrap();
     let other_ca = Dev::create(&dir.path().join("b")).unwrap();
@@ -237,7 +237,7 @@ impl ServerCertVerifier for AcceptAnyServer {
 /// A gateway recognises gateways of other regions by the certificate authority of each region, even if two regions
 /// use the same fleet name.
 #[tokio::test(flavor = "multi_thread")]
-async fn gateways_of_other_regions_are_known_by_their_authorities() {
+async fn regions_are_known_by_ca() {
     let dir = tempfile::tempdir().unwrap();
     let authority = |name: &str| Dev::kept(&dir.path().join(name)).unwrap();
     let region = |name: &str| Region::read(name, &dir.path().join(name).join("tls.crt"));
@@ -281,7 +281,7 @@ async fn gateways_of_other_regions_are_known_by_their_authorities() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_connects_refuses_a_server_that_is_another() {
+async fn client_refuses_unexpected_server() {
     let dir = tempfile::tempdir().unwrap();
     let ca = Dev::create(&dir.path().join("a")).unwrap();
     let other_ca = Dev::create(&dir.path().join("b")).unwrap();
@@ -311,7 +311,7 @@ async fn whoever_connects_refuses_a_server_that_is_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rotated_certificate_is_shown_and_standing_connections_go_on() {
+async fn certificate_rotates_without_disconnect() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let who = identity("f", Role::Core, "core-1");
     let server = Process::issued(&ca, &who).await;
@@ -350,7 +350,7 @@ async fn a_rotated_certificate_is_shown_and_standing_connections_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn handshakes_are_bounded_in_time_and_number() {
+async fn handshakes_are_bounded() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let server = Process::core(&ca, "core-1").await;
     let bounds = Bounds {
@@ -379,7 +379,7 @@ async fn handshakes_are_bounded_in_time_and_number() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_that_say_nothing_keep_no_peer_out() {
+async fn silent_connections_block_no_peer() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let server = Process::core(&ca, "core-1").await;
     let bounds = Bounds {
@@ -408,7 +408,7 @@ async fn connections_that_say_nothing_keep_no_peer_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_channel_finds_its_peer_again_and_a_stop_cuts_what_stands() {
+async fn channel_reconnects_after_stop() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let who = identity("f", Role::Core, "core-1");
     let allowed = Expected::role(Role::Core);
@@ -433,7 +433,7 @@ async fn a_channel_finds_its_peer_again_and_a_stop_cuts_what_stands() {
 }
 
 #[tokio::test]
-async fn files_that_name_nobody_are_refused_with_their_path() {
+async fn bad_files_are_named() {
     let PeerCa { ca, dir } = PeerCa::new();
     let files = ca.issue(&identity("f", Role::Core, "core-0")).unwrap();
     let load = async |files: &Files| {

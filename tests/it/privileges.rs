@@ -42,7 +42,7 @@ fn properties(schema: &Value, found: &mut BTreeSet<String>) {
 /// An Ingestor has no field that could run a Pod. In another product (GHSA-hmp7-x699-cvhq), a user who could write
 /// an event source could run a privileged Pod.
 #[test]
-fn an_ingestor_asks_for_nothing_that_runs() {
+fn ingestor_has_no_pod_fields() {
     let crds = crds();
     let ingestors = crds.iter().find(|crd| crd.spec.names.kind == "Ingestor");
     let schema = serde_json::to_value(&ingestors.unwrap().spec.versions).unwrap();
@@ -59,7 +59,7 @@ fn an_ingestor_asks_for_nothing_that_runs() {
 /// Gateways and cores may write only Events, Leases, Observations, ShardMaps, and the statuses of Ingestors and
 /// Destinations. No object of these kinds can run a Pod.
 #[test]
-fn gateways_and_cores_write_nothing_but_what_is_theirs() {
+fn roles_write_only_own_kinds() {
     let rbac = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/rbac");
     let mut written = BTreeSet::new();
     for file in ["gateway.yaml", "core.yaml", "secrets.yaml"] {
@@ -96,7 +96,7 @@ fn gateways_and_cores_write_nothing_but_what_is_theirs() {
 /// Administrators follow what a status says, so nobody else may write it. The fields that `zen-fabric abandon` also
 /// writes have rules of their own.
 #[test]
-fn the_admission_policy_knows_every_field_of_a_status() {
+fn policy_covers_every_status_field() {
     let crds = crds();
     let ingestors = crds.iter().find(|crd| crd.spec.names.kind == "Ingestor");
     let schema = serde_json::to_value(&ingestors.unwrap().spec.versions[0].schema).unwrap();

@@ -107,7 +107,7 @@ fn type_of(schema: &Value) -> String {
 }
 
 #[test]
-fn the_page_is_what_the_code_says() {
+fn page_matches_the_code() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut fields = Fields::default();
     let kinds = [

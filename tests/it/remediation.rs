@@ -15,7 +15,7 @@ use crate::{command::zen_fabric, common::assert_contains};
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn only_who_may_approves_and_in_their_own_name() {
+async fn approval_needs_right_and_own_name() {
     let world = World::new().await;
     let team = world.namespace("approved").await;
     let _engine = world.core(&team);
@@ -55,7 +55,7 @@ async fn only_who_may_approves_and_in_their_own_name() {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_target_that_has_changed_is_shown_again_and_other_peoples_changes_stay() {
+async fn changed_target_is_proposed_again() {
     let world = World::new().await;
     let team = world.namespace("changed").await;
     let _engine = world.core(&team);
@@ -90,7 +90,7 @@ async fn a_target_that_has_changed_is_shown_again_and_other_peoples_changes_stay
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn what_is_missing_is_told_before_anything_is_changed() {
+async fn obstacles_are_reported_first() {
     let world = World::new().await;
     let team = world.namespace("wrong").await;
     let _engine = world.core(&team);

@@ -77,7 +77,7 @@ fn buckets_after(shown: &Value, holder: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_reads_the_cluster_of_a_kubeconfig() {
+async fn reads_a_cluster() {
     let cluster = Cluster::new().await;
     let missing = cluster.run("ring show").await;
     missing.complains(1, "there is no ShardMap zen-system/zen-fabric");
@@ -144,7 +144,7 @@ fn replica(pod: &str, incarnation: u64, build: &str) -> MemberRecord {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_knows_of_builds_and_of_who_joins_what_the_leader_knows() {
+async fn shows_builds_and_joining_members() {
     let cluster = Cluster::new().await;
     store(&cluster, map()).await;
     let before = parsed(cluster.run("ring preview --add 1 -o json").await);
@@ -173,7 +173,7 @@ async fn it_knows_of_builds_and_of_who_joins_what_the_leader_knows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fleet_and_namespace_are_those_of_the_environment_unless_flags_say_others() {
+async fn flags_override_environment() {
     let cluster = Cluster::new().await;
     let mut other = map();
     other["metadata"] = json!({ "name": "blue", "namespace": "team-a" });
@@ -197,7 +197,7 @@ async fn fleet_and_namespace_are_those_of_the_environment_unless_flags_say_other
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn loads_that_nobody_knows_are_no_numbers() {
+async fn unknown_loads_are_null() {
     let folder = tempfile::tempdir().unwrap();
     let today = written(&folder, "today.yaml", &map());
     let run = async |line: &str| zen_fabric(&format!("ring {line} --file {today}")).await;
@@ -217,7 +217,7 @@ async fn loads_that_nobody_knows_are_no_numbers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unreadable_map_is_told_with_its_field() {
+async fn unreadable_map_names_its_field() {
     let cluster = Cluster::new().await;
     let mut odd = map();
     odd["spec"]["assignments"][1]["epochs"] = json!({ "12": "3,512-1023" });

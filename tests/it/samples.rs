@@ -91,7 +91,7 @@ fn decide(name: &str) -> Vec<Item> {
 }
 
 #[test]
-fn every_sample_is_valid_and_gives_no_warning() {
+fn samples_are_valid() {
     let input = |name: &str| Input {
         name: format!("examples/{name}.yaml"),
         text: samples::text(&format!("examples/{name}.yaml")),
@@ -132,7 +132,7 @@ pub(crate) fn secret_command(name: &str) -> Option<String> {
 }
 
 #[test]
-fn every_sample_brings_its_namespace_and_says_how_to_create_its_secret() {
+fn samples_bring_namespace_and_secret_command() {
     // What the one for GitHub needs has been made by `dev`, with a secret that is already in use.
     for name in samples::SAMPLES
         .into_iter()
@@ -161,7 +161,7 @@ fn every_sample_brings_its_namespace_and_says_how_to_create_its_secret() {
 }
 
 #[test]
-fn every_source_brings_its_namespace_and_the_rights_that_it_needs() {
+fn sources_bring_namespace_and_rights() {
     for name in samples::SOURCES {
         let ingestor = samples::ingestor(name);
         let namespace = ingestor.metadata.namespace.as_deref().unwrap();
@@ -210,7 +210,7 @@ fn every_source_brings_its_namespace_and_the_rights_that_it_needs() {
 }
 
 #[test]
-fn every_file_in_examples_is_a_sample() {
+fn every_example_is_a_sample() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
     let files = |below: &str| -> Vec<String> {
         let files = std::fs::read_dir(format!("{folder}/{below}")).unwrap();
@@ -227,7 +227,7 @@ fn every_file_in_examples_is_a_sample() {
 }
 
 #[test]
-fn each_tools_event_becomes_its_golden_observations() {
+fn events_match_golden_files() {
     for name in samples::SAMPLES.into_iter().chain(samples::SOURCES) {
         let made: Vec<Value> = decide(name)
             .into_iter()
@@ -254,7 +254,7 @@ fn each_tools_event_becomes_its_golden_observations() {
 }
 
 #[test]
-fn two_falco_alerts_of_one_rule_are_one_only_when_they_tell_the_same() {
+fn falco_alerts_differ_by_content() {
     let body = usual_body("falco");
     let again = body.replace("a1f4f6e2", "b2f4f6e2");
     let other = body.replace("\"proc.cmdline\": \"sh\"", "\"proc.cmdline\": \"sh -c id\"");
@@ -266,7 +266,7 @@ fn two_falco_alerts_of_one_rule_are_one_only_when_they_tell_the_same() {
 /// Events that differ in an important part become separate Observations. Examples are two failing probes of a Pod,
 /// two log lines with the same message but different errors, and two findings of a scanner in one object.
 #[test]
-fn what_says_something_else_is_another_observation() {
+fn different_events_get_different_names() {
     for (name, from, to) in [
         ("cluster/error-logs", "not found", "forbidden"),
         ("cluster/policy-reports", "a memory limit", "a CPU limit"),
@@ -296,7 +296,7 @@ fn what_says_something_else_is_another_observation() {
 }
 
 #[test]
-fn a_repeated_notification_of_alertmanager_names_the_same_observations() {
+fn alertmanager_repeats_keep_names() {
     let body = usual_body("alertmanager");
     let first = names("alertmanager", "1", &body);
     assert_eq!(first, names("alertmanager", "2", &body));
@@ -307,7 +307,7 @@ fn a_repeated_notification_of_alertmanager_names_the_same_observations() {
 }
 
 #[test]
-fn trivys_wrapped_and_deleted_reports_are_understood() {
+fn trivy_wrapped_reports_are_understood() {
     let body = usual_body("trivy-operator");
     let wrapped = |verb: &str| format!("{{\"verb\":\"{verb}\",\"operatorObject\":{body}}}");
     let made = |body: &str| names("trivy-operator", "1", body);
@@ -380,7 +380,7 @@ fn trivys_compliance_reports_are_understood() {
 }
 
 #[test]
-fn what_is_no_event_is_neither_observed_nor_a_dead_letter() {
+fn non_events_are_filtered() {
     let heartbeat = r#"{"event":"heartbeat","time":"2026-11-23T10:00:00Z"}"#;
     let passing =
         usual_body("policy-reporter").replace("\"status\": \"fail\"", "\"status\": \"pass\"");
@@ -391,7 +391,7 @@ fn what_is_no_event_is_neither_observed_nor_a_dead_letter() {
 }
 
 #[test]
-fn what_a_sender_has_no_value_for_is_absent() {
+fn empty_values_are_absent() {
     // Falco writes null for an event of a host, and Policy Reporter empty texts and 1970 for a result without
     // a resource.
     let host = r#"{"priority":"Notice","rule":"r","output":"o","time":"2026-11-23T10:00:00Z",
@@ -410,7 +410,7 @@ fn what_a_sender_has_no_value_for_is_absent() {
 }
 
 #[test]
-fn githubs_deliveries_are_the_same_events_as_forms() {
+fn github_forms_equal_json() {
     let body = r#"{"action":"created","alert":{"number":4,"severity":"critical"},"repository":{"full_name":"acme/shop"}}"#;
     let escaped: String = body.bytes().map(|byte| format!("%{byte:02X}")).collect();
     for name in ["github", "quickstart"] {

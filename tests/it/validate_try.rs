@@ -25,7 +25,7 @@ fn sample(name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_captured_request_becomes_the_samples_observation() {
+async fn capture_becomes_observation() {
     let files = Files(tempfile::tempdir().unwrap());
     let ingestor = files.write("github.yaml", &sample("github"));
     let event = samples::event("github");
@@ -64,7 +64,7 @@ fn observation(name: &str, severity: &str, resource: &str) -> Value {
 }
 
 #[tokio::test]
-async fn destinations_and_rules_show_what_they_would_take() {
+async fn destinations_and_rules_show_matches() {
     let files = Files(tempfile::tempdir().unwrap());
     let destination = sample("destinations/slack").replace("namespace: demo", "namespace: shop");
     let both = format!("{destination}---\n{}", sample("remediation/rule"));
@@ -90,7 +90,7 @@ alertmanager-z0ctm1rwx5rvrmgrw5mg  [low] alert_firing: db  Deployment/db
 }
 
 #[tokio::test]
-async fn objects_of_the_cluster_go_to_the_ingestors_that_follow_them() {
+async fn objects_reach_their_ingestors() {
     let files = Files(tempfile::tempdir().unwrap());
     let ingestor = files.write("rollouts.yaml", &sample("cluster/failed-rollouts"));
     let deployment = samples::event("cluster/failed-rollouts").body();

@@ -98,7 +98,7 @@ fn by_github() -> Value {
 }
 
 #[tokio::test]
-async fn it_says_what_is_wrong_and_what_to_do() {
+async fn explains_failures() {
     let inputs = Inputs::new(&by_github(), KEY);
     let body = r#"{"b":1,"a":"é"}"#;
     let good = github(KEY, body);
@@ -133,7 +133,7 @@ async fn it_says_what_is_wrong_and_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_dump_of_githubs_api_fits_although_it_was_written_anew() {
+async fn accepts_github_api_dump() {
     let inputs = Inputs::new(&by_github(), KEY);
     let headers: BTreeMap<_, _> = github(KEY, r#"{"zen":"Keep it simple.","hook_id":7}"#)
         .into_iter()
@@ -152,7 +152,7 @@ async fn a_dump_of_githubs_api_fits_although_it_was_written_anew() {
 }
 
 #[tokio::test]
-async fn freshness_is_judged_by_the_time_of_the_capture() {
+async fn uses_time_of_capture() {
     let inputs = Inputs::new(&json!({ "slack": { "secretRef": { "name": "s" } } }), KEY);
     let at: jiff::Timestamp = NOW.parse().unwrap();
     let time = at.as_second().to_string();
@@ -184,7 +184,7 @@ async fn freshness_is_judged_by_the_time_of_the_capture() {
 }
 
 #[tokio::test]
-async fn a_secret_that_was_encoded_twice_is_found_out() {
+async fn finds_double_encoded_secret() {
     let inputs = Inputs::new(&by_github(), STANDARD.encode(KEY));
     let (exit, report) = inputs.verify(signed_with(KEY), "").await;
     assert_eq!(exit, 1);
@@ -195,7 +195,7 @@ async fn a_secret_that_was_encoded_twice_is_found_out() {
 }
 
 #[tokio::test]
-async fn plain_text_that_kubernetes_took_for_base64_is_found_out() {
+async fn finds_unencoded_secret() {
     let plain = "abcdefgh12345678";
     let inputs = Inputs::new(&by_github(), STANDARD.decode(plain).unwrap());
     let capture = signed_with(plain);
@@ -216,7 +216,7 @@ async fn plain_text_that_kubernetes_took_for_base64_is_found_out() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_is_closed_says_why() {
+async fn explains_closed_endpoint() {
     let auth = json!({ "github": { "secretRef": { "name": "s", "key": "token" } } });
     let inputs = Inputs::new(&auth, KEY);
     let capture = signed_with(KEY);
@@ -227,7 +227,7 @@ async fn an_endpoint_that_is_closed_says_why() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_judged_has_another_exit_code() {
+async fn unusable_input_exits_with_2() {
     let inputs = Inputs::new(&by_github(), KEY);
     let manifest = inputs.0.path().join("manifest");
     let manifest = manifest.to_str().unwrap();
@@ -354,7 +354,7 @@ async fn every_scheme_can_be_verified() {
 }
 
 #[tokio::test]
-async fn a_client_certificate_comes_in_a_file() {
+async fn reads_client_certificate() {
     let authority = ClientCa::new();
     let client = authority.issue("client.example.test").0.pem();
     let auth = json!({ "mtls": { "ca": { "secretRef": { "name": "s" } } } });

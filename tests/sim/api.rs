@@ -37,7 +37,7 @@ const EPOCH: i64 = 1_767_225_600_000;
 
 /// Simulated API server. All API servers share one store.
 #[derive(Clone, Debug)]
-pub(crate) struct Front {
+pub(crate) struct ApiServer {
     /// Time by which the API server's watch cache is behind the store.
     pub(crate) lag: Time,
     /// Time until which the API server is down.
@@ -58,7 +58,7 @@ pub(crate) struct Commit {
 pub(crate) struct Api {
     store: Store,
     entropy: u128,
-    pub(crate) fronts: Vec<Front>,
+    pub(crate) fronts: Vec<ApiServer>,
     /// Time until which the simulated etcd accepts no requests.
     pub(crate) stalled_until: Time,
     /// All changes of Leases and of the ShardMap in this simulation run, in order.
@@ -205,7 +205,7 @@ impl Api {
     /// Creates a simulated Kubernetes API with this number of API servers.
     pub(crate) fn new(fronts: usize) -> Self {
         let (store, keys) = prepared();
-        let front = Front {
+        let front = ApiServer {
             lag: 0,
             down_until: 0,
         };

@@ -17,11 +17,11 @@ use zen_fabric::coordination::{
 thread_local! {
     /// Assignments of buckets that this simulation run has computed: the hash of each input, with the hash of its
     /// result. They show whether equal inputs give equal results. The last violation that was found is here, too.
-    static SEEN: RefCell<Seen> = RefCell::default();
+    static SEEN: RefCell<Answers> = RefCell::default();
 }
 
 #[derive(Default)]
-struct Seen {
+struct Answers {
     answers: BTreeMap<u64, u64>,
     broken: Option<(&'static str, String)>,
 }

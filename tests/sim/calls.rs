@@ -12,7 +12,7 @@ use zen_fabric::{
 
 use crate::{
     log::Accepted,
-    net::{Cut, Place},
+    net::{Cut, Endpoint},
     process::Waiting,
     time::{MS, SECOND, Time, between},
     world::{Ask, Call, Event, Reply, World},
@@ -55,7 +55,9 @@ impl World {
             left: false,
             ask,
         };
-        let cut = self.net.is_cut(Place::Pod(pod), Place::Front(front));
+        let cut = self
+            .net
+            .is_cut(Endpoint::Pod(pod), Endpoint::ApiServer(front));
         let down = self.api.fronts[front].down_until > self.now;
         if cut == Some(Cut::Reject) || (down && self.rng.chance(50)) {
             let at = self.now + between(&mut self.rng, (MS, 5 * MS));
@@ -150,7 +152,7 @@ impl World {
         self.after_commits(before, Some(call.pod));
         let cut = self
             .net
-            .is_cut(Place::Front(call.front), Place::Pod(call.pod));
+            .is_cut(Endpoint::ApiServer(call.front), Endpoint::Pod(call.pod));
         let meant = match &call.ask {
             Ask::Core { object, op, .. } if !matches!(op, Op::Read) => {
                 self.lossy.next.remove(object)
@@ -320,7 +322,9 @@ impl World {
         let shown = watch.shown;
         let dead_until = watch.dead_until;
         let down = self.api.fronts[front].down_until;
-        let cut = !self.net.both(Place::Pod(pod), Place::Front(front));
+        let cut = !self
+            .net
+            .both(Endpoint::Pod(pod), Endpoint::ApiServer(front));
         if down > now || cut || dead_until > now {
             // It hangs or is refused; the client tries again, maybe elsewhere.
             self.other_front(pod);
@@ -407,7 +411,9 @@ impl World {
         let front = process.front;
         let shown = process.watches.map(|watch| watch.shown);
         let well = process.watches.iter().all(|watch| watch.dead_until <= now);
-        let reached = self.net.both(Place::Pod(pod), Place::Front(front))
+        let reached = self
+            .net
+            .both(Endpoint::Pod(pod), Endpoint::ApiServer(front))
             && self.api.fronts[front].down_until <= now
             && self.api.stalled_until <= now;
         let visible = self.api.visible(front, now);

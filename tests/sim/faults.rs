@@ -8,7 +8,7 @@ use zen_fabric::coordination::{
 
 use crate::{
     api::StatusAnswer,
-    net::{Cut, Place},
+    net::{Cut, Endpoint},
     plan::{Family, Step},
     process::Phase,
     time::{MS, SECOND, Time},
@@ -149,7 +149,7 @@ impl World {
                     self.isolate(pod, true, true, None);
                 }
             }
-            Step::Storm { .. } => self.net.weather = crate::net::Weather::FINE,
+            Step::Storm { .. } => self.net.weather = crate::net::NetQuality::FINE,
             Step::FrontLag { front, .. } => self.api.fronts[front].lag = 0,
             Step::Slow { .. } => self.lossy.slow = 0,
             Step::Lossy { .. } => (self.lossy.lost, self.lossy.late) = (0, 0),
@@ -199,10 +199,10 @@ impl World {
             .push(self.now + span, Event::Resume { pod, life });
     }
 
-    fn cut(&mut self, from: Place, to: Place, how: Option<Cut>) {
+    fn cut(&mut self, from: Endpoint, to: Endpoint, how: Option<Cut>) {
         let fronts = self.api.fronts.len();
-        let ends: Vec<Place> = match to {
-            Place::Front(usize::MAX) => (0..fronts).map(Place::Front).collect(),
+        let ends: Vec<Endpoint> = match to {
+            Endpoint::ApiServer(usize::MAX) => (0..fronts).map(Endpoint::ApiServer).collect(),
             other => vec![other],
         };
         for to in ends {
@@ -219,10 +219,10 @@ impl World {
                 continue;
             }
             if outward {
-                self.cut(Place::Pod(pod), Place::Pod(other), how);
+                self.cut(Endpoint::Pod(pod), Endpoint::Pod(other), how);
             }
             if inward {
-                self.cut(Place::Pod(other), Place::Pod(pod), how);
+                self.cut(Endpoint::Pod(other), Endpoint::Pod(pod), how);
             }
         }
     }

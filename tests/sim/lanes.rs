@@ -6,8 +6,8 @@ use zen_fabric::{
 };
 
 use crate::{
-    log::Refused,
-    net::Place,
+    log::Rejection,
+    net::Endpoint,
     time::{MS, SECOND, Time, between},
     work::LaneId,
     worker::Stage,
@@ -23,7 +23,7 @@ impl World {
         let (pod, life, log, bucket, ticket) =
             (call.pod, call.life, call.log, call.bucket, call.ticket);
         let retry = self.now + between(&mut self.rng, (500 * MS, SECOND));
-        let (here, there) = (Place::Pod(pod), Place::Log(log));
+        let (here, there) = (Endpoint::Pod(pod), Endpoint::Log(log));
         let delays = self.net.travel(here, there, &mut self.rng);
         for delay in delays.into_iter().flatten() {
             let event = Event::Log(Box::new(call.clone()));
@@ -114,7 +114,7 @@ impl World {
     fn answer_lane(&mut self, log: usize, pod: usize, life: u32, id: LaneId, answer: LogAnswer) {
         let delays = self
             .net
-            .travel(Place::Log(log), Place::Pod(pod), &mut self.rng);
+            .travel(Endpoint::Log(log), Endpoint::Pod(pod), &mut self.rng);
         if let Some(delay) = delays[0] {
             self.to_lane(self.now + delay, pod, life, id, answer);
         }
@@ -240,7 +240,7 @@ impl World {
         self.kick(pod, id.0);
     }
 
-    pub(crate) fn fenced(&mut self, pod: usize, life: u32, bucket: Bucket, refused: &Refused) {
+    pub(crate) fn fenced(&mut self, pod: usize, life: u32, bucket: Bucket, refused: &Rejection) {
         let own = self
             .work(pod, life, bucket)
             .is_some_and(|work| work.holder == refused.holder && work.epoch >= refused.epoch);
@@ -261,7 +261,7 @@ impl World {
         log: usize,
         bucket: Bucket,
         holder: &Holder,
-        refused: Refused,
+        refused: Rejection,
     ) {
         let Some(pod) = self.pods.iter().position(|one| one.name == holder.pod) else {
             return;
@@ -283,7 +283,7 @@ impl World {
         let (_, log, _) = id;
         let delays = self
             .net
-            .travel(Place::Log(log), Place::Pod(pod), &mut self.rng);
+            .travel(Endpoint::Log(log), Endpoint::Pod(pod), &mut self.rng);
         let later = between(&mut self.rng, (SECOND, 3 * SECOND));
         let at = self.now + delays[0].unwrap_or(later);
         self.to_lane(at, pod, life, id, answer);
@@ -318,7 +318,7 @@ impl World {
         let ticket = lane.ticket;
         let delays = self
             .net
-            .travel(Place::Log(log), Place::Pod(pod), &mut self.rng);
+            .travel(Endpoint::Log(log), Endpoint::Pod(pod), &mut self.rng);
         let Some(delay) = delays[0] else {
             let at = self.now + 300 * MS;
             self.queue.push(at, Event::Push { log, key });

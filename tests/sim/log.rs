@@ -41,7 +41,7 @@ pub(crate) struct Accepted {
 
 /// Answer of a journal that refuses a replica's request, because another replica owns the bucket or may own it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub(crate) struct Rejection {
     /// Epoch at which `holder` owns the bucket, a number that rises with each assignment of the bucket.
     pub(crate) epoch: Epoch,
     /// Replica that owns the bucket, as far as the journal or its gateway knows.
@@ -118,7 +118,7 @@ impl Log {
         epoch: Epoch,
         holder: &Holder,
         planted: Planted,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejection> {
         if planted.fenced() {
             self.admit(bucket, epoch, holder)?;
         }
@@ -127,17 +127,17 @@ impl Log {
         Ok(())
     }
 
-    fn admit(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> Result<(), Refused> {
+    fn admit(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> Result<(), Rejection> {
         if let Some((stored, by)) = self.claims.get(&bucket)
             && (*stored > epoch || (*stored == epoch && by != holder))
         {
-            return Err(Refused {
+            return Err(Rejection {
                 epoch: *stored,
                 holder: by.clone(),
             });
         }
         match self.view.owners.get(&bucket) {
-            Some((stored, by)) if self.view.version >= epoch.0 && by != holder => Err(Refused {
+            Some((stored, by)) if self.view.version >= epoch.0 && by != holder => Err(Rejection {
                 epoch: *stored,
                 holder: by.clone(),
             }),
@@ -147,7 +147,7 @@ impl Log {
 
     /// Stores a newer ShardMap. Returns the replicas to which the journal stops sending the events of a bucket,
     /// because the bucket has another owner now.
-    pub(crate) fn saw(&mut self, view: View) -> Vec<(Bucket, Holder, Refused)> {
+    pub(crate) fn saw(&mut self, view: View) -> Vec<(Bucket, Holder, Rejection)> {
         // As `roles/map/follower.rs` does it, except that nothing here is ever read of a former
         // object.
         if view.uid == self.view.uid && view.version <= self.view.version {
@@ -188,13 +188,13 @@ impl Log {
         holder: &Holder,
         positions: &[u64],
         planted: Planted,
-    ) -> Result<Vec<u64>, Refused> {
+    ) -> Result<Vec<u64>, Rejection> {
         let fenced = planted.fenced() && planted != Planted::CommitWithoutEpoch;
         if fenced
             && let Some((stored, by)) = self.claims.get(&bucket)
             && (*stored != epoch || by != holder)
         {
-            return Err(Refused {
+            return Err(Rejection {
                 epoch: *stored,
                 holder: by.clone(),
             });

@@ -32,9 +32,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod api;
 mod assigned;
-mod brain;
 mod calls;
 mod check;
+mod coordinator;
 mod edits;
 mod effects;
 mod faults;

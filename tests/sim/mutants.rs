@@ -197,7 +197,7 @@ fn every_mutant_is_found() {
 
 #[test]
 #[ignore = "minutes: `make sim-mutants` runs it"]
-fn baselines_double_effects_and_this_protocol_does_not() {
+fn only_baselines_double_effects() {
     let count = run::number("ZEN_SIM_BASELINE").unwrap_or(1_000);
     let of = |planted| {
         let setup = Setup {

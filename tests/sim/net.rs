@@ -8,13 +8,13 @@ use crate::time::{MS, Time, between};
 
 /// Sender or receiver of messages in the simulated network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum Endpoint {
     /// Pod of a replica, by its number.
     Pod(usize),
     /// Gateway with its journal, by its number.
     Log(usize),
     /// API server, by its number.
-    Front(usize),
+    ApiServer(usize),
 }
 
 /// How the connection between two members of the simulated network (replicas, gateways, API servers) is
@@ -29,7 +29,7 @@ pub(crate) enum Cut {
 
 /// Quality of the simulated network where it is not interrupted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Weather {
+pub(crate) struct NetQuality {
     /// Minimum and maximum delay of a message.
     pub(crate) delay: (Time, Time),
     /// Percentage of messages that are lost.
@@ -40,7 +40,7 @@ pub(crate) struct Weather {
     pub(crate) late: u64,
 }
 
-impl Weather {
+impl NetQuality {
     /// Normal quality of a network within a rack.
     pub(crate) const FINE: Self = Self {
         delay: (200, 2 * MS),
@@ -52,46 +52,51 @@ impl Weather {
 
 #[derive(Debug)]
 pub(crate) struct Net {
-    cuts: BTreeMap<(Place, Place), Cut>,
-    pub(crate) weather: Weather,
+    cuts: BTreeMap<(Endpoint, Endpoint), Cut>,
+    pub(crate) weather: NetQuality,
 }
 
 impl Net {
     pub(crate) fn new() -> Self {
         Self {
             cuts: BTreeMap::new(),
-            weather: Weather::FINE,
+            weather: NetQuality::FINE,
         }
     }
 
     /// Interrupts the connection between two places in one direction.
-    pub(crate) fn cut(&mut self, from: Place, to: Place, how: Cut) {
+    pub(crate) fn cut(&mut self, from: Endpoint, to: Endpoint, how: Cut) {
         self.cuts.insert((from, to), how);
     }
 
     pub(crate) fn mend(&mut self) {
         self.cuts.clear();
-        self.weather = Weather::FINE;
+        self.weather = NetQuality::FINE;
     }
 
     /// Repairs the connection from one replica, gateway or API server to another. The opposite direction stays as
     /// it is.
-    pub(crate) fn mend_link(&mut self, from: Place, to: Place) {
+    pub(crate) fn mend_link(&mut self, from: Endpoint, to: Endpoint) {
         self.cuts.remove(&(from, to));
     }
 
     /// Returns how the connection from `from` to `to` is interrupted, if it is.
-    pub(crate) fn is_cut(&self, from: Place, to: Place) -> Option<Cut> {
+    pub(crate) fn is_cut(&self, from: Endpoint, to: Endpoint) -> Option<Cut> {
         self.cuts.get(&(from, to)).copied()
     }
 
     /// Returns whether messages pass between two places in both directions.
-    pub(crate) fn both(&self, one: Place, other: Place) -> bool {
+    pub(crate) fn both(&self, one: Endpoint, other: Endpoint) -> bool {
         self.is_cut(one, other).is_none() && self.is_cut(other, one).is_none()
     }
 
     /// Returns the delays of a message: none if it is lost, two if it arrives twice.
-    pub(crate) fn travel(&self, from: Place, to: Place, rng: &mut Seeded) -> [Option<Time>; 2] {
+    pub(crate) fn travel(
+        &self,
+        from: Endpoint,
+        to: Endpoint,
+        rng: &mut Seeded,
+    ) -> [Option<Time>; 2] {
         if self.is_cut(from, to).is_some() || rng.chance(self.weather.lost) {
             return [None, None];
         }

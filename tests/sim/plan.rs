@@ -4,7 +4,7 @@ use zen_fabric::testing::seeded::Seeded;
 
 use crate::{
     edits::{LeaderEdit, MapEdit, Numbers},
-    net::{Cut, Place},
+    net::{Cut, Endpoint},
     time::{MS, SECOND, Time},
 };
 
@@ -111,8 +111,8 @@ pub(crate) enum Step {
     Pause { pod: usize, after: u32, span: Time },
     /// Interrupts a connection of the simulated network in one direction.
     Cut {
-        from: Place,
-        to: Place,
+        from: Endpoint,
+        to: Endpoint,
         how: Cut,
         span: Time,
     },
@@ -432,8 +432,8 @@ impl Draw {
         let (how, span) = (self.how(), self.span());
         match self.rng.below(10) {
             0..3 => Step::Cut {
-                from: Place::Pod(pod),
-                to: Place::Pod(other),
+                from: Endpoint::Pod(pod),
+                to: Endpoint::Pod(other),
                 how,
                 span,
             },
@@ -450,14 +450,14 @@ impl Draw {
             6 => Step::Silence { how, span },
             7 => self.storm(),
             8 => Step::Cut {
-                from: Place::Pod(pod),
-                to: Place::Front(usize::MAX),
+                from: Endpoint::Pod(pod),
+                to: Endpoint::ApiServer(usize::MAX),
                 how,
                 span,
             },
             _ => Step::Cut {
-                from: Place::Pod(pod),
-                to: Place::Log(self.rng.index(self.logs)),
+                from: Endpoint::Pod(pod),
+                to: Endpoint::Log(self.rng.index(self.logs)),
                 how,
                 span,
             },
@@ -594,8 +594,8 @@ impl Draw {
         let suspect = (voter + 1 + self.rng.index(self.pods - 1)) % self.pods;
         let judge = self.pod();
         let refused = |from, span| Step::Cut {
-            from: Place::Pod(from),
-            to: Place::Pod(suspect),
+            from: Endpoint::Pod(from),
+            to: Endpoint::Pod(suspect),
             how: Cut::Reject,
             span,
         };

@@ -15,10 +15,10 @@ use zen_fabric::{
 };
 
 use crate::{
-    brain::Brain,
+    coordinator::Coordinator,
     mutants::Planted,
     naive::Naive,
-    net::Place,
+    net::Endpoint,
     process::{Peer, Phase, Process, Watch},
     time::{LocalClock, MS, SECOND, Time, between},
     worker::Work,
@@ -57,18 +57,18 @@ impl World {
             protocol: place.protocol,
             buckets: BUCKETS,
         };
-        let brain = if let Planted::Baseline(elect) = self.planted {
-            Brain::Naive(Box::new(Naive::new(&me, seed, elect)))
+        let coordinator = if let Planted::Baseline(elect) = self.planted {
+            Coordinator::Naive(Box::new(Naive::new(&me, seed, elect)))
         } else {
             let protocol = self.planted.protocol();
             let core = Replica::new(me, self.timing.clone(), self.assign, seed, protocol);
-            Brain::Replica(Box::new(core.unwrap()))
+            Coordinator::Replica(Box::new(core.unwrap()))
         };
         let front = self.rng.index(self.api.fronts.len());
         self.pods[pod].process = Some(Process {
             life,
             clock,
-            brain,
+            coordinator,
             paused: false,
             followed: 0,
             freeze_after: None,
@@ -95,7 +95,7 @@ impl World {
         self.tell(pod, format_args!("starts (process {life})"));
         let local = clock.local(self.now);
         if let Some(process) = self.pods[pod].life(life) {
-            process.brain.handle_timeout(local);
+            process.coordinator.handle_timeout(local);
         }
         self.drain(pod);
         for which in 0..2 {
@@ -151,7 +151,7 @@ impl World {
         if process.paused {
             return;
         }
-        process.brain.handle_timeout(process.clock.local(now));
+        process.coordinator.handle_timeout(process.clock.local(now));
         self.drain(pod);
     }
 
@@ -174,7 +174,7 @@ impl World {
         let Some(process) = self.pods[pod].life(life) else {
             return;
         };
-        process.brain.handle(process.clock.local(now), input);
+        process.coordinator.handle(process.clock.local(now), input);
         self.drain(pod);
     }
 
@@ -222,13 +222,13 @@ impl World {
     /// Executes the actions that a replica's coordination logic has decided, and schedules its next timer.
     pub(crate) fn drain(&mut self, pod: usize) {
         if let Some(process) = &mut self.pods[pod].process {
-            let version = process.brain.standing().version;
+            let version = process.coordinator.standing().version;
             let before = std::mem::replace(&mut process.followed, version);
             let name = &self.pods[pod].name;
             self.check.follows(self.now, name, version, before);
         }
         while let Some(process) = &mut self.pods[pod].process {
-            let Some(action) = process.brain.poll_action() else {
+            let Some(action) = process.coordinator.poll_action() else {
                 break;
             };
             if process.paused {
@@ -258,7 +258,7 @@ impl World {
         let Some(process) = &mut self.pods[pod].process else {
             return;
         };
-        let Some(moment) = process.brain.poll_timeout() else {
+        let Some(moment) = process.coordinator.poll_timeout() else {
             return;
         };
         let at = process.clock.world(moment).max(now);
@@ -334,7 +334,7 @@ impl World {
         else {
             return;
         };
-        let (here, there) = (Place::Pod(pod), Place::Pod(other));
+        let (here, there) = (Endpoint::Pod(pod), Endpoint::Pod(other));
         for delay in self
             .net
             .travel(here, there, &mut self.rng)
@@ -366,7 +366,10 @@ impl World {
             return;
         };
         process.owned.insert(bucket, epoch);
-        let moves = process.brain.map().and_then(|map| map.moves.get(&bucket));
+        let moves = process
+            .coordinator
+            .map()
+            .and_then(|map| map.moves.get(&bucket));
         if moves.is_some_and(|of| of.from == holder) {
             let text = format!("core-{pod} starts on {bucket:?}, which its map takes away from it");
             self.check.fault(now, "I4", text);
@@ -412,7 +415,7 @@ impl World {
     fn survey(&mut self, pod: usize, life: u32) {
         let buckets: Vec<Bucket> = (0..self.plan.keys).map(crate::world::bucket_of).collect();
         for log in 0..self.logs.len() {
-            let reached = self.net.both(Place::Pod(pod), Place::Log(log));
+            let reached = self.net.both(Endpoint::Pod(pod), Endpoint::Log(log));
             if !self.logs[log].up || !reached {
                 continue;
             }
@@ -509,7 +512,7 @@ impl World {
         if let Some(process) = &mut self.pods[pod].process
             && !process.paused
         {
-            process.brain.handle_timeout(process.clock.local(now));
+            process.coordinator.handle_timeout(process.clock.local(now));
             self.drain(pod);
         }
     }

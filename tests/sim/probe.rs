@@ -7,7 +7,7 @@ use zen_fabric::coordination::{
 };
 
 use crate::{
-    net::{Cut, Place},
+    net::{Cut, Endpoint},
     process::Phase,
     time::{MS, SECOND, Time, between},
     world::{Event, World},
@@ -67,7 +67,7 @@ impl World {
                     other
                 }
             };
-            let settled = link == Link::Reached && process.brain.heeds(&holder, link);
+            let settled = link == Link::Reached && process.coordinator.heeds(&holder, link);
             if peer.told != Some(link) || !settled {
                 peer.told = Some(link);
                 if link == Link::Refused {
@@ -86,7 +86,7 @@ impl World {
         let Some(other) = self.pods.iter().position(|one| one.name == holder.pod) else {
             return Link::Silent;
         };
-        let (here, there) = (Place::Pod(pod), Place::Pod(other));
+        let (here, there) = (Endpoint::Pod(pod), Endpoint::Pod(other));
         let place = &self.pods[other];
         if self.net.is_cut(here, there) == Some(Cut::Reject) {
             return Link::Refused;
@@ -109,8 +109,8 @@ impl World {
             helper != pod
                 && helper != other
                 && self.pods[helper].answers()
-                && self.net.both(here, Place::Pod(helper))
-                && self.net.both(Place::Pod(helper), there)
+                && self.net.both(here, Endpoint::Pod(helper))
+                && self.net.both(Endpoint::Pod(helper), there)
         };
         if (0..self.pods.len()).any(by) {
             Link::Reached

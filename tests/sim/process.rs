@@ -14,7 +14,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    brain::Brain,
+    coordinator::Coordinator,
     time::{LocalClock, Time},
     worker::Work,
 };
@@ -58,7 +58,7 @@ pub(crate) struct Process {
     /// process of the Pod have a lower number, and are dropped.
     pub(crate) life: u32,
     pub(crate) clock: LocalClock,
-    pub(crate) brain: Brain,
+    pub(crate) coordinator: Coordinator,
     /// Whether the process is suspended (SIGSTOP). Inputs for it wait meanwhile.
     pub(crate) paused: bool,
     /// Version of the ShardMap that the replica follows.

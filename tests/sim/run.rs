@@ -101,7 +101,7 @@ pub(crate) fn number(name: &str) -> Option<u64> {
 
 /// Summary of many simulation runs.
 #[derive(Debug, Default)]
-pub(crate) struct Sum {
+pub(crate) struct Summary {
     pub(crate) schedules: u64,
     pub(crate) events: u64,
     pub(crate) world_seconds: u64,
@@ -115,7 +115,7 @@ pub(crate) struct Sum {
     pub(crate) broken: Option<(u64, Violation)>,
 }
 
-impl Sum {
+impl Summary {
     fn add(&mut self, more: Self) {
         self.schedules += more.schedules;
         self.events += more.events;
@@ -131,9 +131,9 @@ const CHUNK: u64 = 50_000;
 
 /// Runs the simulations of `count` seeds in parallel, on all CPUs or on `ZEN_SIM_JOBS` of them. Ends early after a
 /// violation.
-pub(crate) fn many(from: u64, count: u64, setup: Setup) -> Sum {
+pub(crate) fn many(from: u64, count: u64, setup: Setup) -> Summary {
     let next = AtomicU64::new(from);
-    let sum = Mutex::new(Sum::default());
+    let sum = Mutex::new(Summary::default());
     let threads = number("ZEN_SIM_JOBS")
         .unwrap_or_else(|| thread::available_parallelism().map_or(1, |cores| cores.get() as u64));
     thread::scope(|scope| {
@@ -197,7 +197,7 @@ fn no_schedule_breaks_a_rule() {
     let count = number("ZEN_SIM_SCHEDULES").unwrap_or(300);
     let from = number("ZEN_SIM_FROM").unwrap_or(1);
     let start = Instant::now();
-    let mut sum = Sum::default();
+    let mut sum = Summary::default();
     // The last ones come first: shorter runs have tried the others.
     let mut first = from + count;
     while first > from {

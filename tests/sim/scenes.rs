@@ -15,7 +15,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    net::{Cut, Place},
+    net::{Cut, Endpoint},
     plan::Step,
     scene::{NEVER, Scene},
     time::{MS, SECOND, Time},
@@ -46,7 +46,7 @@ fn owns(map: &ShardMapSpec, holder: &Holder) -> bool {
 }
 
 #[test]
-fn a_single_replica_owns_everything_within_a_second() {
+fn single_replica_owns_everything() {
     let mut scene = Scene::new(1);
     let took = scene.until(5 * SECOND, Scene::is_healthy);
     assert!(took < 2 * SECOND, "{took}");
@@ -66,7 +66,7 @@ fn three_share_and_then_nothing_moves() {
 }
 
 #[test]
-fn twenty_five_write_six_leases_a_second_at_most() {
+fn lease_writes_are_bounded() {
     let mut scene = Scene::new(25);
     scene.run(40 * SECOND);
     scene.assert_healthy();
@@ -78,7 +78,7 @@ fn twenty_five_write_six_leases_a_second_at_most() {
 }
 
 #[test]
-fn a_version_that_a_peer_has_seen_is_read_where_the_watch_is_slow() {
+fn peer_version_overtakes_slow_watch() {
     let mut scene = Scene::settled(3);
     // A leader would make the map again.
     let follower = if scene.leader() == 2 { 0 } else { 2 };
@@ -106,7 +106,7 @@ fn a_version_that_a_peer_has_seen_is_read_where_the_watch_is_slow() {
 }
 
 #[test]
-fn a_killed_owner_is_replaced_at_once() {
+fn killed_owner_is_replaced() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.kill(victim);
@@ -116,7 +116,7 @@ fn a_killed_owner_is_replaced_at_once() {
 }
 
 #[test]
-fn a_killed_leader_is_replaced_within_a_second() {
+fn killed_leader_is_replaced() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
     scene.does(Step::Crash {
@@ -134,7 +134,7 @@ fn a_killed_leader_is_replaced_within_a_second() {
 }
 
 #[test]
-fn of_two_the_survivor_takes_over_after_a_challenge() {
+fn survivor_of_two_takes_over() {
     let mut scene = Scene::settled(2);
     scene.kill(scene.leader());
     let took = scene.until(5 * SECOND, Scene::is_healthy);
@@ -142,7 +142,7 @@ fn of_two_the_survivor_takes_over_after_a_challenge() {
 }
 
 #[test]
-fn a_silent_one_is_replaced_and_finds_itself_dead() {
+fn silent_replica_is_replaced() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
     scene.does(Step::Pause {
@@ -162,7 +162,7 @@ fn a_silent_one_is_replaced_and_finds_itself_dead() {
 }
 
 #[test]
-fn an_outage_makes_nobody_dead_and_no_leader_new() {
+fn outage_changes_no_roles() {
     let mut scene = Scene::settled(3);
     let map = scene.map();
     scene.does(Step::FrontDown {
@@ -180,7 +180,7 @@ fn an_outage_makes_nobody_dead_and_no_leader_new() {
 }
 
 #[test]
-fn a_drained_leader_gives_everything_away_and_ends() {
+fn drained_leader_hands_over() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
     scene.does(drain(victim, false));
@@ -196,7 +196,7 @@ fn a_drained_leader_gives_everything_away_and_ends() {
 /// 30 ms, the leader waits for this bucket, and moves all of them in one write. If a write takes only 2 ms, the
 /// leader does not wait, and moves the late bucket in another write.
 #[test]
-fn who_stops_late_is_waited_for_as_long_as_the_map_takes_to_write() {
+fn late_stop_is_waited_for() {
     for (there, back, late, expected) in [
         (30, 1, 1, 2),
         (30, 1, 25, 2),
@@ -222,7 +222,7 @@ fn who_stops_late_is_waited_for_as_long_as_the_map_takes_to_write() {
 /// The buckets of a dead replica move at once, even while the leader waits until another replica has stopped its
 /// work on a bucket.
 #[test]
-fn what_a_dead_one_had_waits_for_no_acknowledgement() {
+fn dead_owner_needs_no_acknowledgement() {
     let mut scene = Scene::settled(5);
     scene.ways(60 * MS, MS);
     let draining = scene.follower();
@@ -246,7 +246,7 @@ fn what_a_dead_one_had_waits_for_no_acknowledgement() {
 /// A leader that shuts down moves no buckets, but leaves this to its successor. If it began to move them, the
 /// successor would have to finish that, and until then nobody would work on these buckets.
 #[test]
-fn a_draining_leader_moves_nothing_before_its_heir_leads() {
+fn draining_leader_waits_for_heir() {
     let mut scene = Scene::settled(3);
     let victim = scene.member(scene.leader()).holder;
     let version = scene.map().version;
@@ -269,7 +269,7 @@ fn the_last_one_drains_alone() {
 }
 
 #[test]
-fn one_that_drains_while_it_is_given_its_first_buckets_waits_for_them() {
+fn drain_waits_for_first_buckets() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.does(Step::Crash {
@@ -305,7 +305,7 @@ fn all_drain_at_once_and_end() {
 }
 
 #[test]
-fn an_owner_that_does_not_stop_is_fenced_at_the_deadline() {
+fn stuck_owner_is_fenced() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.busy(scene.owned(victim), NEVER);
@@ -319,7 +319,7 @@ fn an_owner_that_does_not_stop_is_fenced_at_the_deadline() {
 }
 
 #[test]
-fn a_drain_that_is_taken_back_keeps_its_pod() {
+fn undone_drain_keeps_pod() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.busy(scene.owned(victim), NEVER);
@@ -334,7 +334,7 @@ fn a_drain_that_is_taken_back_keeps_its_pod() {
 }
 
 #[test]
-fn a_vacated_leader_gives_everything_away_and_stays() {
+fn vacated_leader_stays() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
     scene.tell(victim, Input::Vacate);
@@ -350,7 +350,7 @@ fn a_vacated_leader_gives_everything_away_and_stays() {
 }
 
 #[test]
-fn where_all_are_vacated_each_keeps_what_nobody_can_take() {
+fn all_vacated_keep_their_buckets() {
     let mut scene = Scene::settled(2);
     scene.tell(0, Input::Vacate);
     scene.tell(1, Input::Vacate);
@@ -370,7 +370,7 @@ fn cut_off(scene: &mut Scene, pod: usize, both: bool, how: Cut, span: Time) {
 }
 
 #[test]
-fn a_leader_that_most_are_refused_by_dies_once_and_is_calm() {
+fn refused_leader_dies_once() {
     let mut scene = Scene::settled(3);
     let leader = scene.leader();
     cut_off(&mut scene, leader, false, Cut::Reject, 600 * SECOND);
@@ -384,7 +384,7 @@ fn a_leader_that_most_are_refused_by_dies_once_and_is_calm() {
 }
 
 #[test]
-fn one_that_most_can_not_reach_gives_its_buckets_away() {
+fn unreachable_replica_hands_over() {
     let mut scene = Scene::settled(3);
     let pod = scene.follower();
     let since = scene.now();
@@ -420,7 +420,7 @@ fn gossip_down_for_everybody_moves_nothing() {
 /// A takeover is not delayed if somebody annotates the ShardMap all the time. Each annotation makes the leader's
 /// write conflict, but changes nothing in the map's content.
 #[test]
-fn an_annotated_map_holds_up_no_takeover() {
+fn annotated_map_delays_no_takeover() {
     let mut scene = Scene::settled(3);
     scene.kill(scene.follower());
     for number in 0..300 {
@@ -448,7 +448,7 @@ fn lost_answers_are_recognised() {
 // === numbers that somebody writes ===
 
 #[test]
-fn an_incarnation_at_the_end_of_numbers_is_passed_over() {
+fn exhausted_incarnation_is_skipped() {
     let mut scene = Scene::settled(3);
     let pod = scene.follower();
     let mut lease = scene.member(pod);
@@ -473,7 +473,7 @@ fn an_incarnation_at_the_end_of_numbers_is_passed_over() {
 }
 
 #[test]
-fn a_version_near_the_end_of_numbers_is_not_believed() {
+fn exhausted_version_is_ignored() {
     let mut scene = Scene::settled(3);
     let map = scene.map();
     for version in [HEALABLE, MOST] {
@@ -490,7 +490,7 @@ fn a_version_near_the_end_of_numbers_is_not_believed() {
 }
 
 #[test]
-fn a_leader_lease_whose_term_leaves_no_room_is_passed_over() {
+fn exhausted_term_is_skipped() {
     for below in [0, 1, 100, 1 << 20] {
         let mut scene = Scene::settled(3);
         let edited = LeaderRecord {
@@ -519,7 +519,7 @@ fn a_foreign_incarnation_is_passed() {
 }
 
 #[test]
-fn what_a_store_has_accepted_is_passed() {
+fn accepted_epoch_is_exceeded() {
     let mut scene = Scene::settled(3);
     let owner = scene.follower();
     let (bucket, epoch) = scene
@@ -565,7 +565,7 @@ fn until_made_again(scene: &mut Scene, before: &ShardMapSpec) {
 }
 
 #[test]
-fn a_deleted_map_is_made_again_above_everything() {
+fn deleted_map_is_rebuilt_higher() {
     let mut scene = Scene::settled(3);
     for step in [Step::DeleteMap, Step::DeleteAll] {
         let before = scene.map();
@@ -578,7 +578,7 @@ fn a_deleted_map_is_made_again_above_everything() {
 }
 
 #[test]
-fn another_map_at_the_same_version_is_made_again() {
+fn replaced_map_is_rebuilt() {
     let mut scene = Scene::settled(3);
     let before = scene.map();
     let mut edited = ShardMapSpec::clone(&before);
@@ -628,7 +628,7 @@ fn an_edited_map_is_mended() {
 }
 
 #[test]
-fn a_map_from_a_backup_is_made_again() {
+fn restored_map_is_rebuilt() {
     let mut scene = Scene::new(1);
     scene.until(5 * SECOND, Scene::is_healthy);
     let old = scene.map();
@@ -645,7 +645,7 @@ fn a_map_from_a_backup_is_made_again() {
 /// ShardMap was replaced by an older one. In this test the leader has forgotten the highest version in the restart,
 /// and only the memory of the other replica still has it: that replica has not written it to its Lease yet.
 #[test]
-fn a_leader_that_was_just_started_repeats_no_version() {
+fn new_leader_repeats_no_version() {
     let mut scene = Scene::settled(2);
     let (leader, old) = (scene.leader(), scene.map());
     let other = 1 - leader;
@@ -676,15 +676,15 @@ fn a_leader_that_was_just_started_repeats_no_version() {
 /// buckets new epochs (numbers of the assignment). Since its restart the leader has read only the edited map, so it
 /// can't know that the buckets had other owners before.
 #[test]
-fn what_an_editor_moved_is_issued_anew_by_a_leader_that_has_just_begun() {
+fn new_leader_reissues_edited_moves() {
     let mut scene = Scene::settled(2);
     let leader = scene.leader();
     let [ours, theirs] = [leader, 1 - leader].map(|pod| scene.member(pod).holder);
     // The other replica would know who had the buckets, and would lead: so it can't reach the API
     // server.
     scene.does(Step::Cut {
-        from: Place::Pod(1 - leader),
-        to: Place::Front(0),
+        from: Endpoint::Pod(1 - leader),
+        to: Endpoint::ApiServer(0),
         how: Cut::Reject,
         span: 3 * SECOND,
     });
@@ -709,7 +709,7 @@ fn what_an_editor_moved_is_issued_anew_by_a_leader_that_has_just_begun() {
 }
 
 #[test]
-fn a_lease_that_can_not_be_deleted_is_tried_now_and_then() {
+fn lease_deletion_is_retried() {
     let mut scene = Scene::settled(3);
     scene.protect_leases();
     scene.kill(scene.follower());

@@ -4,7 +4,7 @@ use zen_fabric::{coordination::port::Input, journal::Bucket};
 
 use crate::{
     api::{StatusAnswer, StatusRead},
-    log::Refused,
+    log::Rejection,
     mutants::Planted,
     time::{MS, between},
     world::{Ask, Event, World},
@@ -152,7 +152,7 @@ impl World {
         });
         if let Some((epoch, holder)) = blocked {
             work.status.refused = true;
-            self.fenced(pod, life, bucket, &Refused { epoch, holder });
+            self.fenced(pod, life, bucket, &Rejection { epoch, holder });
             return;
         }
         work.status.version = Some(read.version);

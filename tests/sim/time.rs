@@ -58,7 +58,7 @@ pub(crate) fn between(rng: &mut Seeded, (from, to): (Time, Time)) -> Time {
 }
 
 #[test]
-fn a_local_clock_and_the_world_agree_on_when_a_moment_comes() {
+fn local_and_world_clocks_agree() {
     let mut rng = Seeded::new(7);
     for drift in [0, 500, 100_000] {
         let clock = LocalClock::new(3 * SECOND, 77 * SECOND, drift, &mut rng);

@@ -5,7 +5,7 @@ use zen_fabric::{coordination::port::Input, journal::Bucket};
 use crate::{
     mutants::Planted,
     time::{MS, between},
-    worker::{Lane, Stage, Want, Work},
+    worker::{Lane, NextRequest, Stage, Work},
     world::{Ask, Event, LogCall, Reply, World},
 };
 
@@ -63,16 +63,16 @@ impl World {
         let want = work.want(log, gate, planted);
         let (key, holder, epoch) = (work.key, work.holder.clone(), work.epoch);
         let lane = &mut work.lanes[log];
-        if want == Want::Nothing {
+        if want == NextRequest::Nothing {
             return;
         }
         lane.ticket += 1;
         let ticket = lane.ticket;
-        let effect = matches!(want, Want::Observe(_) | Want::Add { .. });
+        let effect = matches!(want, NextRequest::Observe(_) | NextRequest::Add { .. });
         match want {
-            Want::Nothing => {}
-            want @ (Want::Subscribe | Want::Commit(_)) => {
-                let (epoch, commit) = if let Want::Commit(batch) = want {
+            NextRequest::Nothing => {}
+            want @ (NextRequest::Subscribe | NextRequest::Commit(_)) => {
+                let (epoch, commit) = if let NextRequest::Commit(batch) = want {
                     (lane.epoch.unwrap_or(epoch), Some(batch))
                 } else {
                     lane.stage = Stage::Subscribing;
@@ -91,7 +91,7 @@ impl World {
                     commit,
                 });
             }
-            Want::Observe(event) => {
+            NextRequest::Observe(event) => {
                 let today = self.specs[key];
                 let name = match planted {
                     Planted::TodaysSpec => today,
@@ -114,7 +114,7 @@ impl World {
                     },
                 );
             }
-            Want::Read => self.call(
+            NextRequest::Read => self.call(
                 pod,
                 Ask::Read {
                     bucket,
@@ -123,7 +123,7 @@ impl World {
                     key,
                 },
             ),
-            Want::Add {
+            NextRequest::Add {
                 version,
                 next,
                 events,

@@ -8,7 +8,7 @@ use zen_fabric::{coordination::names::Holder, journal::Epoch};
 
 use crate::{
     effects::Aggregate,
-    log::{Accepted, Refused, Verdict},
+    log::{Accepted, Rejection, Verdict},
     mutants::Planted,
 };
 
@@ -89,7 +89,7 @@ pub(crate) struct Status {
 
 /// Next request of a replica in its work on a bucket's events from one journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Want {
+pub(crate) enum NextRequest {
     /// Ask the journal for the bucket's events at the current epoch.
     Subscribe,
     /// Create the Observation of this event, and then notify a receiver of the event (by a callback).
@@ -163,7 +163,7 @@ impl Work {
     }
 
     /// Returns the replica's next request in its work on the events from the journal `log`.
-    pub(crate) fn want(&mut self, log: usize, gate: bool, planted: Planted) -> Want {
+    pub(crate) fn want(&mut self, log: usize, gate: bool, planted: Planted) -> NextRequest {
         let (epoch, releasing) = (self.epoch, self.releasing);
         let lane = &mut self.lanes[log];
         if !releasing {
@@ -171,32 +171,34 @@ impl Work {
         }
         match &mut lane.stage {
             // What is in flight is committed under the epoch that the log has accepted.
-            Stage::Idle | Stage::Listening if releasing => Want::Nothing,
-            Stage::Idle => Want::Subscribe,
-            Stage::Listening if lane.epoch != Some(epoch) => Want::Subscribe,
-            Stage::Subscribing | Stage::Listening | Stage::Committing { .. } => Want::Nothing,
-            Stage::Acting { flying: true, .. } => Want::Nothing,
+            Stage::Idle | Stage::Listening if releasing => NextRequest::Nothing,
+            Stage::Idle => NextRequest::Subscribe,
+            Stage::Listening if lane.epoch != Some(epoch) => NextRequest::Subscribe,
+            Stage::Subscribing | Stage::Listening | Stage::Committing { .. } => {
+                NextRequest::Nothing
+            }
+            Stage::Acting { flying: true, .. } => NextRequest::Nothing,
             Stage::Acting { batch, at, .. } if *at >= batch.len() => {
                 let batch = batch.clone();
                 lane.stage = Stage::Committing {
                     batch: batch.clone(),
                 };
-                Want::Commit(batch)
+                NextRequest::Commit(batch)
             }
             Stage::Acting { batch, at, .. } if releasing => {
                 // What has begun is finished, what has not begun is left to the next owner.
                 batch.truncate(*at);
                 if batch.is_empty() {
                     lane.stage = Stage::Listening;
-                    return Want::Nothing;
+                    return NextRequest::Nothing;
                 }
                 let batch = batch.clone();
                 lane.stage = Stage::Committing {
                     batch: batch.clone(),
                 };
-                Want::Commit(batch)
+                NextRequest::Commit(batch)
             }
-            Stage::Acting { .. } if !gate => Want::Nothing,
+            Stage::Acting { .. } if !gate => NextRequest::Nothing,
             Stage::Acting {
                 batch,
                 at,
@@ -216,18 +218,18 @@ fn act(
     read: &mut Option<Aggregate>,
     log: usize,
     planted: Planted,
-) -> Want {
+) -> NextRequest {
     let event = batch[at];
     match (event.verdict, read.take()) {
         // `pass_filtered` has already passed these.
-        (Verdict::Filter, _) => Want::Nothing,
+        (Verdict::Filter, _) => NextRequest::Nothing,
         (Verdict::Observe, _) => {
             *flying = true;
-            Want::Observe(event)
+            NextRequest::Observe(event)
         }
         (Verdict::Add, None) => {
             *flying = true;
-            Want::Read
+            NextRequest::Read
         }
         (Verdict::Add, Some(aggregate)) => {
             let covered = aggregate.applied.get(&log).copied().unwrap_or_default();
@@ -247,7 +249,7 @@ fn act(
             for event in &events {
                 next.applied.insert(log, event.position);
             }
-            Want::Add {
+            NextRequest::Add {
                 version,
                 next,
                 events,
@@ -328,7 +330,7 @@ impl Lane {
     }
 
     /// Makes the replica ask the journal for events again, because the journal refused or the connection broke.
-    pub(crate) fn broke(&mut self, _why: Option<&Refused>) {
+    pub(crate) fn broke(&mut self, _why: Option<&Rejection>) {
         self.epoch = None;
         self.stage = Stage::Idle;
         self.ticket += 1;

@@ -23,7 +23,7 @@ use crate::{
     api::{Api, NAMESPACE, StatusAnswer, StatusRead},
     check::Check,
     effects::{Aggregate, Effects, EventId},
-    log::{Accepted, Log, Refused},
+    log::{Accepted, Log, Rejection},
     mutants::Planted,
     net::Net,
     plan::Plan,
@@ -270,7 +270,7 @@ pub(crate) enum LogAnswer {
         records: Vec<Accepted>,
     },
     /// The journal refuses the request, because another replica owns the bucket.
-    Refused(Refused),
+    Refused(Rejection),
     /// The connection to the journal broke.
     Broken,
     /// The journal sends new events.

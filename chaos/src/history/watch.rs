@@ -37,9 +37,9 @@ pub type Shared = Arc<Mutex<History>>;
 /// Waits 100 ms before a failed watch starts again: short compared with the measured times, but no load on a server
 /// that is down.
 #[derive(Debug)]
-struct Soon;
+struct RetryDelay;
 
-impl Iterator for Soon {
+impl Iterator for RetryDelay {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
@@ -47,13 +47,13 @@ impl Iterator for Soon {
     }
 }
 
-impl Backoff for Soon {
+impl Backoff for RetryDelay {
     fn reset(&mut self) {}
 }
 
 /// Starts watches for everything that gateways and cores write: Leases and the ShardMap in `system`, Ingestors and
 /// Observations in `load`.
-pub fn everything(client: &Client, system: &Place, load: &str, history: &Shared, tasks: &Tasks) {
+pub fn watch_all(client: &Client, system: &Place, load: &str, history: &Shared, tasks: &Tasks) {
     for (kind, namespace) in [
         (LEASES, &*system.namespace),
         (SHARDMAPS, &*system.namespace),
@@ -82,7 +82,7 @@ fn resource((version, plural): Kind) -> ApiResource {
 }
 
 async fn watch(api: Api<DynamicObject>, kind: Kind, place: &Place, history: &Mutex<History>) {
-    let events = watcher(api, watcher::Config::default()).backoff(Soon);
+    let events = watcher(api, watcher::Config::default()).backoff(RetryDelay);
     let mut events = std::pin::pin!(events);
     // The objects that exist, and those of a list that is being read.
     let (mut known, mut listed) = (BTreeMap::new(), None);

@@ -36,10 +36,10 @@ impl Run {
     pub async fn finish(mut self) -> Result<Figures> {
         self.load.stop().await;
         self.figures.note("the load has stopped");
-        let counters = self.drained().await?;
+        let counters = self.until_drained().await?;
         self.statuses(&counters).await?;
         let counted = counted_of(&self.bed.load, &self.keys).await?;
-        self.look_after()?;
+        self.restart_exited()?;
         self.tasks.stop(Duration::from_secs(5)).await.ok();
         self.figures.check("no process ended by itself", None);
         for why in std::mem::take(&mut self.exits) {
@@ -63,10 +63,10 @@ impl Run {
     }
 
     /// Waits until the cores have processed all events or the time is over; returns the event counters.
-    async fn drained(&mut self) -> Result<Tallies> {
+    async fn until_drained(&mut self) -> Result<Tallies> {
         let begun = At::now();
         loop {
-            self.look_after()?;
+            self.restart_exited()?;
             let mut sums = Tallies::new();
             for gateway in &self.fleet.gateways {
                 // A gateway that has started again has another port.
@@ -95,7 +95,7 @@ impl Run {
             let ingestors = self.bed.load.list(INGESTORS).await?;
             let differences = ingestors.iter().filter_map(|ingestor| {
                 let tally = tallies.get(text(ingestor, "/metadata/uid")).copied();
-                differs(ingestor, &tally.unwrap_or_default())
+                counter_mismatch(ingestor, &tally.unwrap_or_default())
             });
             let wrong: Vec<String> = differences.collect();
             if wrong.is_empty() || begun.passed() > COUNTED_WITHIN {
@@ -111,7 +111,7 @@ impl Run {
 
 /// Describes how the event counters in an Ingestor's status differ from those of the gateways' journals; `None` if
 /// they are equal.
-fn differs(ingestor: &Value, tally: &Tally) -> Option<String> {
+fn counter_mismatch(ingestor: &Value, tally: &Tally) -> Option<String> {
     let expected = [
         ("accepted", tally.requests + tally.replays),
         ("observed", tally.observed),

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use harness::{
     clock::{At, millis},
     error::Result,
-    ledger::{Key, Ledger, Makes},
+    ledger::{Dedup, Key, Ledger},
     process::Node,
 };
 use zen_fabric::coordination::records::ShardMapSpec;
@@ -80,7 +80,7 @@ impl Run {
     /// Returns the indexes in `self.keys` of the Ingestors that make one Observation of every event.
     fn single(&self) -> impl Iterator<Item = usize> {
         let all = self.keys.iter().enumerate();
-        all.filter(|(_, key)| key.makes == Makes::Each)
+        all.filter(|(_, key)| key.dedup == Dedup::Each)
             .map(|(place, _)| place)
     }
 
@@ -152,7 +152,7 @@ impl Run {
             let mut earlier = ledger.since(0).take_while(|(number, _)| *number < sent);
             let waits = earlier.any(|(number, entry)| {
                 let key = ledger.keys.get(entry.key);
-                key.is_some_and(|key| key.makes == Makes::Each)
+                key.is_some_and(|key| key.dedup == Dedup::Each)
                     && entry.acknowledged.is_some()
                     && history.seen(number).is_none()
             });
@@ -202,7 +202,7 @@ mod tests {
         let key = |name: &str| Key {
             name: name.to_owned(),
             uid: name.to_owned(),
-            makes: Makes::Each,
+            dedup: Dedup::Each,
         };
         let mut ledger = Ledger::new(vec![key("a"), key("b")]);
         let mut history = History::default();

@@ -9,7 +9,7 @@ use std::{
 use harness::{
     clock::At,
     error::{Error, Result},
-    ledger::Makes,
+    ledger::Dedup,
     process::Node,
 };
 use zen_fabric::{coordination::records::MemberState, journal::BUCKETS};
@@ -43,11 +43,11 @@ const BREATH: Duration = Duration::from_secs(1);
 impl Run {
     /// Waits until the ShardMap lists every running core as Active, these cores own all buckets, no bucket moves,
     /// and every Ingestor gets new Observations.
-    pub async fn settled(&mut self) -> Result<()> {
+    pub async fn until_settled(&mut self) -> Result<()> {
         let begun = At::now();
         loop {
-            self.look_after()?;
-            let Some(why) = self.unsettled() else {
+            self.restart_exited()?;
+            let Some(why) = self.why_unsettled() else {
                 return self.pass(BREATH).await;
             };
             if begun.passed() > SETTLED_WITHIN {
@@ -63,12 +63,12 @@ impl Run {
     pub async fn restart(&mut self, place: usize) -> Result<()> {
         self.pass(RESTART_AFTER).await?;
         self.fleet.core(place)?.begin()?;
-        self.settled().await
+        self.until_settled().await
     }
 
     /// Waits until the ShardMap has not changed for a little over a minute (`CALM`). The leader then sees no reason
     /// to move buckets for a better balance of load, so if buckets move later, the scenario's faults are the cause.
-    pub async fn calm(&mut self) -> Result<()> {
+    pub async fn until_calm(&mut self) -> Result<()> {
         let begun = At::now();
         loop {
             self.pass(Duration::from_secs(1)).await?;
@@ -85,7 +85,7 @@ impl Run {
     }
 
     /// Returns why the fleet does not yet work normally; `None` if it does.
-    fn unsettled(&self) -> Option<String> {
+    fn why_unsettled(&self) -> Option<String> {
         let history = self.history.lock();
         let Some(map) = history.map() else {
             return Some("there is no ShardMap".to_owned());
@@ -108,7 +108,7 @@ impl Run {
         }
         let idle = self.keys.iter().find(|key| {
             let newest = history.newest(&key.name);
-            key.makes == Makes::Each && newest.is_none_or(|newest| newest.passed() > IDLE_AFTER)
+            key.dedup == Dedup::Each && newest.is_none_or(|newest| newest.passed() > IDLE_AFTER)
         });
         idle.map(|key| format!("{} is not worked on", key.name))
     }

@@ -35,6 +35,6 @@ pub(super) async fn crash(options: &Options) -> Result<Figures> {
             (more == 0).then(|| format!("{round} did not")),
         );
     }
-    run.settled().await?;
+    run.until_settled().await?;
     run.finish().await
 }

@@ -37,7 +37,7 @@ async fn outage(options: &Options, name: &str, [begin, end]: [Action; 2]) -> Res
     };
     let mut run = Run::start(options, name, setup).await?;
     if !options.short {
-        run.calm().await?;
+        run.until_calm().await?;
     }
     let before = run.now()?;
     begin(&run.bed.cluster).attempt("begin the outage")?;
@@ -49,7 +49,7 @@ async fn outage(options: &Options, name: &str, [begin, end]: [Action; 2]) -> Res
     run.figures.note("the API server is ready");
     let back = run.now()?.at;
     run.all_worked_on(RESUMES, &before, back).await;
-    run.settled().await?;
+    run.until_settled().await?;
     run.pass(Duration::from_secs(10)).await?;
     run.nobody_died(&before);
     run.figures.goal(RESUMES, "ms", Bar::most(2000.0));

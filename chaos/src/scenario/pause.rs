@@ -28,7 +28,7 @@ pub(super) async fn pause(options: &Options) -> Result<Figures> {
         let left = Duration::from_secs(seconds).saturating_sub(before.at.passed());
         run.pass(left).await?;
         run.fleet.core(place)?.resume()?;
-        run.settled().await?;
+        run.until_settled().await?;
     }
     let stale = stale_writes(&run.history.lock());
     run.figures.add_count(STALE, stale);

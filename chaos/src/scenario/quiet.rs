@@ -24,7 +24,7 @@ pub(super) async fn quiet(options: &Options) -> Result<Figures> {
         ..Setup::default()
     };
     let mut run = Run::start(options, "quiet", setup).await?;
-    run.calm().await?;
+    run.until_calm().await?;
     let cpus = std::thread::available_parallelism().map_or(2, usize::from);
     let busy = (0..cpus).map(|number| {
         let log = run.bed.dir.join(format!("busy-{number}.log"));

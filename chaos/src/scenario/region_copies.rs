@@ -17,7 +17,7 @@ pub(super) async fn wipe_home(options: &Options) -> Result<Figures> {
 
     let fault = "the home is cut off, killed, and its disk deleted";
     regions.figures.note(fault);
-    regions.treat_links(Mode::Drop);
+    regions.set_links(Mode::Drop);
     sleep(FAULT).await;
     let data = regions.kill(HOME)?;
     std::fs::remove_dir_all(data).attempt("delete a region's disk")?;

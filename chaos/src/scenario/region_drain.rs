@@ -11,7 +11,7 @@ use crate::{
 
 pub(super) async fn drain_home(options: &Options) -> Result<Figures> {
     let mut regions = Regions::start(options, "regions-drain", 1).await?;
-    regions.treat_links(FAR);
+    regions.set_links(FAR);
     let load = regions.send(OTHER, options.pick(120, 20))?;
     for command in ["drain", "undrain"] {
         sleep(FAULT).await;

@@ -22,7 +22,7 @@ const FAULTS: [(&str, f64, Mode); 3] = [
 
 pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
     let mut regions = Regions::start(options, "regions", 1).await?;
-    regions.treat_links(FAR);
+    regions.set_links(FAR);
     let load = regions.send(OTHER, options.pick(60, 10))?;
     sleep(CALM).await;
     regions.add_answers(USUAL_ANSWERS, 0);
@@ -53,12 +53,12 @@ pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
 }
 
 async fn lose_and_recover(regions: &mut Regions, mode: Mode) -> Result<()> {
-    regions.treat_links(mode);
+    regions.set_links(mode);
     if mode == Mode::Reject {
         regions.kill(HOME)?;
     }
     sleep(FAULT).await;
-    regions.treat_links(FAR);
+    regions.set_links(FAR);
     if mode == Mode::Reject {
         regions.begin(HOME).await?;
     }

@@ -28,7 +28,7 @@ pub(super) async fn scale(options: &Options) -> Result<Figures> {
                 run.fleet.add(&run.bed).await?;
             }
         }
-        run.settled().await?;
+        run.until_settled().await?;
         run.figures.add_time(UP, before.at.passed());
 
         let middle = run.now()?;
@@ -43,7 +43,7 @@ pub(super) async fn scale(options: &Options) -> Result<Figures> {
                 .end(middle.at, DRAINED_WITHIN)
                 .await?;
         }
-        run.settled().await?;
+        run.until_settled().await?;
         run.figures.add_time(DOWN, middle.at.passed());
         run.add_waits(WAIT, &before);
     }

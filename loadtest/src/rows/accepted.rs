@@ -25,7 +25,7 @@ async fn one(bench: &Bench, pace: Pace, window: Window) -> Result<Measured> {
     let cpu = rig.node.cpu();
     let outcome = sender.send(pace, window)?;
     let cpu = 1e6 * (rig.node.cpu() - cpu) / float(sender.ledger.sent().max(1));
-    rig.adds_up(&sender).await?;
+    rig.check_counters(&sender).await?;
     let latencies = &outcome.latencies;
     let measured = if pace == Pace::Closed {
         let mean = latencies.values().sum::<f64>() / float(harness::ledger::count(latencies.len()));

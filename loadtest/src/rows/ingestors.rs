@@ -49,7 +49,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
 async fn cost(rig: &Rig, made: u64, among: u64) -> Result<f64> {
     let all = futures::stream::iter(made..among).map(|number| make(rig, number));
     all.buffer_unordered(8).try_collect::<()>().await?;
-    settled(rig, among).await?;
+    until_ready(rig, among).await?;
     let cpu = || cpu_seconds(rig);
     let first = cpu();
     tokio::time::sleep(WINDOW).await;
@@ -66,7 +66,7 @@ async fn cost(rig: &Rig, made: u64, among: u64) -> Result<f64> {
     }
     tokio::time::sleep(left).await;
     let (still, busy) = (second - first, cpu() - second);
-    settled(rig, among + MORE).await?;
+    until_ready(rig, among + MORE).await?;
     Ok(1_000.0 * (busy - still) / float(MORE))
 }
 
@@ -81,7 +81,7 @@ fn cpu_seconds(rig: &Rig) -> f64 {
 }
 
 /// Waits until so many Ingestors have the condition Ready.
-async fn settled(rig: &Rig, count: u64) -> Result<()> {
+async fn until_ready(rig: &Rig, count: u64) -> Result<()> {
     let is_ready = |ingestor: &Value| {
         let conditions = ingestor
             .pointer("/status/conditions")

@@ -32,12 +32,12 @@ const TURN: Window = Window::seconds(3, 9);
 
 /// Answers that the sender got in all turns of a kind.
 #[derive(Default)]
-struct Sum {
+struct Answers {
     latencies: Samples,
     errors: BTreeMap<String, u64>,
 }
 
-impl Sum {
+impl Answers {
     fn add(&mut self, outcome: Outcome) {
         self.latencies.extend(outcome.latencies.values());
         for (what, count) in outcome.errors {
@@ -126,7 +126,7 @@ async fn turns(
     pace: Pace,
     refused: &str,
 ) -> Result<(f64, BTreeMap<String, u64>, f64)> {
-    let (mut quiet, mut beside) = (Sum::default(), Sum::default());
+    let (mut quiet, mut beside) = (Answers::default(), Answers::default());
     let (mut count, mut time) = (0, Duration::ZERO);
     for _ in 0..ROUNDS {
         quiet.add(ours.send(OURS, TURN)?);

@@ -33,7 +33,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let sample = sample.ok_or_else(|| Error::new("find the Observation of the first event"))?;
     let other = rig.load.within("bare");
     other.make_namespace().await?;
-    let before = bare(&other, &sample, "before").await?;
+    let before = baseline(&other, &sample, "before").await?;
 
     let pace = |max: Option<u32>| json!({ "spec": { "output": { "observation": { "maxPerMinute": max } } } });
     rig.load.merge(INGESTORS, "load", &pace(Some(0))).await?;
@@ -43,7 +43,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let uid = uid.unwrap_or_default();
     let ours = rig.rate(&uid, EVENTS, |tally| tally.observed).await?;
     rig.drained().await?;
-    let after = bare(&other, &sample, "after").await?;
+    let after = baseline(&other, &sample, "after").await?;
 
     let counted = counted_of(&rig.load, &sender.ledger.keys).await?;
     let bare = f64::midpoint(before, after);
@@ -67,7 +67,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
 }
 
 /// Returns how many copies of an Observation a Kubernetes client creates a second, without zen-fabric.
-async fn bare(objects: &Objects, sample: &Value, prefix: &str) -> Result<f64> {
+async fn baseline(objects: &Objects, sample: &Value, prefix: &str) -> Result<f64> {
     let (begun, seconds) = (At::now(), Duration::from_secs(10));
     let copy = |number: u64| {
         json!({

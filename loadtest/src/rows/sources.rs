@@ -30,7 +30,7 @@ async fn list(bench: &Bench) -> Result<Measured> {
     const OBJECTS: u64 = 100_000;
     let rig = bench.start(Api::Real, 3).await?;
     fill(&rig, OBJECTS, 2_048).await?;
-    let before = bare(&rig).await?;
+    let before = baseline(&rig).await?;
     let cores = rig.node.children();
     let memory = cores.iter().map(|core| {
         // The kernel forgets the peak of the start.
@@ -44,7 +44,7 @@ async fn list(bench: &Bench) -> Result<Measured> {
     let grown = cores.iter().zip(memory);
     let grown = grown.map(|(core, before)| memory_of(*core).peak.saturating_sub(before) >> 20);
     let grown = grown.max().unwrap_or_default();
-    let bare = f64::midpoint(before, bare(&rig).await?);
+    let bare = f64::midpoint(before, baseline(&rig).await?);
     let share = 100.0 * rate / bare;
     Ok(Measured {
         row: "followed-list".to_owned(),
@@ -59,7 +59,7 @@ async fn list(bench: &Bench) -> Result<Measured> {
 }
 
 /// Returns how many objects a second a Kubernetes client lists without zen-fabric.
-async fn bare(rig: &Rig) -> Result<f64> {
+async fn baseline(rig: &Rig) -> Result<f64> {
     let begun = At::now();
     let objects = rig.load.list(CONFIGMAPS).await?;
     Ok(float(harness::ledger::count(objects.len())) / begun.passed().as_secs_f64())

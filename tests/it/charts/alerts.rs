@@ -340,7 +340,7 @@ fn title(alert: &Value) -> String {
 
 #[test]
 #[ignore = "needs helm and promql: make test-all"]
-fn each_alert_fires_when_it_should_and_none_when_all_is_well() {
+fn alerts_fire_only_when_due() {
     let rules = rules();
     let all = rules["groups"][0]["rules"].as_array().unwrap();
     let find = |name: &str| all.iter().find(|one| title(one) == name).unwrap();
@@ -424,7 +424,7 @@ const WORSE: &[(&[&str], &str)] = &[
 
 #[test]
 #[ignore = "needs promql: make test-all"]
-fn a_region_that_does_worse_than_before_is_found() {
+fn worse_region_is_found() {
     let asked = fs::read_to_string(root().join("deploy/regions/worse.promql")).unwrap();
     let queries: Vec<Value> = WORSE
         .iter()
@@ -459,7 +459,7 @@ fn expressions() -> Vec<String> {
 
 #[test]
 #[ignore = "needs promql: make test-all"]
-fn the_dashboard_and_the_documentation_have_valid_expressions() {
+fn promql_expressions_are_valid() {
     let expressions = expressions();
     let queries: Vec<Value> = expressions.iter().map(|one| query(one, &[])).collect();
     let answer = ask("groups: []", &queries);

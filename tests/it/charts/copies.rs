@@ -9,7 +9,7 @@ use super::{golden::compare, output_of};
 use crate::common::root;
 
 #[test]
-fn the_chart_knows_the_flags_of_what_it_starts() {
+fn chart_uses_known_flags() {
     let all = Cli::command();
     let roles = ["core", "drill", "gateway"].map(|role| {
         let command = all.find_subcommand(role).unwrap();
@@ -26,7 +26,7 @@ fn the_chart_knows_the_flags_of_what_it_starts() {
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn the_copies_are_what_the_charts_render() {
+fn copies_match_the_chart() {
     let made = tempfile::tempdir().unwrap();
     let mut command = Command::new(root().join("tools/charts.sh"));
     output_of(&command.arg(made.path()).output().unwrap()).unwrap();

@@ -178,7 +178,7 @@ fn allows(policies: &[Value], direction: &str, end: End, other: End, port: u16) 
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn pods_reach_what_they_need_and_nothing_else() {
+fn policies_allow_only_needed_flows() {
     let charts = charts();
     let values = [
         "--set=networkPolicy.enabled=true",

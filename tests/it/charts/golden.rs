@@ -97,7 +97,7 @@ fn values(charts: &Charts, case: &Path) -> Vec<String> {
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn each_set_of_values_changes_what_it_should() {
+fn values_change_as_recorded() {
     let charts = charts();
     let usual = lines(&charts.template(&[]).unwrap());
     for case in cases() {

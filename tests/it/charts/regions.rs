@@ -139,7 +139,7 @@ fn make_prints_objects_and_nothing_else() {
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn regions_are_made_known_to_each_other() {
+fn handover_introduces_regions() {
     let charts = charts();
     let world = World::new();
     world.make(&["handover"]).unwrap();
@@ -164,7 +164,7 @@ fn regions_are_made_known_to_each_other() {
 }
 
 #[test]
-fn a_version_goes_from_wave_to_wave_and_back() {
+fn version_is_promoted_and_rolled_back() {
     let world = World::new();
     let steps = [
         (
@@ -207,7 +207,7 @@ fn a_version_goes_from_wave_to_wave_and_back() {
 }
 
 #[test]
-fn a_wave_waits_for_what_comes_before_it() {
+fn wave_waits_for_earlier_ones() {
     let world = World::new();
     let early = world
         .make(&["promote", "WAVE=1", "GATEWAY=0.3.0"])
@@ -224,7 +224,7 @@ fn a_wave_waits_for_what_comes_before_it() {
 }
 
 #[test]
-fn a_wave_waits_while_prometheus_says_that_an_earlier_region_does_worse() {
+fn wave_waits_for_prometheus() {
     let world = World::new();
     let answer = |result: &str| {
         let text = format!(

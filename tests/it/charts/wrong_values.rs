@@ -106,7 +106,7 @@ fn a_wrong_value_is_named() {
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn a_chart_around_this_one_may_have_global_values() {
+fn global_values_are_accepted() {
     let charts = charts();
     charts.template(&["--set=global.region=eu"]).unwrap();
 }

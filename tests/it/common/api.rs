@@ -36,7 +36,7 @@ use crate::command::{Output, zen_fabric_with};
 pub(crate) struct Cluster {
     pub(crate) client: Client,
     pub(crate) kubeconfig: String,
-    pub(crate) dir: TempDir,
+    _dir: TempDir,
     tasks: Tasks,
 }
 
@@ -61,7 +61,7 @@ impl Cluster {
         Self {
             client: server.client(),
             kubeconfig: kubeconfig.display().to_string(),
-            dir,
+            _dir: dir,
             tasks,
         }
     }

@@ -21,7 +21,7 @@ fn wrong_clock(dir: &Path) -> String {
 }
 
 #[tokio::test]
-async fn a_machine_with_a_wrong_clock_is_told_and_changes_nothing() {
+async fn wrong_clock_is_reported_and_corrected() {
     let (dir, dev) = Dev::fresh(&[]).await;
     let (_, secret) = dev.sample().await;
     let installation = Installation::new(&dev.ready.kubeconfig).await;

@@ -106,7 +106,7 @@ fn golden(name: &str) -> BTreeSet<String> {
 
 #[tokio::test]
 #[ignore = "needs kubectl: make test-all"]
-async fn every_sample_can_be_applied_in_any_order_and_understands_its_sender() {
+async fn samples_apply_and_observe() {
     let program = provided::find("kubectl").unwrap();
     let (_dir, dev) = Dev::fresh(&[]).await;
     let kubectl = Kubectl {
@@ -196,7 +196,7 @@ fn command(sample: &str, begin: &str) -> String {
 
 #[tokio::test]
 #[ignore = "needs curl and python3: make test-all"]
-async fn the_scripts_in_the_template_for_scripts_work_as_they_are() {
+async fn template_scripts_work() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let client = dev.client().await;
     let ingestor = samples::ingestor("my-script");

@@ -9,7 +9,7 @@ use super::process::Installation;
 use crate::common::{api::Cluster, assert_contains, install};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn missing_definitions_are_named_once_and_work_begins_when_they_are_there() {
+async fn waits_for_missing_crds() {
     let cluster = Cluster::without_crds().await;
     let installation = Installation::new(&cluster.kubeconfig).await;
     let mut gateway = installation.gateway("", &[]);

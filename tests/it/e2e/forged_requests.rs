@@ -7,7 +7,7 @@ use super::dev::Dev;
 use crate::common::{found, web::Sender};
 
 #[tokio::test]
-async fn a_flood_of_forged_requests_leaves_a_few_lines_in_the_log() {
+async fn flood_leaves_few_log_lines() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let (url, _) = dev.sample().await;
     let sender = Sender::new();

@@ -14,7 +14,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn check_tells_a_healthy_fleet_from_one_without_cores() {
+async fn check_notices_stopped_cores() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let check = format!("check --metrics-url {}", dev.ready.admin);
     let lines = [
@@ -47,7 +47,7 @@ async fn send(url: &str, secret: &str, id: &str, size: usize) -> Option<u16> {
 }
 
 #[tokio::test]
-async fn a_gateway_retires_when_nothing_waits_in_it() {
+async fn empty_gateway_retires() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let installation = Installation::new(&dev.ready.kubeconfig).await;
     let mut gateway = installation.gateway("", &[]);
@@ -61,7 +61,7 @@ async fn a_gateway_retires_when_nothing_waits_in_it() {
 }
 
 #[tokio::test]
-async fn a_retired_gateway_stays_so_until_undone() {
+async fn retirement_survives_restart() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let (_, secret) = dev.sample().await;
     let installation = Installation::new(&dev.ready.kubeconfig).await;
@@ -93,7 +93,7 @@ async fn a_retired_gateway_stays_so_until_undone() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_retires_again_before_it_has_ended_stays_retired() {
+async fn retirement_after_undo_holds() {
     let (dir, dev) = Dev::fresh(&[]).await;
     let of_dev = format!("retire --data-dir {}/data", dir.path().display());
     let refused = zen_fabric(&of_dev).await;
@@ -116,7 +116,7 @@ async fn a_gateway_that_retires_again_before_it_has_ended_stays_retired() {
 }
 
 #[tokio::test]
-async fn a_gateway_whose_journal_is_full_is_not_ready() {
+async fn full_journal_is_not_ready() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let (_, secret) = dev.sample().await;
     let installation = Installation::new(&dev.ready.kubeconfig).await;

@@ -39,14 +39,14 @@ async fn stops_in_order(mut dev: Dev) {
 }
 
 #[tokio::test]
-async fn a_connection_without_a_request_does_not_keep_the_process_from_stopping() {
+async fn idle_connection_delays_no_stop() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let _idle = connect(&dev).await;
     stops_in_order(dev).await;
 }
 
 #[tokio::test]
-async fn a_client_that_takes_all_of_the_drain_leaves_time_for_the_engine_and_the_journal() {
+async fn slow_drain_leaves_time_to_stop() {
     let flags = [
         "--drain-timeout=500ms",
         "--body-timeout=100ms",
@@ -62,7 +62,7 @@ async fn a_client_that_takes_all_of_the_drain_leaves_time_for_the_engine_and_the
 }
 
 #[tokio::test]
-async fn a_second_ctrl_c_aborts_a_drain_and_nothing_else_does() {
+async fn only_second_ctrl_c_aborts() {
     let flags = [
         "--body-timeout=10m",
         "--drain-timeout=20m",
@@ -92,7 +92,7 @@ async fn a_second_ctrl_c_aborts_a_drain_and_nothing_else_does() {
 }
 
 #[tokio::test]
-async fn a_core_that_is_asked_twice_drains_to_its_end() {
+async fn repeated_sigterm_changes_nothing() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let children = dev.children();
     dev.terminate();
@@ -132,7 +132,7 @@ async fn full_pipe() -> (PipeReader, PipeWriter) {
 }
 
 #[tokio::test]
-async fn an_output_that_nobody_reads_holds_up_nothing() {
+async fn unread_output_blocks_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let (unread, full) = full_pipe().await;
@@ -162,7 +162,7 @@ async fn mute_api(kubeconfig: &Path) -> TcpListener {
 }
 
 #[tokio::test]
-async fn probes_answer_during_the_start_and_a_stale_ready_file_is_gone() {
+async fn probes_answer_during_start() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let kubeconfig = dir.path().join("kubeconfig");
@@ -205,7 +205,7 @@ fn core_limit(pid: u32) -> Vec<String> {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn secrets_are_kept_out_of_core_dumps_unless_asked() {
+async fn core_dumps_are_off_by_default() {
     let (dir, dev) = Dev::fresh(&[]).await;
     assert_eq!(core_limit(dev.ready.pid), ["0", "0"]);
     drop(dev);

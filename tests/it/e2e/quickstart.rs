@@ -12,7 +12,7 @@ use crate::common::{assert_contains, found, stdout_of, web::Sender};
 const PUSH: &str = r#"{"ref":"refs/heads/main","repository":{"full_name":"octo/hello"},"sender":{"login":"mona"},"head_commit":{"timestamp":"2026-11-23T10:00:00Z"}}"#;
 
 #[tokio::test]
-async fn a_signed_event_becomes_an_observation_and_survives_a_restart() {
+async fn observation_survives_restart() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let mut dev = Dev::start(&data).await;

@@ -89,7 +89,7 @@ async fn status(at: &Dev, dir: &Path, wanted: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_go_to_the_next_region_while_one_is_drained_or_lost() {
+async fn events_fail_over_to_next_region() {
     let dir = tempfile::tempdir().unwrap();
     let path = |region: &str| dir.path().join(region);
     // The file is read again once their addresses are known.

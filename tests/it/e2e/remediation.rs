@@ -21,7 +21,7 @@ async fn door(dev: &Dev) -> String {
 }
 
 #[tokio::test]
-async fn a_change_is_shown_approved_made_and_undone() {
+async fn change_is_approved_and_undone() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
     let [map, remediation]: [Value; 2] = samples::objects("remediation/configmap")
         .try_into()
@@ -62,7 +62,7 @@ async fn a_change_is_shown_approved_made_and_undone() {
 /// An event arrives, a rule creates a remediation (a proposed change of an object), the Destination notifies
 /// people, and somebody approves it. An automatic rule needs no approval.
 #[tokio::test]
-async fn an_event_changes_an_object_by_a_rule() {
+async fn rule_changes_an_object() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let client = dev.client().await;
     let rules: Api<RemediationRule> = Api::namespaced(client.clone(), "demo");
@@ -116,7 +116,7 @@ async fn an_event_changes_an_object_by_a_rule() {
 }
 
 #[tokio::test]
-async fn a_wrong_patch_is_found_before_anybody_applies_it() {
+async fn validate_finds_wrong_patch() {
     let validate = async |patch: &str| {
         let text = format!(
             "apiVersion: zen.watcher.io/v1\nkind: ZenAgentRemediation\nmetadata: {{ name: a }}\nspec:\n  \

@@ -74,7 +74,7 @@ fn owner(ingestor: &api::Ingestor) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_killed_is_replaced_and_nothing_is_lost() {
+async fn killed_core_loses_nothing() {
     let (_dir, dev) = Dev::fresh(&["--replicas=3"]).await;
     let children = dev.children();
     assert_eq!(children.len(), 3, "{children:?}");
@@ -115,7 +115,7 @@ async fn who_is_killed_is_replaced_and_nothing_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_sees_the_fleet_drains_a_replica_and_takes_it_back() {
+async fn core_is_drained_and_undrained() {
     let (dir, mut dev) = Dev::fresh(&["--replicas=3"]).await;
     let seen = found("all are members", async || {
         let seen = status(&dir).await;
@@ -151,7 +151,7 @@ async fn an_operator_sees_the_fleet_drains_a_replica_and_takes_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn children_end_with_a_parent_that_is_killed_and_their_next_lives_go_on() {
+async fn killed_parent_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let dev = Dev::start_with(&data, &["--replicas=2"]).await;

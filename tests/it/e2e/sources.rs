@@ -7,7 +7,7 @@ use crate::common::{found, stdout_of};
 
 #[tokio::test]
 #[ignore = "needs kubectl: make test-all"]
-async fn the_commands_that_dev_prints_show_a_source() {
+async fn printed_commands_show_a_source() {
     let kubectl = provided::find("kubectl").unwrap();
     let (dir, dev) = Dev::fresh(&[]).await;
     let output = dev.output();

@@ -63,7 +63,7 @@ async fn export(
 }
 
 #[tokio::test]
-async fn an_events_spans_reach_a_collector_behind_tls() {
+async fn spans_reach_tls_collector() {
     let dir = tempfile::tempdir().unwrap();
     let authority = dir.path().join("authority.pem");
     let (endpoint, received) = collector(&authority).await;

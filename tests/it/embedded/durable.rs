@@ -57,7 +57,7 @@ async fn names(api: &Api<ConfigMap>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn objects_versions_certificate_and_token_outlive_a_restart() {
+async fn state_survives_restart() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let kubeconfig = running.handle.kubeconfig().unwrap();
@@ -97,7 +97,7 @@ async fn objects_versions_certificate_and_token_outlive_a_restart() {
 }
 
 #[tokio::test]
-async fn many_writers_at_once_lose_nothing_through_a_restart() {
+async fn concurrent_writes_survive_restart() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
@@ -114,7 +114,7 @@ async fn many_writers_at_once_lose_nothing_through_a_restart() {
 }
 
 #[tokio::test]
-async fn a_stopped_server_says_so_and_keeps_nobody_waiting() {
+async fn stopped_server_answers_500() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
@@ -127,7 +127,7 @@ async fn a_stopped_server_says_so_and_keeps_nobody_waiting() {
 }
 
 #[tokio::test]
-async fn a_kubeconfig_is_its_owner_s_alone() {
+async fn kubeconfig_is_private() {
     use std::os::unix::fs::PermissionsExt as _;
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
@@ -144,7 +144,7 @@ async fn a_kubeconfig_is_its_owner_s_alone() {
 }
 
 #[tokio::test]
-async fn a_data_directory_in_use_is_refused_by_name() {
+async fn used_data_directory_is_refused() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let refused = Server::start(options(folder.path()), &Tasks::new()).await;
@@ -160,7 +160,7 @@ async fn a_data_directory_in_use_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn a_watch_ends_with_the_server_and_a_stop_waits_for_nobody() {
+async fn stop_ends_watches() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
     let client = connect(&running.handle.kubeconfig().unwrap()).await;

@@ -137,7 +137,7 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
 }
 
 #[tokio::test]
-async fn nothing_that_was_answered_or_shown_is_taken_back() {
+async fn shown_writes_survive_power_cuts() {
     for seed in 0..60 {
         history(seed, None).await;
     }
@@ -158,7 +158,7 @@ async fn put(api: &Api<ConfigMap>, n: u64) -> kube::Result<ConfigMap> {
 }
 
 #[tokio::test]
-async fn without_room_to_compact_writes_go_on_and_without_any_the_failure_is_told() {
+async fn full_disk_is_reported() {
     let disk = SimDisk::new(1);
     let settings = LogSettings {
         compact_from: 6_000,

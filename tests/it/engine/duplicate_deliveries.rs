@@ -46,7 +46,7 @@ fn ends(bench: &Gateways, gateway: usize) -> (u64, u64, u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_aggregate_counts_a_delivery_once_that_two_gateways_took() {
+async fn aggregate_counts_delivery_once() {
     let (bench, _engine) = two_gateways(counting()).await;
     for id in 0..20 {
         deliver(&bench, 0, id, &["push", "tag", "noise"]).await;
@@ -63,7 +63,7 @@ async fn an_aggregate_counts_a_delivery_once_that_two_gateways_took() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fingerprint_makes_no_second_observation_after_its_window() {
+async fn fingerprint_ignores_late_duplicate() {
     let dedup = json!({ "strategy": "fingerprint", "fields": ["eventType"], "window": "10s" });
     let (bench, _engine) = two_gateways(json!({ "dedup": dedup })).await;
     deliver(&bench, 0, 1, &["push"]).await;
@@ -76,7 +76,7 @@ async fn a_fingerprint_makes_no_second_observation_after_its_window() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_delivery_that_became_a_dead_letter_is_processed_from_another_gateway() {
+async fn dead_letter_is_processed_again() {
     let (mut bench, _engine) = two_gateways(counting()).await;
     // An empty text is no type of event.
     deliver(&bench, 0, 1, &[""]).await;

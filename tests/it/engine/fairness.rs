@@ -48,7 +48,7 @@ async fn filtered_behind_one_name(rig: &Rig) -> IngestorUid {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alert_storm_on_one_name_delays_no_other() {
+async fn alert_storm_delays_no_other() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("alerts", counting()).await;
     let uid = uid_of(&ingestor);
@@ -93,7 +93,7 @@ async fn an_event_alone_is_fetched_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_comes_behind_a_fetch_is_not_left() {
+async fn event_during_fetch_is_found() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("quiet", json!({})).await;
     let (fetched, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
@@ -116,7 +116,7 @@ async fn an_event_that_comes_behind_a_fetch_is_not_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_ingestor_whose_writes_hang_delays_no_other() {
+async fn hanging_writes_delay_no_other() {
     let mut rig = Rig::new().await;
     let hanging = rig.ingestor("hanging", json!({})).await;
     let healthy = rig.ingestor("healthy", json!({})).await;
@@ -147,7 +147,7 @@ async fn an_ingestor_whose_writes_hang_delays_no_other() {
 /// Ingestors whose writes fail delay no other Ingestor, even if their events fill all the memory that the core has
 /// for events from this journal.
 #[tokio::test(start_paused = true)]
-async fn many_ingestors_whose_writes_are_refused_delay_no_other() {
+async fn refused_writes_delay_no_other() {
     let mut rig = Rig::new().await;
     let telling = json!({ "normalize": { "details": { "text": { "expression": "body.text" } } } });
     let long = json!({ "kind": "push", "text": "x".repeat(60_000) });
@@ -176,7 +176,7 @@ async fn many_ingestors_whose_writes_are_refused_delay_no_other() {
 /// written. This also holds while hundreds of other Ingestors have new events, more than the core can keep in
 /// memory at once.
 #[tokio::test(start_paused = true)]
-async fn what_is_behind_a_held_name_goes_on_where_others_stand_in_line() {
+async fn held_name_is_passed_under_load() {
     let mut rig = Rig::new().await;
     let mut busy = Vec::new();
     for n in 0..300 {
@@ -237,7 +237,7 @@ async fn what_explodes_is_bounded_in_memory() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn that_a_held_name_stops_the_others_in_the_end_is_told() {
+async fn blocking_name_is_reported() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("github", json!({})).await;
     rig.push_many(&ingestor, "e", 1).await;
@@ -296,7 +296,7 @@ async fn counters_are_written_within_a_budget() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_create_that_conflicts_waits_shortly_and_alone() {
+async fn conflict_waits_shortly_and_alone() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("github", json!({})).await;
     rig.push_many(&ingestor, "e", 1).await;

@@ -62,7 +62,7 @@ impl Traffic {
 }
 
 #[tokio::test(start_paused = true)]
-async fn buckets_that_go_to_and_fro_under_load_lose_and_double_nothing() {
+async fn moves_lose_and_double_nothing() {
     let mut rig = Rig::new().await;
     let mut ones = Vec::new();
     for n in 0..6 {
@@ -166,7 +166,7 @@ async fn until_owned_by(rig: &Rig, name: &str, holder: &str, epoch: i64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_status_is_written_by_its_owner_alone_and_never_without_owner() {
+async fn only_owner_writes_status() {
     let mut rig = Rig::new().await;
     let mut one = Traffic::new(&rig, "one", json!({})).await;
     let _idle = replica(&mut rig, "b#1");
@@ -237,7 +237,7 @@ async fn claim_status(rig: &Rig, name: &str, holder: &str, epoch: i64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_whose_status_is_anothers_tells_it_once_and_leaves_it_alone() {
+async fn foreign_status_fences_once() {
     let mut rig = Rig::new().await;
     let mut one = Traffic::new(&rig, "one", json!({})).await;
     let mut owner = replica(&mut rig, "a#1");
@@ -260,7 +260,7 @@ async fn an_owner_whose_status_is_anothers_tells_it_once_and_leaves_it_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stale_owner_whose_watch_is_blind_finds_out_by_its_refusal() {
+async fn refusal_fences_blind_owner() {
     for refusal in [Fault::Conflict, Fault::Forbidden, Fault::Invalid] {
         let mut rig = Rig::new().await;
         let mut one = Traffic::new(&rig, "one", json!({})).await;
@@ -292,7 +292,7 @@ async fn a_stale_owner_whose_watch_is_blind_finds_out_by_its_refusal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_status_whose_epoch_nobody_can_pass_is_told_beside_the_object() {
+async fn exhausted_epoch_makes_an_event() {
     let mut rig = Rig::new().await;
     let mut one = Traffic::new(&rig, "one", json!({})).await;
     Traffic::new(&rig, "other", json!({})).await;

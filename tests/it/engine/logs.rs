@@ -47,7 +47,7 @@ async fn until_observed(rig: &Rig, written: &BTreeSet<String>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_line_is_told_once_whoever_starts_again() {
+async fn lines_come_once_across_restarts() {
     let (mut rig, pods) = with_pod().await;
     pods.log("a", rig.clock.now(), "from before");
     sleep(Duration::from_secs(5)).await;
@@ -90,7 +90,7 @@ async fn each_line_is_told_once_whoever_starts_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lines_that_were_rotated_away_unread_are_told() {
+async fn rotated_lines_are_reported() {
     let (mut rig, pods) = with_pod().await;
     let ingestor = follower(&rig).await;
     let engine = rig.engine().await;
@@ -121,7 +121,7 @@ async fn lines_that_were_rotated_away_unread_are_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_right_to_logs_is_told_with_what_grants_it() {
+async fn missing_right_is_reported() {
     let (mut rig, pods) = with_pod().await;
     pods.deny(true);
     let ingestor = follower(&rig).await;

@@ -51,7 +51,7 @@ fn events(missing: &[Missing]) -> Vec<(&str, i64)> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_of_a_gateway_that_is_gone_stay_in_view_until_they_are_given_up() {
+async fn backlog_stays_until_abandoned() {
     let (mut bench, engine) = seven_waiting().await;
     assert_eq!(degraded(&bench).await, "Paused");
     assert_eq!(status(&bench).await.waiting[0].gateway, GATEWAY);
@@ -101,7 +101,7 @@ async fn events_of_a_gateway_that_is_gone_stay_in_view_until_they_are_given_up()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gateway_that_does_not_answer_is_missing_until_it_does() {
+async fn silent_gateway_is_missing() {
     let (bench, engine) = seven_waiting().await;
     bench.links[0].set(State::Broken);
     sleep(Duration::from_mins(2)).await;
@@ -120,7 +120,7 @@ async fn a_gateway_that_does_not_answer_is_missing_until_it_does() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gateway_that_goes_without_events_is_not_missed() {
+async fn empty_gateway_is_not_missed() {
     let (bench, engine) = seven_waiting().await;
     bench.edit("github", &paced(Value::Null)).await;
     until_backlog_in_status(&bench, 0).await;

@@ -23,7 +23,7 @@ async fn stored(rig: &Rig) -> Vec<Observation> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_floods_the_cluster_waits_alone_and_loses_nothing() {
+async fn flooding_namespace_waits_alone() {
     let mut rig = Rig::new().await;
     let (mad, spec) = rig.accepting("mad", json!({})).await;
     for id in 0..2_500 {

@@ -52,7 +52,7 @@ fn processed(bench: &Gateways) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_hangs_or_is_gone_delays_no_other() {
+async fn lost_log_delays_no_other() {
     for state in [State::Hung, State::Broken] {
         let (bench, _replica) = owning_all(json!({})).await;
         for log in 0..3 {
@@ -74,7 +74,7 @@ async fn a_log_that_hangs_or_is_gone_delays_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_comes_later_is_worked_on_and_one_that_goes_is_let_go_of() {
+async fn logs_attach_and_detach() {
     let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = Replica::new(&mut bench.rig, "a#1");
     replica.own_all(1);
@@ -94,7 +94,7 @@ async fn a_log_that_comes_later_is_worked_on_and_one_that_goes_is_let_go_of() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_finishes_what_it_has_and_starts_nothing_more() {
+async fn release_finishes_begun_work() {
     let mut bench = Gateways::new(3, counting()).await;
     let mut replica = bench.replica("a#1");
     // Calls take so long that much is in memory, and in flight, when the bucket is released.
@@ -123,7 +123,7 @@ async fn a_release_finishes_what_it_has_and_starts_nothing_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_for_what_is_in_flight_and_not_for_what_waits_for_a_slow_server() {
+async fn release_skips_queued_writes() {
     let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = bench.replica("a#1");
     let slow = Fault::Slow(Duration::from_secs(1));
@@ -141,7 +141,7 @@ async fn a_release_waits_for_what_is_in_flight_and_not_for_what_waits_for_a_slow
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_for_no_records_that_are_being_read() {
+async fn release_skips_running_fetch() {
     let (bench, mut replica) = owning_all(json!({})).await;
     sleep(Duration::from_secs(1)).await;
     // Every call to the log takes this long: the fetch, and the release itself.
@@ -157,12 +157,12 @@ async fn a_release_waits_for_no_records_that_are_being_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_a_second_for_a_log_that_is_gone() {
+async fn release_gives_broken_log_a_second() {
     a_release_ends_without(State::Broken, 1_000..=1_200).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_waits_two_seconds_for_a_log_that_does_not_answer() {
+async fn release_gives_hung_log_two_seconds() {
     // The silence may have begun up to 0.3 s before the release.
     a_release_ends_without(State::Hung, 1_600..=2_200).await;
 }
@@ -198,7 +198,7 @@ async fn a_release_ends_without(away: State, expected: RangeInclusive<u128>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_dropped_is_abandoned_at_once_and_tells_nothing() {
+async fn drop_abandons_work_silently() {
     let (bench, mut replica) = owning_all(json!({})).await;
     bench.fail(observations(Verb::Create), Fault::Silence);
     bench.accept_many(0, "e", 50).await;
@@ -219,7 +219,7 @@ async fn what_is_dropped_is_abandoned_at_once_and_tells_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gate_that_is_shut_starts_nothing_and_what_waited_goes_on() {
+async fn shut_gate_starts_nothing() {
     let mut bench = Gateways::new(3, paced(6_000)).await;
     let replica = bench.replica("a#1");
     replica.engine.gate(false);
@@ -252,7 +252,7 @@ async fn a_gate_that_is_shut_starts_nothing_and_what_waited_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_under_a_shut_gate_waits_for_nothing_that_it_may_not_start() {
+async fn release_ends_under_shut_gate() {
     let (bench, mut replica) = owning_all(json!({})).await;
     bench.accept_many(0, "e", 500).await;
     until_at_work(&bench, 500).await;
@@ -265,7 +265,7 @@ async fn a_release_under_a_shut_gate_waits_for_nothing_that_it_may_not_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_life_has_nothing_until_it_is_given_something() {
+async fn new_incarnation_owns_nothing() {
     let (bench, mut replica) = owning_all(json!({})).await;
     bench.accept_many(0, "e", 5).await;
     bench.done(0).await;
@@ -303,7 +303,7 @@ async fn a_standby_has_its_specs_compiled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_standby_follows_a_change_although_its_buckets_change_too() {
+async fn standby_follows_spec_changes() {
     let mut bench = Gateways::new(3, json!({})).await;
     let replica = bench.replica("a#1");
     replica.engine.standby(vec![bench.bucket]);
@@ -321,7 +321,7 @@ async fn a_standby_follows_a_change_although_its_buckets_change_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_load_of_owned_buckets_is_told() {
+async fn load_is_reported() {
     let (bench, mut replica) = owning_all(json!({})).await;
     let load = |notices: Vec<Notice>, of: Bucket| {
         let loads = notices.into_iter().filter_map(|notice| match notice {
@@ -349,7 +349,7 @@ async fn the_load_of_owned_buckets_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_owner_removes_what_is_over() {
+async fn only_owner_removes_expired() {
     let (bench, mut replica) = owning_all(expiring()).await;
     bench.accept_many(0, "e", 3).await;
     bench.done(0).await;

@@ -30,7 +30,7 @@ fn panicking(rig: &Rig, under: &IngestorUid, times: u32) -> (Arc<dyn Source>, Ar
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_delays_its_ingestor_alone_is_told_and_heals() {
+async fn panic_is_contained_and_heals() {
     let mut rig = Rig::new().await;
     let bad = rig.ingestor("bad", json!({})).await;
     let good = rig.ingestor("good", json!({})).await;
@@ -61,7 +61,7 @@ async fn a_panic_delays_its_ingestor_alone_is_told_and_heals() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_does_not_wait_for_work_that_panics() {
+async fn drain_skips_panicking_work() {
     let mut rig = Rig::new().await;
     let bad = rig.ingestor("bad", json!({})).await;
     rig.push_many(&bad, "e", 1).await;

@@ -21,7 +21,7 @@ fn refuse(rig: &Rig, times: usize, verb: Verb) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_object_that_is_refused_where_a_plain_one_passes_is_a_dead_letter() {
+async fn invalid_object_is_dead_letter() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     // Only the first create is refused. The second is the dry run of the plain object.
@@ -42,7 +42,7 @@ async fn an_object_that_is_refused_where_a_plain_one_passes_is_a_dead_letter() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_a_plain_one_is_refused_too_the_ingestor_is_held() {
+async fn general_refusal_holds_ingestor() {
     // A right that is missing holds it, too.
     for fault in [Fault::Invalid, Fault::Forbidden] {
         held_by(fault).await;
@@ -69,7 +69,7 @@ async fn held_by(fault: Fault) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_an_aggregate_the_bad_item_alone_is_a_dead_letter() {
+async fn only_bad_item_is_dead_letter() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("alerts", counting()).await;
     let down = json!({ "kind": "down" });

@@ -60,7 +60,7 @@ async fn removed_when_expired() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_observation_whose_window_is_open_stays() {
+async fn open_window_keeps_observation() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", expiring_in_windows()).await;
     let _engine = rig.engine().await;
@@ -87,7 +87,7 @@ async fn an_observation_whose_window_is_open_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_observation_stays_until_its_record_is_committed() {
+async fn uncommitted_record_keeps_observation() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", expiring()).await;
     let engine = rig.engine().await;
@@ -106,7 +106,7 @@ async fn an_observation_stays_until_its_record_is_committed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_observation_stays_while_an_earlier_record_may_belong_to_its_window() {
+async fn waiting_record_keeps_observation() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", expiring_in_windows()).await;
     let _engine = rig.engine().await;
@@ -127,7 +127,7 @@ async fn an_observation_stays_while_an_earlier_record_may_belong_to_its_window()
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_observation_that_can_not_be_removed_keeps_no_other() {
+async fn failed_removal_blocks_no_other() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", expiring()).await;
     let _engine = rig.engine().await;

@@ -14,7 +14,7 @@ use super::{
 use crate::common::api::{ApiExt as _, uid_of};
 
 #[tokio::test(start_paused = true)]
-async fn an_accepted_event_becomes_an_observation_and_is_counted() {
+async fn event_becomes_observation() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     rig.push(&uid, spec, "e1").await;
@@ -32,7 +32,7 @@ async fn an_accepted_event_becomes_an_observation_and_is_counted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_ingestor_waits_beside_one_that_flows_and_goes_on_when_told() {
+async fn paused_ingestor_waits_alone() {
     let mut rig = Rig::new().await;
     let paused = rig.ingestor("paused", paced(0)).await;
     let flowing = rig.ingestor("flowing", json!({})).await;
@@ -54,7 +54,7 @@ async fn a_paused_ingestor_waits_beside_one_that_flows_and_goes_on_when_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_backlog_of_a_deleted_ingestor_is_finished() {
+async fn deleted_ingestor_finishes_backlog() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     rig.push(&uid, spec, "e1").await;
@@ -67,7 +67,7 @@ async fn the_backlog_of_a_deleted_ingestor_is_finished() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_id_with_another_payload_is_a_dead_letter() {
+async fn reused_id_is_dead_letter() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     let _engine = rig.engine().await;
@@ -86,7 +86,7 @@ async fn an_event_id_with_another_payload_is_a_dead_letter() {
 /// Two events with the same id but different payloads are both processed. GitHub can send such events to two
 /// gateways, if two webhooks report the same change.
 #[tokio::test(start_paused = true)]
-async fn a_providers_id_with_another_payload_is_another_event() {
+async fn reused_provider_id_is_new_event() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     let _engine = rig.engine().await;
@@ -103,7 +103,7 @@ async fn a_providers_id_with_another_payload_is_another_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn counters_of_many_busy_ingestors_are_all_written_in_turn() {
+async fn no_status_starves() {
     let mut rig = Rig::new().await;
     let mut busy = Vec::new();
     for n in 0..500 {

@@ -16,7 +16,7 @@ async fn silences(rig: &Rig) -> Vec<bool> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn people_hear_that_a_sender_is_silent_and_that_it_is_back() {
+async fn silence_and_return_are_observed() {
     let mut rig = Rig::new().await;
     let spec = json!({ "silentAfter": "1m" });
     let (uid, spec) = rig.accepting("backup", spec).await;

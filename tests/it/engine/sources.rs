@@ -97,7 +97,7 @@ async fn until_observed(rig: &Rig, newest: &BTreeMap<String, String>) -> BTreeSe
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_follows_objects_tells_each_newest_version_once() {
+async fn versions_come_once_across_restarts() {
     let mut rig = Rig::new().await;
     write(&rig, "before", 0).await;
     let (uid, mut engine) = follow(&mut rig, json!({})).await;
@@ -129,7 +129,7 @@ async fn whoever_follows_objects_tells_each_newest_version_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn existing_objects_count_where_that_is_asked_for() {
+async fn existing_objects_are_emitted() {
     let mut rig = Rig::new().await;
     let mut newest = BTreeMap::new();
     for n in 0..40 {
@@ -148,7 +148,7 @@ async fn existing_objects_count_where_that_is_asked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_go_to_one_gateway_and_to_another_once_that_is_gone() {
+async fn fails_over_to_other_gateway() {
     let mut rig = Gateways::new(2, following(json!({}))).await;
     let _engine = rig.sole_engine().await;
     for journal in &rig.journals {
@@ -173,7 +173,7 @@ async fn events_go_to_one_gateway_and_to_another_once_that_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gateway_of_an_earlier_release_is_named_and_a_newer_one_takes_over() {
+async fn old_gateway_is_reported() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("github", following(json!({}))).await;
     let engine = rig.idle_engine();
@@ -191,7 +191,7 @@ async fn a_gateway_of_an_earlier_release_is_named_and_a_newer_one_takes_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_kind_that_is_missing_is_named_and_followed_once_it_is_there() {
+async fn missing_kind_is_reported() {
     let mut rig = Rig::new().await;
     let informer = json!({ "group": "example.com", "version": "v1", "resource": "widgets" });
     let (_, engine) = follow(&mut rig, informer).await;
@@ -221,7 +221,7 @@ async fn a_kind_that_is_missing_is_named_and_followed_once_it_is_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_api_server_that_is_away_costs_no_newest_version() {
+async fn outage_loses_no_newest_version() {
     let mut rig = Rig::new().await;
     let _running = follow(&mut rig, json!({})).await;
     until_begun(&rig).await;
@@ -251,7 +251,7 @@ async fn an_api_server_that_is_away_costs_no_newest_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_right_that_is_missing_is_told_with_what_grants_it() {
+async fn missing_right_is_reported() {
     let mut rig = Rig::new().await;
     let refused = On::verb(Verb::List).resource("configmaps");
     rig.faults().plan(usize::MAX, refused, Fault::Forbidden);

@@ -20,7 +20,7 @@ async fn gets_nothing(rig: &Rig, uid: &IngestorUid) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_namespace_of_the_same_name_gets_nothing() {
+async fn replaced_before_fetch() {
     let mut rig = Rig::new().await;
     rig.namespace.metadata.uid = Some("the-one-before".into());
     let (uid, spec) = rig.accepting("github", json!({})).await;
@@ -31,7 +31,7 @@ async fn another_namespace_of_the_same_name_gets_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_comes_between_fetch_and_write_gets_nothing() {
+async fn replaced_before_write() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     let _engine = rig.engine().await;
@@ -47,7 +47,7 @@ async fn one_that_comes_between_fetch_and_write_gets_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_a_failing_watch_does_not_show_gets_nothing() {
+async fn replaced_while_watch_fails() {
     let mut rig = Rig::new().await;
     let (uid, spec) = rig.accepting("github", json!({})).await;
     // The namespaces are listed, but their watch never works.

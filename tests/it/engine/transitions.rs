@@ -61,7 +61,7 @@ impl Alerts {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alert_that_fires_again_is_no_duplicate() {
+async fn refiring_is_no_duplicate() {
     let alerts = Alerts::new().await;
     let history = [false, false, true, true, false, true, false, false];
     for (second, ended) in (0..).zip(history) {
@@ -78,7 +78,7 @@ async fn an_alert_that_fires_again_is_no_duplicate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_change_is_told_once_whatever_ends_or_comes_twice() {
+async fn changes_come_once_despite_faults() {
     for seed in 0..4 {
         let mut random = Seeded::new(seed);
         let mut alerts = Alerts::new().await;
@@ -106,7 +106,7 @@ async fn each_change_is_told_once_whatever_ends_or_comes_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alert_that_never_settles_makes_101_observations_in_a_window() {
+async fn flapping_is_capped_at_101() {
     let alerts = Alerts::new().await;
     for second in 0..105 {
         alerts.accept(0, second, second % 2 == 1).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::world::World;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_alone_owns_everything_and_talks_to_nobody() {
+async fn single_replica_owns_everything() {
     let world = World::new().await;
     let mut fleet = world.fleet("solo");
     fleet.start("core-0").await;
@@ -22,7 +22,7 @@ async fn a_replica_alone_owns_everything_and_talks_to_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_share_and_the_work_of_a_killed_one_goes_on_elsewhere() {
+async fn killed_replica_is_replaced() {
     let world = World::new().await;
     let mut fleet = world.fleet("crash");
     fleet.start_all(3).await;
@@ -51,7 +51,7 @@ async fn three_share_and_the_work_of_a_killed_one_goes_on_elsewhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_one_that_answers_keeps_its_work_and_one_that_does_not_loses_it() {
+async fn silent_replica_is_challenged() {
     let world = World::new().await;
     let mut fleet = world.fleet("silent");
     fleet.start("core-0").await;

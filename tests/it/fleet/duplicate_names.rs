@@ -15,7 +15,7 @@ fn identities(replica: &Replica) -> (Option<String>, Option<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_second_process_of_a_name_stays_out_until_the_first_has_ended() {
+async fn second_process_waits() {
     let world = World::new().await;
     let mut fleet = world.fleet("twins");
     fleet.start_all(2).await;
@@ -53,7 +53,7 @@ async fn the_second_process_of_a_name_stays_out_until_the_first_has_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_was_replaced_while_it_was_away_does_not_take_its_name_back() {
+async fn replaced_process_stays_out() {
     let world = World::new().await;
     let mut fleet = world.fleet("heirs");
     fleet.start_all(2).await;

@@ -12,7 +12,7 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drained_replica_hands_everything_over_and_ends() {
+async fn drain_hands_everything_over() {
     let world = World::new().await;
     let mut fleet = world.fleet("drain");
     fleet.start_all(3).await;

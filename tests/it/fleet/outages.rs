@@ -3,7 +3,7 @@
 use super::world::World;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_the_api_server_is_away_gates_are_shut_and_nobody_dies() {
+async fn gates_shut_and_nobody_dies() {
     let world = World::new().await;
     let mut fleet = world.fleet("outage");
     fleet.start_all(3).await;

@@ -33,7 +33,7 @@ async fn healed(fleet: &Fleet<'_>, what: &str, before: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_or_old_map_is_made_again_above_what_anybody_remembers() {
+async fn lost_map_is_rebuilt_higher() {
     let world = World::new().await;
     let mut fleet = world.fleet("maps");
     fleet.remembers = Some(Epoch(5_000));
@@ -60,7 +60,7 @@ async fn a_lost_or_old_map_is_made_again_above_what_anybody_remembers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_leader_lease_is_taken_again_and_nothing_moves() {
+async fn deleted_leader_lease_moves_nothing() {
     let world = World::new().await;
     let mut fleet = world.fleet("leases");
     fleet.start_all(3).await;
@@ -83,7 +83,7 @@ async fn a_deleted_leader_lease_is_taken_again_and_nothing_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_whose_lease_names_a_foreign_incarnation_goes_on_as_the_next() {
+async fn edited_member_lease_is_repaired() {
     let world = World::new().await;
     let mut fleet = world.fleet("foreign");
     fleet.start_all(3).await;

@@ -14,7 +14,7 @@ use zen_fabric::{
 use super::world::{Fleet, World};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_fleets_in_one_namespace_do_not_see_each_other() {
+async fn fleets_ignore_each_other() {
     let world = World::new().await;
     let mut one = world.fleet("one");
     let mut other = world.fleet("one-member");
@@ -60,7 +60,7 @@ async fn send_as(fleet: &Fleet<'_>, as_pod: &str, frames: Vec<Kind>) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_strangers_say_changes_nothing_and_is_counted() {
+async fn bad_messages_are_refused() {
     let world = World::new().await;
     let mut fleet = world.fleet("calm");
     // It is alone, and any replica with a smaller name may connect to it.

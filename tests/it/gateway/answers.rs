@@ -8,7 +8,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limit_is_told_in_a_5xx_where_the_sender_repeats_after_no_other_answer() {
+async fn limit_is_503_for_some_senders() {
     let (world, _) = World::frozen(loopback()).await;
     let mut webhook = github_with("rateLimit", json!({ "requestsPerSecond": 1, "burst": 1 }));
     world.serve("github", webhook.clone()).await;
@@ -35,7 +35,7 @@ async fn a_limit_is_told_in_a_5xx_where_the_sender_repeats_after_no_other_answer
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_person_would_see_in_a_chat_or_a_call_is_empty() {
+async fn visible_answers_are_empty() {
     let world = World::new().await;
     let twiml = r#"<?xml version="1.0" encoding="UTF-8"?><Response/>"#;
     for (name, content_type, body) in [("slack", None, ""), ("twilio", Some("text/xml"), twiml)] {
@@ -64,7 +64,7 @@ async fn what_a_person_would_see_in_a_chat_or_a_call_is_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn azure_event_grid_and_senders_of_cloudevents_may_subscribe() {
+async fn event_grid_and_cloudevents_subscribe() {
     let world = World::new().await;
     for name in ["cloudEvents", "eventGrid"] {
         let mut webhook = github_with("handshake", json!(name));
@@ -107,7 +107,7 @@ async fn azure_event_grid_and_senders_of_cloudevents_may_subscribe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_that_its_sender_repeats_is_not_stored() {
+async fn repeated_secret_is_not_stored() {
     let world = World::new().await;
     let uid = world.github().await;
     let bearer = format!("Bearer {SECRET}");

@@ -152,7 +152,7 @@ fn is_as_documented(case: &Case, answer: &Answer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_input_of_each_kind_is_refused_and_nothing_is_journaled() {
+async fn are_refused_and_not_stored() {
     let world = World::new().await;
     let uid = strict(&world).await;
     let before = world.metric("gateway_requests_total");

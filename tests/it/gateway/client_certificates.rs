@@ -31,7 +31,7 @@ fn webhook(names: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_of_the_authority_opens_its_endpoint_alone() {
+async fn certificate_opens_only_its_endpoint() {
     let tls = Tls::new();
     let world = World::with_options(tls.options()).await;
     let (old, new) = (ClientCa::new(), ClientCa::new());
@@ -67,7 +67,7 @@ async fn a_certificate_of_the_authority_opens_its_endpoint_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_certificate_in_a_header_counts_only_from_a_proxy_that_is_told_to_set_it() {
+async fn header_counts_only_from_proxy() {
     let authority = ClientCa::new();
     let (certificate, _) = authority.issue("a.example.test");
     let value = format!(":{}:", STANDARD.encode(certificate.der()));
@@ -93,7 +93,7 @@ async fn a_certificate_in_a_header_counts_only_from_a_proxy_that_is_told_to_set_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_certificate_of_a_proxy_is_not_that_of_its_clients() {
+async fn proxy_certificate_is_not_the_clients() {
     let tls = Tls::new();
     let options = Options {
         trusted_proxies: vec!["127.0.0.0/8".parse().unwrap()],

@@ -10,7 +10,7 @@ use crate::common::{assert_contains, assert_matches, web::Answer};
 const BODY: &[u8] = br#"{"ref":"refs/heads/main"}"#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signed_event_is_durable_and_answered_with_where_it_will_be() {
+async fn signed_event_is_stored() {
     let world = World::new().await;
     let uid = world.github().await;
     let answer = world.deliver("d-1", BODY).await;
@@ -29,7 +29,7 @@ async fn a_signed_event_is_durable_and_answered_with_where_it_will_be() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_record_holds_what_processing_needs_and_no_credential() {
+async fn record_has_no_credentials() {
     let world = World::new().await;
     let uid = world.github().await;
     let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
@@ -57,7 +57,7 @@ async fn the_record_holds_what_processing_needs_and_no_credential() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_404_has_one_form_whatever_its_cause() {
+async fn all_404s_look_alike() {
     let world = World::new().await;
     let disabled = world.serve("off", github()).await;
     world.edit("off", json!({ "enabled": false })).await;
@@ -77,7 +77,7 @@ async fn a_404_has_one_form_whatever_its_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_id_is_kept_when_it_is_a_uuid() {
+async fn uuid_request_id_is_kept() {
     let world = World::new().await;
     let id = "6f1c0c0e-8a52-4f0e-9a6e-3d6f2c1b0a99";
     let answer = world.post("/x", &[("X-Request-Id", id)], b"").await;
@@ -134,7 +134,7 @@ async fn a_full_share_answers_429() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_journal_that_takes_nothing_is_503() {
+async fn closed_journal_is_503() {
     let world = World::new().await;
     world.github().await;
     world.journal.close().await;
@@ -142,7 +142,7 @@ async fn a_journal_that_takes_nothing_is_503() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_of_arbitrary_bytes_are_answered_and_the_sums_add_up() {
+async fn random_bodies_are_counted() {
     let world = World::new().await;
     let types = [
         "application/json",
@@ -165,7 +165,7 @@ async fn bodies_of_arbitrary_bytes_are_answered_and_the_sums_add_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ingestor_that_asks_for_the_largest_bodies_gets_them_into_the_journal() {
+async fn largest_body_is_stored() {
     let world = World::as_configured().await;
     let webhook = github_with("maxBodyBytes", 26_214_400);
     let uid = world.serve("github", webhook).await;

@@ -39,7 +39,7 @@ async fn loosen(world: &World) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ingestor_that_can_not_be_read_is_served_as_it_was_and_not_forgotten() {
+async fn unreadable_ingestor_is_kept() {
     let world = World::new().await;
     let uid = world.github().await;
     assert_eq!(world.deliver("one", BODY).await.status, 202);
@@ -61,7 +61,7 @@ async fn an_ingestor_that_can_not_be_read_is_served_as_it_was_and_not_forgotten(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_disk_refuses_to_forget_is_forgotten_when_it_takes_it() {
+async fn forgetting_is_retried() {
     let disk = SimDisk::new(1);
     let world = World::with_disk(Arc::new(disk.clone()), loopback()).await;
     let uid = world.github().await;
@@ -78,7 +78,7 @@ async fn what_the_disk_refuses_to_forget_is_forgotten_when_it_takes_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_of_some_namespaces_forgets_what_was_deleted_there_and_nothing_else() {
+async fn other_namespaces_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let options = wal::Options::default();
     let journal = Wal::open(dir.path(), options, Arc::new(SystemClock)).unwrap();

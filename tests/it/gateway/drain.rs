@@ -15,7 +15,7 @@ use super::{
 use crate::common::{PATIENCE, eventually, found, soon};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_finishes_what_is_under_way_and_takes_nothing_new() {
+async fn finishes_begun_requests() {
     let world = World::new().await;
     let uid = world.github().await;
     let mut under_way = world.connect().await;
@@ -34,7 +34,7 @@ async fn a_drain_finishes_what_is_under_way_and_takes_nothing_new() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_end_is_cut_off_at_the_deadline() {
+async fn ends_at_the_deadline() {
     let world = World::new().await;
     world.github().await;
     let mut stuck = world.connect().await;
@@ -46,7 +46,7 @@ async fn what_does_not_end_is_cut_off_at_the_deadline() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_has_said_nothing_does_not_hold_up_a_drain() {
+async fn ignores_silent_connections() {
     let hour = Duration::from_hours(1);
     let mut options = loopback();
     options.limits.header_timeout = hour;
@@ -63,7 +63,7 @@ async fn a_connection_that_has_said_nothing_does_not_hold_up_a_drain() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_told_to_leave_is_served_on_until_balancers_have_noticed() {
+async fn serves_until_balancers_notice() {
     let world = World::new().await;
     let uid = world.github().await;
     let probe = request("GET", "/healthz", &[], b"");

@@ -13,7 +13,7 @@ use crate::common::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_that_the_gateway_may_not_see_is_not_called_unknown() {
+async fn unseen_endpoint_is_503() {
     let world = World::new().await;
     world.github().await;
     let switch = Switch::default();

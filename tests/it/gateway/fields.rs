@@ -42,7 +42,7 @@ async fn idempotency_header_names_the_delivery() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idempotency_window_is_how_long_a_delivery_is_remembered() {
+async fn idempotency_window_expires() {
     let (world, clock) = World::frozen(loopback()).await;
     for (name, window) in [("short", "1h"), ("long", "3h")] {
         let webhook = json!({ "auth": [{ "none": {} }], "idempotency": { "window": window } });
@@ -63,7 +63,7 @@ async fn idempotency_window_is_how_long_a_delivery_is_remembered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn secret_ref_key_is_the_only_value_that_counts() {
+async fn secret_key_selects_one_value() {
     let world = World::new().await;
     // As `openssl rand -hex 20` makes them.
     let ours = "6f1d0a9c4be27358e0c9b1a4d2f7863e5a0c9d41";

@@ -40,7 +40,7 @@ fn generate(dir: &Path, generator: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs openapi-client: make test-all"]
-async fn a_generated_client_sends_an_event_and_reads_the_answers() {
+async fn sends_events_and_reads_answers() {
     let generator = provided::find("openapi-client").unwrap();
     let world = World::new().await;
     let webhook = json!({ "auth": [{ "none": {} }] });

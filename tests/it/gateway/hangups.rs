@@ -39,7 +39,7 @@ async fn send_until_read<'a>(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_hangs_up_in_the_middle_of_an_append_is_counted_once() {
+async fn hangup_is_counted_once() {
     let (world, uid, _, held) = stalled().await;
     let mut sender = Sender::connect(&world).await;
     for n in 1..=20 {
@@ -58,7 +58,7 @@ async fn whoever_hangs_up_in_the_middle_of_an_append_is_counted_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_for_the_append_of_one_who_hung_up_is_answered_as_a_replay() {
+async fn waiter_gets_replay_after_hangup() {
     let (world, uid, _, held) = stalled().await;
     let (mut first, mut second) = (Sender::connect(&world).await, Sender::connect(&world).await);
     let answering = send_until_read(&world, &mut first, "same", 1).await;
@@ -75,7 +75,7 @@ async fn who_waits_for_the_append_of_one_who_hung_up_is_answered_as_a_replay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_one_is_a_replay_of_an_append_that_failed() {
+async fn failed_append_is_no_replay() {
     for hangs_up in [false, true] {
         let (world, uid, disk, held) = stalled().await;
         let (mut first, mut second) =

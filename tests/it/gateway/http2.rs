@@ -90,7 +90,7 @@ pub(super) fn delivery(id: &str, body: &[u8]) -> Request<Full<Bytes>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_header_has_the_same_limit_as_over_http_1() {
+async fn header_limit_holds() {
     let world = World::new().await;
     world.github().await;
     let mut sender = Sender::connect(&world).await;
@@ -117,7 +117,7 @@ async fn a_header_has_the_same_limit_as_over_http_1() {
 /// The gateway reads the rest of a body that is too large before it ends the stream. Some clients, such as curl,
 /// lose the answer otherwise.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_sends_a_body_that_is_too_large_may_send_all_of_it() {
+async fn oversized_body_is_read_out() {
     const PIECES: usize = 30;
     let world = World::new().await;
     world.github().await;
@@ -137,7 +137,7 @@ async fn who_sends_a_body_that_is_too_large_may_send_all_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_header_that_does_not_end_is_cut_off_and_an_idle_connection_is_not() {
+async fn endless_header_times_out() {
     let mut options = loopback();
     options.limits.header_timeout = Duration::from_secs(1);
     options.limits.idle_timeout = Duration::from_hours(1);
@@ -155,7 +155,7 @@ async fn a_header_that_does_not_end_is_cut_off_and_an_idle_connection_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signature_may_cover_the_host_that_the_sender_asked_for() {
+async fn signature_covers_authority() {
     const PATH: &str = "/hooks/team/signed";
     let world = World::new().await;
     let secret = "a shared secret of 32 bytes at least";

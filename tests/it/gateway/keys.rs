@@ -67,7 +67,7 @@ pub(super) async fn send(world: &World, token: &str) -> Answer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tokens_of_an_issuer_are_verified_and_a_new_key_counts_at_once() {
+async fn issuer_keys_verify_and_rotate() {
     let (issuer, old, new) = (Issuer::new().await, Key::new("old"), Key::new("new"));
     issuer.publish("/jwks", Some(jwks(&[&old])));
     let clock = ManualClock::at(SystemClock.now());
@@ -119,7 +119,7 @@ async fn tokens_of_an_issuer_are_verified_and_a_new_key_counts_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_its_keys_an_endpoint_is_closed_and_says_why() {
+async fn missing_keys_close_endpoint() {
     let (issuer, key) = (Issuer::new().await, Key::new("a"));
     let world = World::with_options(issuer.options()).await;
 
@@ -161,7 +161,7 @@ pub(super) async fn config_map(world: &World, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_of_a_config_map_change_without_a_restart() {
+async fn config_map_keys_rotate() {
     let world = World::new().await;
     let (old, new) = (Key::new("old"), Key::new("new"));
     let source = webhook(&json!({ "keys": { "configMapRef": { "name": "keys" } } }));

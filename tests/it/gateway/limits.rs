@@ -14,7 +14,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_over_its_limit_says_when_to_come_back_and_forgeries_spend_nothing_of_it() {
+async fn forgeries_spend_no_endpoint_limit() {
     let (world, _) = World::frozen(loopback()).await;
     let webhook = github_with("rateLimit", json!({ "requestsPerSecond": 1, "burst": 2 }));
     world.serve("github", webhook).await;
@@ -33,7 +33,7 @@ async fn an_endpoint_over_its_limit_says_when_to_come_back_and_forgeries_spend_n
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forgeries_that_come_at_one_moment_are_limited_as_those_that_come_in_turn() {
+async fn concurrent_forgeries_are_limited() {
     let mut options = loopback();
     options.limits.address = zen_fabric::gateway::limits::Quota::new(1, 3);
     let (world, _) = World::frozen(options).await;
@@ -56,7 +56,7 @@ async fn forgeries_that_come_at_one_moment_are_limited_as_those_that_come_in_tur
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_finds_no_place_to_wait_is_answered_at_once() {
+async fn waiters_are_bounded() {
     let mut options = loopback();
     options.limits.waiters = 1;
     options.limits.wait = Duration::from_hours(1);
@@ -77,7 +77,7 @@ async fn who_finds_no_place_to_wait_is_answered_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn beyond_the_total_connections_wait_until_one_closes() {
+async fn connections_are_bounded() {
     let mut options = loopback();
     options.limits.connections = 2;
     options.limits.connections_per_address = 10;
@@ -101,7 +101,7 @@ async fn beyond_the_total_connections_wait_until_one_closes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_has_so_many_streams_and_no_more() {
+async fn streams_are_bounded() {
     let mut options = loopback();
     options.limits.streams = 3;
     options.limits.body_timeout = Duration::from_hours(1);
@@ -119,7 +119,7 @@ async fn a_connection_has_so_many_streams_and_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_trusted_proxy_says_whose_request_it_is() {
+async fn trusted_proxy_names_client() {
     let mut options = loopback();
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
     let world = World::with_options(options).await;

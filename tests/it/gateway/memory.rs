@@ -28,7 +28,7 @@ fn small() -> Options {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_for_the_end_of_an_event_holds_no_memory_for_its_body() {
+async fn waiter_holds_no_body() {
     let mut options = small();
     options.limits.wait = Duration::from_hours(1);
     let world = World::with_options(options).await;
@@ -51,7 +51,7 @@ async fn who_waits_for_the_end_of_an_event_holds_no_memory_for_its_body() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_counts_until_it_is_durable_also_when_its_sender_is_gone() {
+async fn body_counts_until_durable() {
     let disk = StallingDisk::default();
     let world = World::with_disk(disk.disk(), small()).await;
     let uid = world.github().await;
@@ -79,7 +79,7 @@ async fn a_body_counts_until_it_is_durable_also_when_its_sender_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_address_can_not_have_the_memory_of_all() {
+async fn one_address_has_its_share() {
     let mut options = small();
     options.limits.bodies_bytes_per_address = BODY_BYTES;
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];

@@ -204,7 +204,7 @@ impl Region {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_region_has_to_keep_the_endpoints_limits() {
+async fn handover_keeps_body_limit() {
     let mut topology = Topology::new(&["eu"]).await;
     let [eu] = topology.all(["eu"]).await;
     let uid = eu.placed(&["eu"]).await;
@@ -229,7 +229,7 @@ async fn another_region_has_to_keep_the_endpoints_limits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_is_stored_in_its_home_whichever_region_accepts_it() {
+async fn event_is_stored_at_home() {
     let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.placed(&["eu", "us"]).await;
     let at_us = us.placed(&["eu", "us"]).await;
@@ -270,7 +270,7 @@ async fn an_event_is_stored_in_its_home_whichever_region_accepts_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_came_with_another_body_is_refused_through_another_region() {
+async fn reused_key_conflicts_across_regions() {
     let (_topology, [eu, us]) = pair().await;
     let uid = eu.placed(&["eu"]).await;
     us.placed(&["eu"]).await;
@@ -282,7 +282,7 @@ async fn a_key_that_came_with_another_body_is_refused_through_another_region() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_its_home_is_away_a_listed_region_stores_an_event_and_no_other_does() {
+async fn only_listed_regions_stand_in() {
     let names = ["eu", "us", "ap"];
     let mut topology = Topology::new(&names).await;
     let [eu, us, ap] = topology.all(names).await;
@@ -303,7 +303,7 @@ async fn while_its_home_is_away_a_listed_region_stores_an_event_and_no_other_doe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_delivery_that_came_before_its_home_was_there_is_not_stored_twice() {
+async fn early_delivery_is_stored_once() {
     let mut topology = Topology::new(&["eu", "us"]).await;
     let us = topology.start("us").await;
     let at_us = us.placed(&["eu", "us"]).await;
@@ -323,7 +323,7 @@ async fn a_delivery_that_came_before_its_home_was_there_is_not_stored_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_list_ingestors_spread_and_without_placement_nothing_changes() {
+async fn empty_list_picks_one_home() {
     let (_topology, [eu, us]) = pair().await;
     let (at_eu, at_us) = (eu.placed(&[]).await, us.placed(&[]).await);
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
@@ -339,7 +339,7 @@ async fn without_a_list_ingestors_spread_and_without_placement_nothing_changes()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_two_copies_an_event_is_answered_once_two_regions_have_it() {
+async fn answer_waits_for_two_copies() {
     let (topology, [eu, us]) = pair().await;
     let at_eu = eu.copied(&["eu", "us"], 2).await;
     let at_us = us.copied(&["eu", "us"], 2).await;
@@ -360,7 +360,7 @@ async fn with_two_copies_an_event_is_answered_once_two_regions_have_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_delivery_with_one_copy_gets_the_second_when_it_comes_again() {
+async fn repeat_makes_second_copy() {
     let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.copied(&["eu", "us"], 2).await;
     // As if a gateway of `us` had died when it had handed the first copy over.
@@ -376,7 +376,7 @@ async fn a_delivery_with_one_copy_gets_the_second_when_it_comes_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_knows_no_regions_stores_what_its_own_may_have() {
+async fn lone_gateway_keeps_placement() {
     let world = World::new().await;
     let elsewhere = apply(&world, "elsewhere", &["eu", "us"], 1).await;
     let here = apply(&world, "here", &["eu", "local"], 1).await;
@@ -399,7 +399,7 @@ async fn a_gateway_that_knows_no_regions_stores_what_its_own_may_have() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_different_lists_an_event_is_handed_over_once() {
+async fn different_lists_hand_over_once() {
     let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.placed(&["us", "eu"]).await;
     let at_us = us.placed(&["eu", "us"]).await;
@@ -410,7 +410,7 @@ async fn with_different_lists_an_event_is_handed_over_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_region_that_says_no_hands_over_and_keeps_events_while_all_say_no() {
+async fn drained_region_hands_over() {
     let (_topology, [eu, us]) = pair().await;
     let at_eu = eu.placed(&["eu", "us"]).await;
     let at_us = us.placed(&["eu", "us"]).await;
@@ -424,7 +424,7 @@ async fn a_region_that_says_no_hands_over_and_keeps_events_while_all_say_no() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_reach_their_only_region_also_while_it_says_no() {
+async fn only_region_stores_while_drained() {
     let (_topology, [eu, us]) = pair().await;
     let (at_eu, at_us) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
     eu.regions.stands(drained());
@@ -436,7 +436,7 @@ async fn events_reach_their_only_region_also_while_it_says_no() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_authority_that_changes_or_cant_be_read_holds_up_no_event() {
+async fn changing_ca_delays_nothing() {
     let (topology, [eu, us]) = pair().await;
     let (at_eu, _) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
     let both = topology.authority("eu") + &topology.authority("next");
@@ -455,7 +455,7 @@ async fn an_authority_that_changes_or_cant_be_read_holds_up_no_event() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_only_an_authority_that_was_replaced_is_let_in_no_more() {
+async fn replaced_ca_is_refused() {
     let (topology, [eu, us]) = pair().await;
     let (_, at_us) = (eu.placed(&["us"]).await, us.placed(&["us"]).await);
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
@@ -467,7 +467,7 @@ async fn who_has_only_an_authority_that_was_replaced_is_let_in_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_sender_notices_that_one_of_two_regions_is_drained_which_have_a_copy_each() {
+async fn drain_keeps_two_copies() {
     let (_topology, [eu, us]) = pair().await;
     let list = ["eu", "us"];
     let (at_eu, at_us) = (eu.copied(&list, 2).await, us.copied(&list, 2).await);

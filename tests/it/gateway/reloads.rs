@@ -8,7 +8,7 @@ use super::world::{BODY, SECRET, World};
 use crate::common::{api::ApiExt as _, eventually, found, until};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rotated_secret_is_live_without_a_restart_and_both_are_valid_meanwhile() {
+async fn secret_rotates_without_restart() {
     let world = World::new().await;
     world.github().await;
     let status = async |secret: &str| world.post_with_secret(secret).await.status;
@@ -30,7 +30,7 @@ async fn a_rotated_secret_is_live_without_a_restart_and_both_are_valid_meanwhile
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_secret_closes_the_endpoint_and_its_coming_opens_it() {
+async fn missing_secret_closes_endpoint() {
     let world = World::new().await;
     let webhook = json!({ "auth": [{ "github": { "secretRef": { "name": "later" } } }] });
     let is_missing = |facts: &Facts| matches!(&facts.secret, Missing { name } if name == "later");
@@ -47,7 +47,7 @@ async fn a_missing_secret_closes_the_endpoint_and_its_coming_opens_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_secret_that_was_there_before_its_ingestor_is_read_also_under_the_namespaces_watch() {
+async fn earlier_secret_is_read() {
     let world = World::new().await;
     let names: Vec<String> = (0..10).map(|n| format!("early-{n}")).collect();
     for name in &names {
@@ -69,7 +69,7 @@ async fn a_secret_that_was_there_before_its_ingestor_is_read_also_under_the_name
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deleted_ingestor_is_unknown_and_forgotten_by_the_journal() {
+async fn deleted_ingestor_is_forgotten() {
     let world = World::new().await;
     let uid = world.github().await;
     assert!(world.journal.spec_in_force(&uid).is_some());
@@ -80,7 +80,7 @@ async fn a_deleted_ingestor_is_unknown_and_forgotten_by_the_journal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_is_told_the_same_place_however_often_the_spec_changed_and_after_a_restart() {
+async fn replay_keeps_its_location() {
     let world = World::new().await;
     let uid = world.github().await;
     let first = world.deliver("one", BODY).await;

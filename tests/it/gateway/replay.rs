@@ -20,7 +20,7 @@ const BODY: &[u8] = br#"{"n":1}"#;
 const OTHER: &[u8] = br#"{"n":2}"#;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_repeated_delivery_is_answered_as_the_first_and_journaled_once() {
+async fn repeat_is_stored_once() {
     let world = World::new().await;
     let uid = world.github().await;
     let first = world.deliver("d-1", BODY).await;
@@ -40,7 +40,7 @@ async fn a_repeated_delivery_is_answered_as_the_first_and_journaled_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_many_at_the_same_moment_one_is_journaled() {
+async fn concurrent_repeats_are_stored_once() {
     let world = World::new().await;
     let uid = world.github().await;
     let all = futures::future::join_all((0..32).map(|_| world.deliver("same", BODY))).await;
@@ -51,7 +51,7 @@ async fn of_many_at_the_same_moment_one_is_journaled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signed_id_can_not_be_got_around_nor_burnt_by_a_header() {
+async fn signed_id_beats_header() {
     let world = World::new().await;
     let key = STANDARD.encode(b"a key of twenty-four bytes");
     world
@@ -92,7 +92,7 @@ async fn a_signed_id_can_not_be_got_around_nor_burnt_by_a_header() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn equal_bodies_are_one_delivery_where_that_is_asked_for() {
+async fn equal_bodies_are_one_delivery() {
     let world = World::new().await;
     let webhook = json!({ "auth": [{ "none": {} }], "idempotency": { "byContent": true } });
     let uid = world.serve("content", webhook).await;
@@ -105,7 +105,7 @@ async fn equal_bodies_are_one_delivery_where_that_is_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_is_told_where_the_observation_is() {
+async fn waiter_gets_the_observation() {
     let world = World::new().await;
     let uid = world.github().await;
     let headers = [("X-GitHub-Delivery", "w-1"), ("Prefer", "wait=10")];
@@ -132,7 +132,7 @@ async fn who_waits_is_told_where_the_observation_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_waits_in_vain_is_answered_as_accepted() {
+async fn wait_ends_as_accepted() {
     let world = World::new().await;
     world.github().await;
     let headers = [("Prefer", "wait=1")];

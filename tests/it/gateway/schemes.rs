@@ -101,7 +101,7 @@ pub(super) async fn post(world: &World, path: &str, headers: &[(String, String)]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_scheme_lets_its_sender_in_and_nobody_else() {
+async fn every_scheme_admits_only_its_sender() {
     let world = World::new().await;
     for scheme in SCHEMES.iter().filter(|scheme| is_own(scheme)) {
         let (_, secret) = entry(scheme);
@@ -132,7 +132,7 @@ async fn every_scheme_lets_its_sender_in_and_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_envelope_says_what_is_wrong_with_it_but_not_whose_endpoint_it_is() {
+async fn envelope_errors_reveal_no_tenant() {
     let world = World::new().await;
     let scheme = scheme("zen");
     let (_, path, _) = endpoint(&world, scheme).await;
@@ -163,7 +163,7 @@ async fn an_envelope_says_what_is_wrong_with_it_but_not_whose_endpoint_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_that_is_signed_anew_for_each_try_becomes_one_observation() {
+async fn re_signed_event_is_observed_once() {
     let world = World::new().await;
     world.engine().await;
     let scheme = scheme("zen");
@@ -199,7 +199,7 @@ async fn serve_handshake(world: &World, handshake: &str, auth: Value) -> String 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn providers_get_their_answer_and_leave_no_event() {
+async fn handshakes_leave_no_event() {
     let world = World::new().await;
     let hook = json!({ "github": { "secretRef": { "name": "hook" } } });
     let ask = async |handshake: &str, method: &str, query: &str, headers: &[(&str, &str)]| {
@@ -229,7 +229,7 @@ async fn providers_get_their_answer_and_leave_no_event() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn meta_gets_the_one_answer_that_it_takes_for_success_and_repeats_nothing_new() {
+async fn meta_gets_200() {
     let world = World::new().await;
     let path = serve_handshake(&world, "meta", github()["auth"][0].clone()).await;
     let json = br#"{"object":"page","entry":[{"id":"1","time":1900000000}]}"#;
@@ -241,7 +241,7 @@ async fn meta_gets_the_one_answer_that_it_takes_for_success_and_repeats_nothing_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_question_is_fresh_by_either_clock() {
+async fn handshake_is_fresh_by_either_clock() {
     // The API server's clock is an hour behind the machine's, which is right.
     let clock = FleetClock::new(Arc::new(SystemClock));
     clock.set(3_600_000);
@@ -255,7 +255,7 @@ async fn a_question_is_fresh_by_either_clock() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn signed_questions_are_answered_to_who_has_the_key_alone() {
+async fn signed_handshakes_need_the_key() {
     let world = World::new().await;
     let now = (SystemClock.now().0 / 1_000).to_string();
     let slack = json!({ "slack": { "secretRef": { "name": "hook" } } });

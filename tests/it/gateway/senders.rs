@@ -39,7 +39,7 @@ fn packed(body: &[u8]) -> [(&'static str, Vec<u8>); 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_compressed_body_is_verified_as_it_was_signed_and_stored_as_it_was() {
+async fn compressed_body_is_verified() {
     let world = World::new().await;
     let uid = world.github().await;
     let post = async |coding: &str, signature: String, body: &[u8]| {
@@ -72,7 +72,7 @@ async fn a_compressed_body_is_verified_as_it_was_signed_and_stored_as_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_body_unpacks_to_is_bounded() {
+async fn unpacked_size_is_bounded() {
     let world = World::new().await;
     let webhook = github_with("maxBodyBytes", json!(1_000));
     world.serve("github", webhook).await;
@@ -93,7 +93,7 @@ async fn what_a_body_unpacks_to_is_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_harmless_mistake_in_a_header_does_no_harm() {
+async fn harmless_header_mistakes_pass() {
     let world = World::new().await;
     let uid = world.github().await;
     let mistakes: [&[(&str, &str)]; 12] = [
@@ -127,7 +127,7 @@ async fn a_harmless_mistake_in_a_header_does_no_harm() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_form_may_be_signed_as_the_text_that_it_wraps() {
+async fn form_payload_may_be_signed() {
     let world = World::new().await;
     let webhook = github_with("contentTypes", json!(["application/x-www-form-urlencoded"]));
     world.serve("github", webhook).await;
@@ -149,7 +149,7 @@ async fn a_form_may_be_signed_as_the_text_that_it_wraps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_hooks_that_tell_of_one_event_are_two_events() {
+async fn other_body_is_another_event() {
     let world = World::new().await;
     let uid = world.github().await;
     let (app, repository) = (BODY, br#"{"a":1,"installation":{}}"#);
@@ -179,7 +179,7 @@ async fn map_by(world: &World, name: &str, uid: &IngestorUid, expression: &str) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_delivery_that_became_a_dead_letter_is_processed_again_and_once() {
+async fn dead_letter_is_redelivered_once() {
     let world = World::new().await;
     world.engine().await;
     let uid = world.github().await;
@@ -211,7 +211,7 @@ async fn a_delivery_that_became_a_dead_letter_is_processed_again_and_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_delivery_that_its_provider_writes_anew_is_the_same_one() {
+async fn rewritten_delivery_is_the_same() {
     let world = World::new().await;
     world.engine().await;
     let webhook = json!({ "auth": [{ "gitlabToken": { "secretRef": { "name": "hook" } } }] });
@@ -241,7 +241,7 @@ async fn a_delivery_that_its_provider_writes_anew_is_the_same_one() {
 /// The gateway reads all of a body that is too large before it closes the connection. Python's `http.client` and
 /// many other clients read the answer only after they have written everything.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_writes_a_body_that_is_too_large_reads_why_it_was_refused() {
+async fn oversized_writer_reads_413() {
     let world = World::new().await;
     world.github().await;
     let address = world.address();
@@ -273,7 +273,7 @@ async fn who_writes_a_body_that_is_too_large_reads_why_it_was_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_spec_that_can_never_work_is_refused_when_it_is_applied() {
+async fn impossible_spec_is_refused() {
     let world = World::new().await;
     let uid = world.github().await;
     let wrong = json!({ "value": null, "expression": "headers['X-GitHub-Event']" });
@@ -289,7 +289,7 @@ async fn a_spec_that_can_never_work_is_refused_when_it_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_body_unpacked_leaves_its_memory() {
+async fn unpacked_body_frees_memory() {
     let world = World::as_configured().await;
     let webhook = github_with("maxBodyBytes", json!(26_214_400));
     world.serve("github", webhook).await;

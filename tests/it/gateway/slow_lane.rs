@@ -27,7 +27,7 @@ async fn send(stream: &mut impl Socket, headers: &[(&str, &str)]) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_only_refused_is_served_after_the_others_until_it_signs() {
+async fn refused_sender_moves_until_it_signs() {
     let tls = Tls::new();
     let world = World::with_options(tls.options()).await;
     let uid = world.github().await;
@@ -50,7 +50,7 @@ async fn who_is_only_refused_is_served_after_the_others_until_it_signs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_that_are_sent_ahead_are_answered_in_their_order() {
+async fn pipelined_answers_keep_order() {
     const TURNS: usize = 20;
     let tls = Tls::new();
     let world = World::with_options(tls.options()).await;
@@ -77,7 +77,7 @@ async fn requests_that_are_sent_ahead_are_answered_in_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drain_finishes_what_is_served_apart_too() {
+async fn drain_finishes_slow_lane() {
     let world = World::new().await;
     let uid = world.github().await;
     let (mut idle, mut under_way) = (world.connect().await, world.connect().await);
@@ -98,7 +98,7 @@ async fn a_drain_finishes_what_is_served_apart_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_of_http_2_is_served_apart_too() {
+async fn http_2_moves_too() {
     let world = World::new().await;
     world.github().await;
     let mut sender = Sender::connect(&world).await;
@@ -113,7 +113,7 @@ async fn a_connection_of_http_2_is_served_apart_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_over_its_limit_is_served_after_the_others() {
+async fn limited_sender_moves() {
     let (world, _) = World::frozen(loopback()).await;
     let webhook = github_with("rateLimit", json!({ "requestsPerSecond": 1, "burst": 2 }));
     world.serve("github", webhook).await;
@@ -128,7 +128,7 @@ async fn who_is_over_its_limit_is_served_after_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_is_served_as_before_whatever_one_of_its_clients_sends() {
+async fn proxy_never_moves() {
     let mut options = loopback();
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
     let world = World::with_options(options).await;
@@ -142,7 +142,7 @@ async fn a_proxy_is_served_as_before_whatever_one_of_its_clients_sends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_opens_connections_in_vain_begins_apart_until_one_brings_an_event() {
+async fn failing_address_begins_there() {
     let (world, _) = World::frozen(loopback()).await;
     world.github().await;
     for _ in 0..60 {

@@ -67,7 +67,7 @@ async fn send(world: &World, body: &[u8]) -> Answer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_subscription_is_confirmed_and_its_notifications_come() {
+async fn subscription_and_notifications_work() {
     let (issuer, sns) = (Issuer::new().await, Sns::new());
     issuer.publish(PEM, Some(sns.1.clone()));
     issuer.publish("/", Some("<ConfirmSubscriptionResponse/>".to_owned()));
@@ -101,7 +101,7 @@ async fn a_subscription_is_confirmed_and_its_notifications_come() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_its_certificate_a_notification_is_to_come_again() {
+async fn missing_certificate_is_503() {
     let (issuer, sns) = (Issuer::new().await, Sns::new());
     let world = World::with_options(issuer.options()).await;
     world.serve("sns", webhook()).await;

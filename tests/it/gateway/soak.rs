@@ -49,7 +49,7 @@ async fn misbehave(world: &World, round: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn when_all_senders_are_gone_nothing_of_them_is_left() {
+async fn ended_requests_leave_nothing() {
     let mut options = loopback();
     options.limits.body_timeout = Duration::from_millis(500);
     // Else the last rounds would only meet the limit of failing requests.

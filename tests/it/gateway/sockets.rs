@@ -24,7 +24,7 @@ async fn impatient() -> World {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_become_the_preface_of_http_2_has_no_more_time_than_a_header() {
+async fn partial_preface_times_out() {
     let mut options = loopback();
     options.limits.header_timeout = Duration::from_millis(200);
     options.limits.idle_timeout = Duration::from_hours(1);
@@ -37,7 +37,7 @@ async fn what_may_become_the_preface_of_http_2_has_no_more_time_than_a_header() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_that_says_nothing_is_cut_off_before_and_after_a_request() {
+async fn silent_connection_times_out() {
     let world = impatient().await;
     let mut silent = world.connect().await;
     closes(&mut silent).await;
@@ -58,7 +58,7 @@ async fn a_slow_body_is_answered_408() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_breaks_off_is_told_so() {
+async fn truncated_body_is_400() {
     let world = World::new().await;
     let uid = world.github().await;
     let mut stream = world.connect().await;
@@ -74,7 +74,7 @@ async fn a_body_that_breaks_off_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_tells_its_length_twice_is_refused_in_either_order() {
+async fn ambiguous_length_is_refused() {
     let world = World::new().await;
     let uid = world.github().await;
     let signature = sign(SECRET, BODY);
@@ -99,7 +99,7 @@ async fn a_request_that_tells_its_length_twice_is_refused_in_either_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_not_be_parsed_is_a_problem_document_too() {
+async fn garbage_gets_problem_document() {
     let world = World::new().await;
     let long = "v".repeat(100_000);
     let long = format!("POST /x HTTP/1.1\r\nHost: x\r\nX-Long: {long}\r\n\r\n");
@@ -122,7 +122,7 @@ async fn what_can_not_be_parsed_is_a_problem_document_too() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_not_be_parsed_counts_as_failing() {
+async fn garbage_counts_as_failure() {
     let mut options = loopback();
     options.limits.address = zen_fabric::gateway::limits::Quota::new(1, 3);
     let (world, _) = World::frozen(options).await;
@@ -134,7 +134,7 @@ async fn what_can_not_be_parsed_counts_as_failing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_body_that_is_announced_too_large_is_refused_before_it_comes() {
+async fn oversized_body_is_refused_early() {
     let world = World::new().await;
     world.github().await;
     let text = format!("{HEAD}Content-Length: 999999999\r\nExpect: 100-continue\r\n\r\n");
@@ -160,7 +160,7 @@ async fn a_body_that_is_announced_too_large_is_refused_before_it_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_refused_before_the_body_is_told_whether_the_connection_goes_on() {
+async fn early_refusal_announces_close() {
     let world = World::new().await;
     world.github().await;
     let post = |path: &str, more: &str| {
@@ -191,7 +191,7 @@ async fn who_is_refused_before_the_body_is_told_whether_the_connection_goes_on()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_address_can_not_have_all_connections() {
+async fn connections_per_address_are_bounded() {
     let mut options = loopback();
     options.limits.connections_per_address = 2;
     let world = World::with_options(options).await;

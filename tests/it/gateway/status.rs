@@ -46,7 +46,7 @@ fn refusals<'a>(status: &'a IngestorStatus, reason: &str) -> Option<&'a RefusedR
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn refused_requests_reach_status_events_and_metrics() {
+async fn refusals_are_reported() {
     let world = World::new().await;
     world.github().await;
     world.engine().await;
@@ -82,7 +82,7 @@ async fn refused_requests_reach_status_events_and_metrics() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_of_refused_requests_costs_few_writes() {
+async fn refusals_cost_few_writes() {
     let world = World::new().await;
     world.github().await;
     world.engine().await;
@@ -114,7 +114,7 @@ fn severity_by(expression: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_condition_about_a_mapping_goes_when_the_mapping_is_mended() {
+async fn mended_mapping_clears_condition() {
     let world = World::new().await;
     world.engine().await;
     let first = ingestor_manifest("team", "mapped", severity_by("body.severity"));

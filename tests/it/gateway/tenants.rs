@@ -25,7 +25,7 @@ async fn deliver(world: &World, endpoint: &str, id: &str) -> Answer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn endpoints_of_a_namespace_share_its_limit() {
+async fn endpoints_share_namespace_limit() {
     let (world, clock) = World::frozen(loopback()).await;
     let uid = world.github().await;
     world.serve("other", github()).await;
@@ -62,7 +62,7 @@ async fn endpoints_of_a_namespace_share_its_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deliveries_are_remembered_as_long_as_the_namespace_says() {
+async fn namespace_sets_replay_window() {
     let mut options = loopback();
     options.limits.tenant.window = Duration::from_hours(2);
     let (world, clock) = World::frozen(options).await;
@@ -79,7 +79,7 @@ async fn deliveries_are_remembered_as_long_as_the_namespace_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_that_fails_at_one_tenant_may_send_to_another() {
+async fn failures_count_per_tenant() {
     let mut options = loopback();
     options.limits.address = Quota::new(1, 3);
     let (world, _) = World::frozen(options).await;
@@ -97,7 +97,7 @@ async fn an_address_that_fails_at_one_tenant_may_send_to_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bodies_for_one_tenant_leave_room_for_others() {
+async fn bodies_leave_room_for_others() {
     let mut options = loopback();
     options.limits.body_bytes = 1_000;
     options.limits.bodies_bytes_per_tenant = 1_000;

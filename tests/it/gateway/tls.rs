@@ -87,7 +87,7 @@ impl Tls {
 type Connected = std::io::Result<TlsStream<TcpStream>>;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_come_over_tls_by_http_1_and_2() {
+async fn serves_http_1_and_2() {
     let tls = Tls::new();
     let world = World::with_options(tls.options()).await;
     let uid = world.github().await;
@@ -132,7 +132,7 @@ async fn a_slow_handshake_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_certificate_is_served_and_a_bad_one_leaves_the_old() {
+async fn certificate_reloads_unless_bad() {
     let (first, second, third) = (Tls::new(), Tls::new(), Tls::new());
     let world = World::with_options(first.options()).await;
     let is_served = async |tls: &Tls| tls.connect(&world, None).await.is_ok();

@@ -87,7 +87,7 @@ impl SpanCollector {
 
 // On one thread, so that the test's subscriber is that of all tasks.
 #[tokio::test]
-async fn an_event_is_one_trace_from_the_request_to_the_observation() {
+async fn event_is_one_trace() {
     let collector = SpanCollector::new();
     let spans = &collector.spans;
     let world = World::new().await;

@@ -16,7 +16,7 @@ use crate::common::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn before_all_ingestors_were_read_nothing_is_called_unknown() {
+async fn starting_gateway_is_503() {
     let world = World::new().await;
     let mute = tower::service_fn(|_: http::Request<kube::client::Body>| {
         std::future::pending::<Result<http::Response<kube::client::Body>, std::io::Error>>()
@@ -31,7 +31,7 @@ async fn before_all_ingestors_were_read_nothing_is_called_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_endpoint_whose_first_spec_does_not_compile_is_closed() {
+async fn broken_first_spec_closes_endpoint() {
     let world = World::new().await;
     let mut object = json!(ingestor("github", github()));
     object["spec"]["filters"] = json!([{ "name": "f", "keepIf": "body." }]);
@@ -50,7 +50,7 @@ async fn an_endpoint_whose_first_spec_does_not_compile_is_closed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn balancers_are_told_while_the_journal_takes_no_events() {
+async fn health_follows_the_journal() {
     let world = World::new().await;
     let readiness = Readiness::new();
     let journal = readiness.gate(JOURNAL);
@@ -69,7 +69,7 @@ async fn balancers_are_told_while_the_journal_takes_no_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_comes_during_a_drain_is_told_to_come_back() {
+async fn request_during_drain_is_503() {
     let world = World::new().await;
     world.github().await;
     let mut client = RawHttp2::connect(&world).await;

@@ -19,7 +19,7 @@ use super::{
 /// The gateway refuses a signature of which only the beginning is right. In CVE-2024-21491, that passed for the
 /// whole.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_beginning_of_a_signature_is_none() {
+async fn truncated_signature_is_refused() {
     let world = World::new().await;
     let own = SCHEMES.iter().filter(|scheme| schemes::is_own(scheme));
     for scheme in own.filter(|scheme| scheme.about.secret.is_some()) {
@@ -63,7 +63,7 @@ async fn takes_tokens(world: &World, key: &Key, claims: &Value) {
 /// The gateway refuses a token of another account of the same issuer. In CVE-2026-40109, the token of any account
 /// of a large issuer opened the endpoint.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_of_another_account_is_refused() {
+async fn foreign_account_is_refused() {
     let (world, key) = (World::new().await, Key::new("a"));
     let claims = json!([{ "name": "email", "values": ["push@ours.example.test"] }]);
     takes_tokens(&world, &key, &claims).await;
@@ -81,7 +81,7 @@ async fn a_token_of_another_account_is_refused() {
 /// The gateway refuses a token whose expiry or other time is no number. In CVE-2026-25537, such a time counted as
 /// absent.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_time_that_is_no_number_is_refused() {
+async fn non_numeric_time_is_refused() {
     let (world, key) = (World::new().await, Key::new("a"));
     takes_tokens(&world, &key, &json!([])).await;
     let later = SystemClock.now().0 / 1_000 + 300;
@@ -105,7 +105,7 @@ async fn a_time_that_is_no_number_is_refused() {
 /// The gateway disconnects a client that opens HTTP/2 streams and resets them at once. In CVE-2023-44487, that cost
 /// the server more than the client.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_resets_streams_as_fast_as_it_opens_them_is_disconnected() {
+async fn rapid_reset_is_disconnected() {
     let mut options = loopback();
     // A ping without an answer ends the connection after this time, too.
     options.limits.body_timeout = Duration::from_hours(1);
@@ -140,7 +140,7 @@ async fn who_resets_streams_as_fast_as_it_opens_them_is_disconnected() {
 /// The gateway ends a connection whose HTTP/2 header goes on in ever more frames. In CVE-2024-27316, the server
 /// kept them all in memory.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_header_in_endless_pieces_is_cut_off() {
+async fn continuation_flood_is_cut_off() {
     let mut options = loopback();
     // Time alone is not what ends it.
     options.limits.header_timeout = Duration::from_hours(1);

@@ -630,7 +630,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_at_any_point_of_a_crash() {
+fn acknowledged_events_survive_crashes() {
     if let Some(seed) = number("ZEN_JOURNAL_SEED") {
         History::new(seed, None).run();
         return;

@@ -98,7 +98,7 @@ async fn log(records: usize) -> (SimDisk, ManualClock) {
 }
 
 #[tokio::test]
-async fn what_a_failing_disk_keeps_back_is_not_the_end_of_a_queue() {
+async fn failed_read_is_no_queue_end() {
     let (disk, clock) = log(40).await;
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
@@ -124,7 +124,7 @@ async fn what_a_failing_disk_keeps_back_is_not_the_end_of_a_queue() {
 }
 
 #[tokio::test]
-async fn what_can_be_read_the_second_time_is_neither_lost_nor_passed_over() {
+async fn blank_read_loses_nothing() {
     let (disk, clock) = log(40).await;
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
@@ -154,7 +154,7 @@ async fn what_can_be_read_the_second_time_is_neither_lost_nor_passed_over() {
 }
 
 #[tokio::test]
-async fn a_damaged_record_is_counted_and_the_rest_is_read_on() {
+async fn damaged_record_is_skipped() {
     let (disk, clock) = log(40).await;
     let (name, offset) = disk
         .files()
@@ -196,7 +196,7 @@ async fn a_damaged_record_is_counted_and_the_rest_is_read_on() {
 }
 
 #[tokio::test]
-async fn a_segment_that_is_missing_in_the_middle_costs_no_older_one() {
+async fn missing_segment_stops_the_start() {
     let (disk, clock) = log(120).await;
     let names: Vec<String> = disk.files().into_iter().map(|(name, _)| name).collect();
     assert!(names.len() >= 5, "{names:?}");
@@ -226,7 +226,7 @@ async fn a_segment_that_is_missing_in_the_middle_costs_no_older_one() {
 }
 
 #[tokio::test]
-async fn whatever_bit_flips_the_sums_hold_and_what_is_whole_is_served() {
+async fn bit_flips_keep_the_sums() {
     let (disk, clock) = log(40).await;
     let files: Vec<(String, usize)> = disk.files();
     let mut damaged = 0;
@@ -264,7 +264,7 @@ async fn whatever_bit_flips_the_sums_hold_and_what_is_whole_is_served() {
 }
 
 #[tokio::test]
-async fn a_full_disk_refuses_appends_serves_the_rest_and_recovers() {
+async fn full_disk_refuses_and_recovers() {
     let (disk, clock) = (SimDisk::new(1), ManualClock::at(NOW));
     // The last sixteenth of 32 KiB is left for commits when no other segment fits on the disk.
     let options = Options {
@@ -312,7 +312,7 @@ async fn a_full_disk_refuses_appends_serves_the_rest_and_recovers() {
 }
 
 #[tokio::test]
-async fn what_a_failed_sync_refused_is_never_served() {
+async fn failed_sync_is_never_served() {
     let (disk, clock) = (SimDisk::new(3), ManualClock::at(NOW));
     let journal = open(&disk, &clock).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
@@ -359,7 +359,7 @@ async fn what_a_failed_sync_refused_is_never_served() {
 /// sender. Another sync without a new write would do nothing, since the operating system believes that the data is
 /// on disk.
 #[tokio::test]
-async fn what_a_failed_sync_left_is_written_again_before_a_start_answers_from_it() {
+async fn failed_sync_is_rewritten_on_start() {
     let keyed = || Event {
         key: Some(Key {
             hash: KeyHash([7; 16]),
@@ -421,7 +421,7 @@ async fn two_processes_never_share_a_directory() {
 }
 
 #[test]
-fn options_that_contradict_each_other_are_refused_by_name() {
+fn contradicting_options_are_refused() {
     let clock: Arc<ManualClock> = Arc::new(ManualClock::at(NOW));
     let wrong = Options {
         segment_bytes: 1 << 20,

@@ -22,7 +22,7 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[tokio::test]
-async fn a_journal_of_a_newer_format_is_refused_and_left_as_it_is() {
+async fn newer_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options {
         segment_bytes: 16 * 1024,

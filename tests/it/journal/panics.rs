@@ -48,7 +48,7 @@ async fn soon<T>(what: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
-async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it() {
+async fn committer_panic_fails_callers() {
     let (disk, armed) = (SimDisk::new(1), Arc::<Armed>::default());
     let panicking = Hooked {
         inner: disk.clone(),
@@ -89,7 +89,7 @@ async fn what_was_staged_fails_appends_are_refused_and_the_process_hears_of_it()
 }
 
 #[tokio::test]
-async fn a_batch_without_room_is_refused_once_its_beginning_is_in_the_log() {
+async fn partial_batch_is_refused_after_sync() {
     let locked = Arc::<Armed>::default();
     let disk = Hooked {
         inner: SimDisk::new(1),

@@ -68,7 +68,7 @@ const LATER: [&str; 2] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_journal_written_for_the_first_release_works() {
+async fn first_release_journal_works() {
     let later = INTAKE.iter().map(|(name, _)| *name).chain(LATER);
     let later: Vec<&str> = later.collect();
     for (name, case) in CASES.iter().filter(|(name, _)| !later.contains(name)) {
@@ -80,7 +80,7 @@ async fn a_journal_written_for_the_first_release_works() {
 /// Calls to a journal that were written for the first release still compile, with only the traits `Journal` and
 /// `Source` in scope and without trait objects.
 #[tokio::test]
-async fn methods_are_called_as_in_the_first_release() {
+async fn first_release_calls_compile() {
     let disk = Arc::new(SimDisk::new(4));
     let journal = Wal::open_on(disk, options(Limits::default()), Arc::new(clock()), 4).unwrap();
     let uid = IngestorUid("uid".into());

@@ -37,7 +37,7 @@ async fn fill(journal: &Wal) -> AppendError {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_that_is_alone_has_all_of_it_and_else_it_leaves_room() {
+async fn tenant_leaves_room_for_others() {
     for others in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let options = Options {

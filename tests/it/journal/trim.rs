@@ -83,7 +83,7 @@ fn measure_disk(dir: &Path, journal: &Wal, options: &Options, peak: &mut Option<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paused_ingestor_costs_no_more_than_its_own_records() {
+async fn paused_ingestor_keeps_only_its_records() {
     let full = std::env::vars().find(|(name, _)| name == "ZEN_JOURNAL_RECORDS");
     let records: u64 = full
         .as_ref()

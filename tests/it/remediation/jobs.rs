@@ -99,7 +99,7 @@ fn assert_one_job_each(jobs: &[Value], events: usize) {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_rule_says_what_its_job_lacks_and_starts_it_then() {
+async fn rule_reports_obstacles_then_starts() {
     let world = World::new().await;
     let team = world.namespace("scans").await;
     let _core = world.core(&team);
@@ -178,7 +178,7 @@ async fn survives(world: &World, name: &str, death: Death) -> bool {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_core_that_dies_at_any_call_leaves_one_job_for_each_event() {
+async fn death_at_any_call_doubles_no_job() {
     let world = World::new().await;
     let case = async |name: String, death| survives(&world, &name, death).await;
     die_at_every_call("scans", case).await;
@@ -186,7 +186,7 @@ async fn a_core_that_dies_at_any_call_leaves_one_job_for_each_event() {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_limit_holds_while_core_after_core_is_killed() {
+async fn limit_holds_while_cores_die() {
     let number = std::env::vars().find(|(name, _)| name == "ZEN_JOBS");
     let events = number.map_or(EVENTS, |(_, number)| number.parse().unwrap());
     let world = World::new().await;

@@ -175,7 +175,7 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_core_that_dies_at_any_call_leaves_each_change_made_once() {
+async fn death_at_any_call_changes_once() {
     let world = World::new().await;
     let actions = [
         ("patch", json!({ "patch": "data: { door: green }" })),

@@ -30,7 +30,7 @@ fn with_password(version: &str, kind: &str) -> Value {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_refused_patch_shows_its_reason_and_no_password() {
+async fn refusal_shows_no_password() {
     let world = World::new().await;
     for (number, (version, kind, patch, reason)) in [
         (
@@ -72,7 +72,7 @@ async fn a_refused_patch_shows_its_reason_and_no_password() {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn a_plan_shows_no_password_and_an_undo_puts_it_back() {
+async fn plan_hides_and_undo_restores() {
     let world = World::new().await;
     let team = world.namespace("planned").await;
     let _engine = world.core(&team);

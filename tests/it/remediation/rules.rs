@@ -77,7 +77,7 @@ async fn green(team: &Team) -> usize {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
+async fn limits_hold_while_cores_die() {
     let world = World::new().await;
     let team = world.namespace("ruled").await;
     let core = world.core(&team);
@@ -137,7 +137,7 @@ async fn an_automatic_rule_keeps_its_limits_while_cores_die() {
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
-async fn who_writes_an_automatic_rule_must_be_able_to_approve() {
+async fn automatic_rule_needs_approve_right() {
     let world = World::new().await;
     let team = world.namespace("written").await;
     let writer = world.as_user(&team, "writer");

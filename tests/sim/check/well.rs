@@ -31,7 +31,7 @@ impl World {
                 }
                 continue;
             };
-            let standing = process.brain.standing();
+            let standing = process.coordinator.standing();
             let Some(holder) = &standing.holder else {
                 return Some(format!("{} has no name", place.name));
             };
@@ -81,7 +81,7 @@ impl World {
         let leads = self.pods.iter().any(|place| {
             let process = place.process.as_ref();
             process.is_some_and(|process| {
-                process.holder == leader.holder && process.brain.standing().term.is_some()
+                process.holder == leader.holder && process.coordinator.standing().term.is_some()
             })
         });
         (!leads).then(|| {

@@ -19,9 +19,9 @@ pub(crate) struct Sealed<T> {
 }
 
 /// Hash function FNV-1a with 64 bits, which takes eight bytes at a time. It returns the same values in every run.
-struct Print(u64);
+struct Fingerprint(u64);
 
-impl Write for Print {
+impl Write for Fingerprint {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         for chunk in text.as_bytes().chunks(8) {
             let mut word = [0; 8];
@@ -35,7 +35,7 @@ impl Write for Print {
 
 impl<T: Debug> Sealed<T> {
     pub(crate) fn new(value: T) -> Self {
-        let mut print = Print(0xcbf2_9ce4_8422_2325);
+        let mut print = Fingerprint(0xcbf2_9ce4_8422_2325);
         write!(print, "{value:?}").unwrap();
         Self {
             value: Arc::new(value),

@@ -86,7 +86,7 @@ async fn end(core: &Core, gateway: &Gateway, asks: Vec<Option<Request>>) -> Stat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_malformed_ends_its_stream_and_changes_nothing() {
+async fn malformed_message_ends_its_stream() {
     let fleet = Fleet::new();
     let journal = journal(41);
     append(&journal, 0, b"one".to_vec()).await;
@@ -206,7 +206,7 @@ impl Interceptor for ByteCounter {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_asks_and_never_reads_gets_no_more_than_its_bound() {
+async fn deaf_client_is_bounded() {
     const ASKED: u64 = 5_000;
     let fleet = Fleet::new();
     let journal = journal(43);
@@ -261,7 +261,7 @@ async fn who_asks_and_never_reads_gets_no_more_than_its_bound() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pod_has_a_few_subscriptions_and_the_newest_ones() {
+async fn subscriptions_per_pod_are_bounded() {
     let fleet = Fleet::new();
     let journal = journal(44);
     let gateway = fleet.gateway(local(&journal)).await;

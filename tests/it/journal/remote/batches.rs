@@ -34,7 +34,7 @@ impl SourceLimit for FixedLimit {
 }
 
 #[tokio::test]
-async fn a_source_is_told_to_wait_and_what_it_sends_again_is_free() {
+async fn repeats_spend_no_limit() {
     let fleet = Fleet::new();
     let limit = Arc::new(FixedLimit::default());
     limit.most.store(1, Ordering::Relaxed);
@@ -65,7 +65,7 @@ async fn a_source_is_told_to_wait_and_what_it_sends_again_is_free() {
 }
 
 #[tokio::test]
-async fn an_object_that_is_too_large_for_a_gateway_does_not_hold_up_the_others() {
+async fn oversized_object_blocks_no_other() {
     let fleet = Fleet::new();
     let journal = journal(1);
     journal.put_spec(&uid(0), "{}".into()).await.unwrap();

@@ -57,7 +57,7 @@ fn held(n: usize, epoch: u64, holder: &str) -> Fenced {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_map_that_names_another_refuses_and_ends_a_claim() {
+async fn newer_map_refuses_and_ends_claims() {
     let fleet = Fleet::new();
     let journal = journal(11);
     let map = Arc::new(FakeMap::default());
@@ -104,7 +104,7 @@ async fn a_map_that_names_another_refuses_and_ends_a_claim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_holder_of_another_pod_than_the_certificate_is_refused() {
+async fn holder_must_match_certificate() {
     let fleet = Fleet::new();
     let journal = journal(12);
     let gateway = fleet.gateway(local(&journal)).await;

@@ -21,7 +21,7 @@ fn without_append(service: Service) -> Routes {
 }
 
 #[tokio::test]
-async fn a_gateway_that_knows_no_batches_says_so_and_goes_on() {
+async fn batches_are_unsupported() {
     let fleet = Fleet::new();
     let setup = Setup {
         routes: without_append,

@@ -17,7 +17,7 @@ fn holder(name: &str) -> Holder {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_restarts_is_gone_for_a_moment_only() {
+async fn subscription_survives_restart() {
     let fleet = Fleet::new();
     let journal = journal(1);
     let gateway = fleet.gateway(local(&journal)).await;
@@ -64,7 +64,7 @@ async fn a_gateway_that_restarts_is_gone_for_a_moment_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_was_replaced_meanwhile_hears_of_it_bucket_by_bucket() {
+async fn replaced_owner_is_fenced_per_bucket() {
     let fleet = Fleet::new();
     let journal = journal(2);
     let gateway = fleet.gateway(local(&journal)).await;

@@ -67,7 +67,7 @@ async fn detached(changes: &mut mpsc::Receiver<Change>) -> LogId {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn gateways_appear_and_leave_with_their_logs() {
+async fn gateways_appear_and_leave() {
     let fleet = Fleet::new();
     let (a, b, c) = (journal(31), journal(32), journal(33));
     let one = fleet.gateway(local(&a)).await;

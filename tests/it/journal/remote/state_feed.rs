@@ -19,7 +19,7 @@ fn serving(generation: i64) -> Facts {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_comes_first_and_then_what_changes() {
+async fn snapshot_then_changes() {
     let fleet = Fleet::new();
     let journal = journal(21);
     let facts = Arc::new(FakeFacts::default());
@@ -60,7 +60,7 @@ async fn a_snapshot_comes_first_and_then_what_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_nothing_changes_nothing_is_sent_and_much_is_told_at_once() {
+async fn changes_are_batched() {
     let fleet = Fleet::new();
     let journal = journal(22);
     let facts = Arc::new(FakeFacts::default());

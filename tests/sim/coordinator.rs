@@ -10,14 +10,14 @@ use zen_fabric::coordination::{
 use crate::naive::Naive;
 
 #[derive(Debug)]
-pub(crate) enum Brain {
+pub(crate) enum Coordinator {
     /// The product's coordination logic.
     Replica(Box<Replica>),
     /// Baseline for comparison with the product: a leader election where the leader does all the work.
     Naive(Box<Naive>),
 }
 
-impl Brain {
+impl Coordinator {
     pub(crate) fn handle(&mut self, now: Moment, input: Input) {
         match self {
             Self::Replica(core) => core.handle(now, input),
