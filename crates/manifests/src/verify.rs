@@ -298,12 +298,18 @@ fn checked(
 /// Reads a captured request in any of the supported forms.
 ///
 /// # Errors
-/// The text has none of these forms.
+/// The text has none of these forms, or lacks the body.
 pub(super) fn capture(text: &[u8]) -> Result<Captured, String> {
     let mut captured = Captured::read(text).map_err(|error| error.to_string())?;
+    let length = captured.headers.get(header::CONTENT_LENGTH);
+    if captured.body.is_none() && length.is_none_or(|length| length != "0") {
+        return Err(NO_BODY.to_owned());
+    }
     cut(&mut captured);
     Ok(captured)
 }
+
+const NO_BODY: &str = "the capture has no body: add it after the headers and an empty line, or write `Content-Length: 0`";
 
 fn title(ingestor: &Ingestor) -> String {
     let (namespace, name) = (&ingestor.metadata.namespace, &ingestor.metadata.name);

@@ -583,3 +583,33 @@ fn a_destination_does_not_sign_by_a_certificate() {
     let finding = only(&text("mtls: { ca: { configMapRef: { name: ca } } }"));
     assert_eq!(finding.field, "spec.webhook.sign");
 }
+
+#[test]
+fn tried_capture_needs_a_body() {
+    let folder = tempfile::tempdir().unwrap();
+    let args = Args {
+        files: vec!["-".into()],
+        tried: Some(folder.path().join("push.http")),
+    };
+    let try_with = |header: &str| {
+        let capture = format!("POST /hooks/demo/github HTTP/1.1\n{header}\n\n");
+        fs::write(args.tried.as_ref().unwrap(), capture).unwrap();
+        let mut streams = Streams {
+            input: &mut VALID.as_bytes(),
+            out: &mut io::sink(),
+            told: Box::new(io::sink()),
+            err: &mut io::sink(),
+        };
+        run(&args, &mut streams)
+    };
+    for header in ["Content-Length: 17", "Content-Type: application/json"] {
+        let failure = try_with(header).unwrap_err();
+        assert_eq!(failure.exit(), Exit::Usage);
+        let text = failure.to_string();
+        assert!(
+            text.contains("push.http: the capture has no body"),
+            "{text}"
+        );
+    }
+    assert_eq!(try_with("Content-Length: 0").unwrap(), Exit::Success);
+}
