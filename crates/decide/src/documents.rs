@@ -52,6 +52,8 @@ struct Lines {
     /// The field's name as kubectl reads it, if that differs from what the file says. For example, kubectl reads
     /// `on` as `true` if it has no quotes.
     renamed: Option<String>,
+    /// True if the value has a `?`, and stands within `{ }` or `[ ]` without quotes.
+    needs_quotes: bool,
     below: Below,
 }
 
@@ -75,9 +77,18 @@ impl Document {
     /// with the name that kubectl reads.
     #[must_use]
     pub fn renamed(&self) -> Vec<(String, &str)> {
-        let mut found = Vec::new();
-        self.lines.renamed("", &mut found);
-        found
+        let fields = self.lines.descendants("").into_iter();
+        let renamed = fields.filter_map(|(path, lines)| Some((path, lines.renamed.as_deref()?)));
+        renamed.collect()
+    }
+
+    /// Returns the paths of values that kubectl can't parse without quotes. In YAML 1.1, a `?` ends such a value
+    /// within `{ }` or `[ ]`.
+    #[must_use]
+    pub fn needing_quotes(&self) -> Vec<String> {
+        let mut fields = self.lines.descendants("");
+        fields.retain(|(_, lines)| lines.needs_quotes);
+        fields.into_iter().map(|(path, _)| path).collect()
     }
 
     /// Returns the object as `Kind namespace/name` for messages, without the parts that are missing.
@@ -143,7 +154,7 @@ fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
         serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
     nodes
         .into_iter()
-        .map(|node| split(node, text, MAX_DEPTH).ok_or_else(|| "nested too deep".to_owned()))
+        .map(|node| split(node, text, MAX_DEPTH, false).ok_or_else(|| "nested too deep".to_owned()))
         .collect()
 }
 
@@ -186,7 +197,8 @@ impl Lines {
         }
     }
 
-    fn renamed<'l>(&'l self, path: &str, found: &mut Vec<(String, &'l str)>) {
+    /// Returns all fields and list entries below this one, with their paths.
+    fn descendants(&self, path: &str) -> Vec<(String, &Self)> {
         let below: Vec<(String, &Self)> = match &self.below {
             Below::Nothing => Vec::new(),
             Below::Fields(fields) => {
@@ -203,12 +215,12 @@ impl Lines {
                     .collect()
             }
         };
+        let mut found = Vec::new();
         for (path, one) in below {
-            if let Some(renamed) = &one.renamed {
-                found.push((path.clone(), renamed));
-            }
-            one.renamed(&path, found);
+            found.push((path.clone(), one));
+            found.extend(one.descendants(&path));
         }
+        found
     }
 
     fn find(&self, path: &str) -> Option<u64> {
@@ -256,14 +268,14 @@ enum Node {
     Items(Vec<Spanned<Self>>),
 }
 
+/// Returns the rest of the YAML text from this location on.
+fn text_at(at: Location, text: &str) -> Option<&str> {
+    text.get(usize::try_from(at.span().byte_offset()?).ok()?..)
+}
+
 /// Returns whether the YAML text at this location is written without quotes.
 fn is_plain(at: Location, text: &str) -> bool {
-    let begins = at
-        .span()
-        .byte_offset()
-        .and_then(|at| usize::try_from(at).ok());
-    let begins = begins.and_then(|at| text.as_bytes().get(at));
-    begins.is_some_and(|first| !matches!(first, b'"' | b'\'' | b'|' | b'>'))
+    text_at(at, text).is_some_and(|rest| !rest.starts_with(['"', '\'', '|', '>']))
 }
 
 /// Returns the name that kubectl makes of a field name without quotes in a YAML file; `None`: it leaves the name as
@@ -288,10 +300,15 @@ fn kubectl_name(name: &str) -> Option<String> {
     (read != name).then_some(read)
 }
 
-fn split(node: Spanned<Node>, text: &str, depth: usize) -> Option<(Value, Lines)> {
+/// Splits a YAML node into its value and its line numbers. `in_flow` is true within `{ }` or `[ ]`.
+fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option<(Value, Lines)> {
     let depth = depth.checked_sub(1)?;
     let line = Some(node.referenced.line()).filter(|line| *line > 0);
     let is_plain_value = is_plain(node.referenced, text);
+    let written = text_at(node.referenced, text).unwrap_or_default();
+    let needs_quotes = in_flow
+        && matches!(&node.value, Node::Scalar(Value::String(word)) if word.contains('?') && written.starts_with(word));
+    let in_flow = in_flow || written.starts_with(['{', '[']);
     let (value, below) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
             let value = vocabulary::truth(&word).map_or(Value::String(word), Value::Bool);
@@ -302,7 +319,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize) -> Option<(Value, Lines)
             let mut object = serde_json::Map::new();
             let mut known = Vec::new();
             for (name, field) in fields {
-                let (value, mut lines) = split(field, text, depth)?;
+                let (value, mut lines) = split(field, text, depth, in_flow)?;
                 if is_plain(name.referenced, text) {
                     lines.renamed = kubectl_name(&name.value);
                 }
@@ -314,21 +331,19 @@ fn split(node: Spanned<Node>, text: &str, depth: usize) -> Option<(Value, Lines)
         Node::Items(items) => {
             let parts: Option<Vec<_>> = items
                 .into_iter()
-                .map(|item| split(item, text, depth))
+                .map(|item| split(item, text, depth, in_flow))
                 .collect();
             let (values, lines) = parts?.into_iter().unzip();
             (Value::Array(values), Below::Items(lines))
         }
     };
-    let renamed = None;
-    Some((
-        value,
-        Lines {
-            line,
-            renamed,
-            below,
-        },
-    ))
+    let lines = Lines {
+        line,
+        renamed: None,
+        needs_quotes,
+        below,
+    };
+    Some((value, lines))
 }
 
 impl<'de> Deserialize<'de> for Node {

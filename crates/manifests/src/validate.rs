@@ -214,6 +214,11 @@ pub fn validate(inputs: &[Input]) -> Report {
             );
             add(Level::Warning, Complaint { field, message });
         }
+        for field in document.needing_quotes() {
+            let message =
+                "kubectl can't read a `?` within { } or [ ]: put the value in quotes".to_owned();
+            add(Level::Error, Complaint { field, message });
+        }
         report.checked += 1;
     }
     let alone = accepted.iter().flat_map(|one| {

@@ -613,3 +613,18 @@ fn tried_capture_needs_a_body() {
     }
     assert_eq!(try_with("Content-Length: 0").unwrap(), Exit::Success);
 }
+
+#[test]
+fn question_mark_in_flow_style_needs_quotes() {
+    let severity = |field: &str| VALID.replace(" { value: HIGH }", field);
+    let finding = only(&severity(" { expression: body.?a }"));
+    assert_eq!((finding.level, finding.line), (Level::Error, Some(12)));
+    assert_eq!(finding.field, "spec.normalize.severity.expression");
+    let finding = only(&with(
+        "  dedup: { strategy: fingerprint, fields: [body.?a] }\n",
+    ));
+    assert_eq!(finding.field, "spec.dedup.fields[0]");
+    for readable in [" { expression: 'body.?a' }", "\n      expression: body.?a"] {
+        assert_eq!(check(&severity(readable)).findings, [], "{readable}");
+    }
+}
