@@ -109,7 +109,15 @@ impl fmt::Display for Failure {
 
 /// Returns the lines of a table with aligned columns. The first row has the columns' names.
 pub fn table<const N: usize>(rows: &[[String; N]]) -> String {
-    let mut widths = [0; N];
+    table_with(rows, [0; N], "  ")
+}
+
+/// Returns a [`table`] whose columns have at least these widths, and `gap` between them.
+pub fn table_with<const N: usize>(
+    rows: &[[String; N]],
+    mut widths: [usize; N],
+    gap: &str,
+) -> String {
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
             *width = cell.chars().count().max(*width);
@@ -120,7 +128,7 @@ pub fn table<const N: usize>(rows: &[[String; N]]) -> String {
         let cells: Vec<_> = cells
             .map(|(cell, width)| format!("{cell:width$}"))
             .collect();
-        format!("{}\n", cells.join("  ").trim_end())
+        format!("{}\n", cells.join(gap).trim_end())
     };
     rows.iter().map(line).collect()
 }

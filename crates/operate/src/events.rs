@@ -6,7 +6,7 @@ use super::{
     process::{self, Client},
     replicas,
 };
-use command::{Environment, Exit, Failure, Streams};
+use command::{Environment, Exit, Failure, Streams, output};
 use ops::admin::wire::{Detail, LetterName, Page, Summary};
 
 /// The arguments of `zen-fabric events`.
@@ -77,55 +77,43 @@ async fn list(
     json: bool,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let mut left = limit;
+    let mut letters = Vec::new();
     let mut after = None;
-    let mut first = true;
-    while left > 0 {
-        let Page { items, next } = client.list(after.as_deref(), left).await?;
-        if first && items.is_empty() && !json {
-            writeln!(streams.out, "No dead letters.")?;
+    while letters.len() < limit {
+        let Page { items, next } = client.list(after.as_deref(), limit - letters.len()).await?;
+        after = next.filter(|_| !items.is_empty());
+        letters.extend(items);
+        if after.is_none() {
+            break;
         }
-        for letter in &items {
-            if json {
-                writeln!(streams.out, "{}", serde_json::to_string(letter)?)?;
-            } else {
-                line(letter, first, streams)?;
-            }
-            first = false;
+    }
+    if json {
+        for letter in &letters {
+            writeln!(streams.out, "{}", serde_json::to_string(letter)?)?;
         }
-        left = left.saturating_sub(items.len());
-        match next {
-            Some(next) if !items.is_empty() => after = Some(next),
-            _ => break,
-        }
+    } else if !letters.is_empty() {
+        write!(streams.out, "{}", table(&letters))?;
+    } else if limit > 0 {
+        writeln!(streams.out, "No dead letters.")?;
     }
     Ok(Exit::Success)
 }
 
-fn line(letter: &Summary, header: bool, streams: &mut Streams<'_>) -> Result<(), Failure> {
-    if header {
-        writeln!(
-            streams.out,
-            "{:<24} {:<24} {:<18} {:<8} {:<32} MESSAGE",
-            "ID", "INGESTOR", "REASON", "REPLAYED", "AT"
-        )?;
-    }
-    let ingestor = letter
-        .ingestor
-        .name
-        .as_ref()
-        .unwrap_or(&letter.ingestor.uid);
-    writeln!(
-        streams.out,
-        "{:<24} {:<24} {:<18} {:<8} {:<32} {}",
-        letter.id,
-        ingestor,
-        letter.reason,
-        if letter.replayed { "yes" } else { "no" },
-        letter.at,
-        one_line(&letter.message)
-    )?;
-    Ok(())
+fn table(letters: &[Summary]) -> String {
+    let head = ["ID", "INGESTOR", "REASON", "REPLAYED", "AT", "MESSAGE"];
+    let mut rows = vec![head.map(str::to_owned)];
+    rows.extend(letters.iter().map(|letter| {
+        let ingestor = &letter.ingestor;
+        [
+            letter.id.clone(),
+            ingestor.name.as_ref().unwrap_or(&ingestor.uid).clone(),
+            letter.reason.clone(),
+            if letter.replayed { "yes" } else { "no" }.to_owned(),
+            letter.at.clone(),
+            one_line(&letter.message),
+        ]
+    }));
+    output::table_with(&rows, [24, 24, 18, 8, 32, 0], " ")
 }
 
 /// Replaces control characters by spaces, so that a dead letter's message stays in one row of the printed table: it
@@ -188,5 +176,27 @@ async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, 
             Some(next) => after = Some(next),
             None => return Ok(exit),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn long_reason_widens_its_column() {
+        let letter = |reason: &str| {
+            let letter = json!({
+                "id": "1/2/0", "ingestor": { "uid": "u" }, "reason": reason, "message": "why", "at": "then",
+                "acceptedAt": "", "eventId": "", "replayed": false, "bodyBytes": 0,
+            });
+            serde_json::from_value(letter).unwrap()
+        };
+        let table = table(&[letter("KeyReused"), letter("AReasonOfMoreThan18Letters")]);
+        let lines: Vec<_> = table.lines().collect();
+        let column = lines[0].find("REPLAYED");
+        assert_eq!([lines[1].find("no"), lines[2].find("no")], [column; 2]);
     }
 }
