@@ -16,8 +16,9 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
 use super::{
-    abandon, http as client, processes, replicas,
-    ring::read::{Fleet, Source},
+    abandon,
+    fleet::{Fleet, Source},
+    http as client, processes, replicas,
 };
 use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};

@@ -28,9 +28,9 @@ use self::{
     stage::Stage,
 };
 use super::{
+    fleet::Source,
     http::Client as Http,
     replicas::duration,
-    ring::read::Source,
     send::{deliver::Template, sign::Scheme},
 };
 use command::{Environment, Exit, Failure, Streams, reach::in_reach};

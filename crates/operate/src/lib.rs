@@ -12,6 +12,7 @@ pub mod config;
 pub mod drain;
 pub mod drill;
 pub mod events;
+mod fleet;
 pub mod http;
 pub mod page;
 pub mod process;

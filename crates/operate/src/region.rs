@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use kube::Client;
 use serde_json::json;
 
-use super::ring::read::Source;
+use super::fleet::Source;
 use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
 use ops::kube::failure::Failure as Refused;
 use region::mark;

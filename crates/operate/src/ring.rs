@@ -5,11 +5,10 @@
 //! What it predicts is computed with the same code by which the leader decides.
 
 mod print;
-pub(super) mod read;
 
 use std::path::PathBuf;
 
-use command::{Environment, Exit, Failure, Streams, output::Format};
+use command::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach};
 use coordination::{
     assign::assign,
     explain::explain,
@@ -17,7 +16,7 @@ use coordination::{
     preview::{self, Change},
 };
 
-use read::Source;
+use crate::fleet::{self, Source};
 
 /// The arguments of `zen-fabric ring`.
 #[derive(clap::Args, Debug)]
@@ -96,8 +95,8 @@ pub async fn run(
             },
             _,
         ) => {
-            let before = read::file(old, streams)?;
-            let after = read::file(new, streams)?;
+            let before = fleet::file(old, streams)?;
+            let after = fleet::file(new, streams)?;
             return print::diff(
                 &after.diff(&before.current(), &after.current()),
                 args.output,
@@ -105,7 +104,15 @@ pub async fn run(
             );
         }
         (_, Some(file)) => Source::File(file.clone()),
-        (_, None) => Source::cluster(args, environment).await?,
+        (_, None) => {
+            let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
+            Source::of(
+                client,
+                args.namespace.as_deref(),
+                args.fleet.as_deref(),
+                environment,
+            )?
+        }
     };
     let fleet = source.fleet(streams).await?;
     match &args.command {
@@ -132,7 +139,7 @@ pub async fn run(
             print::diff(&fleet.judged(diff), args.output, streams)
         }
         Command::Diff { old: Some(old), .. } => {
-            let before = read::file(old, streams)?;
+            let before = fleet::file(old, streams)?;
             let diff = fleet.diff(&before.current(), &fleet.current());
             print::diff(&diff, args.output, streams)
         }

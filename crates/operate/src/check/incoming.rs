@@ -5,7 +5,7 @@ use kube::{Client, Resource as _};
 use serde_json::Value;
 
 use super::{Finding, finding, release::ours};
-use crate::ring::read::Source;
+use crate::fleet::Source;
 use api::{
     Ingestor,
     ingestor::{Endpoint, State, shut_out},

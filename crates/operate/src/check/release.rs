@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::{Finding, finding};
-use crate::{processes::selector, ring::read::Source};
+use crate::{fleet::Source, processes::selector};
 use command::cluster::{escaped, list};
 use ops::kube::failure::Failure;
 

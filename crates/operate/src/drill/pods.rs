@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     check,
-    ring::read::{Fleet, Source},
+    fleet::{Fleet, Source},
 };
 use base::Bucket;
 use command::{
@@ -76,7 +76,7 @@ pub(super) enum Error {
     #[error("ask the API server")]
     Call(#[from] Failure),
     #[error(transparent)]
-    Fleet(#[from] crate::ring::read::Error),
+    Fleet(#[from] crate::fleet::Error),
 }
 
 impl Kind {

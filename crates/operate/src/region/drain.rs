@@ -16,8 +16,8 @@ use serde_json::Value;
 use super::{FleetFlags, Mark, gateways};
 use crate::{
     check,
+    fleet::{Error as Unread, Source},
     replicas::duration,
-    ring::read::{Error as Unread, Source},
 };
 use api::Ingestor;
 use base::time::{Clock as _, SystemClock};

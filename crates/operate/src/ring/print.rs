@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{
-    Format,
-    read::{Fleet, Found, Judged},
-};
+use super::Format;
+use crate::fleet::{Fleet, Found, Judged};
 use base::Epoch;
 use command::{Exit, Failure, Streams, output};
 use coordination::{

@@ -11,13 +11,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Client, Resource as _};
 use serde_json::Value;
 
-use super::Args;
 use api::{Ingestor, ShardMap};
 use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
     cluster::{find, get, list},
-    reach::{self, in_reach, named},
+    reach::{self, named},
 };
 use config::{Config, SETTINGS};
 use coordination::{
@@ -151,16 +150,6 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    pub(super) async fn cluster(args: &Args, environment: &Environment) -> Result<Self, Error> {
-        let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-        Self::of(
-            client,
-            args.namespace.as_deref(),
-            args.fleet.as_deref(),
-            environment,
-        )
-    }
-
     /// Returns where to find the ShardMap in a cluster: the namespace, and the name of the fleet. Each comes from
     /// the command-line flag, else from the environment variable, else from the defaults.
     pub(crate) fn of(
