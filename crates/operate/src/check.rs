@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::{
     abandon,
-    fleet::{Fleet, Source},
+    fleet::{Fleet, FleetClient},
     http as client, processes, replicas,
 };
 use api::{ingestor::Missing, tenant};
@@ -25,7 +25,7 @@ use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
     output::Format,
-    reach::{Reach, in_reach, reach},
+    reach::{Reach, reach},
 };
 use coordination::records::{Grant, Life, MemberState, ShardMapSpec};
 use ops::kube::fence::{POLICY, missing};
@@ -126,25 +126,20 @@ async fn look(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-    let source = Source::of(
-        client,
-        args.namespace.as_deref(),
-        args.fleet.as_deref(),
-        environment,
-    )?;
+    let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
+    let fleet_client =
+        FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
     let patience = args.timeout.max(RENEWED_WITHIN);
-    let mut findings = judge_fleet(&source, patience, streams).await?;
-    findings.extend(incoming::services(&source).await);
-    if let Source::Cluster { client, place } = &source {
-        for note in grants::elsewhere(client, &place.namespace).await {
-            writeln!(streams.err, "note: {note}")?;
-        }
-        // Who may not read Ingestors has been told so.
-        findings.extend(incoming::endpoints(client).await.unwrap_or_default());
-        findings.extend(tenants(client).await);
+    let mut findings = judge_fleet(&fleet_client, patience, streams).await?;
+    findings.extend(incoming::services(&fleet_client).await);
+    let FleetClient { client, place } = &fleet_client;
+    for note in grants::elsewhere(client, &place.namespace).await {
+        writeln!(streams.err, "note: {note}")?;
     }
-    findings.extend(of_processes(args, environment, &source, streams).await?);
+    // Who may not read Ingestors has been told so.
+    findings.extend(incoming::endpoints(client).await.unwrap_or_default());
+    findings.extend(tenants(client).await);
+    findings.extend(of_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)
 }
 
@@ -153,7 +148,7 @@ async fn look(
 async fn of_processes(
     args: &Args,
     environment: &Environment,
-    source: &Source,
+    fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
     let http = client::Client::new(None)?;
@@ -162,9 +157,7 @@ async fn of_processes(
         let told = processes::ask(&http, url, METRICS).await;
         findings.extend(metrics::metrics(url, told, args.certificates));
     }
-    let Source::Cluster { client, place } = source else {
-        return Ok(findings);
-    };
+    let FleetClient { client, place } = fleet_client;
     if !args.metrics_url.is_empty() {
         return Ok(findings);
     }
@@ -201,23 +194,21 @@ async fn of_processes(
 /// Checks the health of a fleet by what the API server knows of it: the leader, the Pods, the owners of buckets and
 /// missing gateways. `patience` is how long the leader may take to renew its Lease.
 pub(super) async fn judge_fleet(
-    source: &Source,
+    fleet_client: &FleetClient,
     patience: Duration,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    let mut findings = vec![leader(source, patience).await?];
-    findings.extend(release::rolled_out(source).await);
+    let mut findings = vec![leader(fleet_client, patience).await?];
+    findings.extend(release::rolled_out(fleet_client).await);
     // A user who may not read Ingestors is told so below.
-    if let Source::Cluster { client, .. } = source
-        && let Ok(missing) = abandon::missing(client).await
-    {
+    if let Ok(missing) = abandon::missing(&fleet_client.client).await {
         findings.extend(gateways(&missing));
     }
-    match source.fleet(streams).await {
+    match fleet_client.read(streams).await {
         Ok(found) => findings.extend(fleet(&found)),
         Err(error) => findings.push(finding(false, "", Failure::from(error).in_one_line())),
     }
-    if let Some(there) = source.has_policy(POLICY).await {
+    if let Some(there) = fleet_client.has_policy(POLICY).await {
         findings.push(finding(
             there,
             format!("the admission policy {POLICY} is in force"),
@@ -228,8 +219,8 @@ pub(super) async fn judge_fleet(
 }
 
 /// Checks whether there is a leader: the Lease must be renewed within `timeout`, whatever clocks say.
-async fn leader(source: &Source, timeout: Duration) -> Result<Finding, Failure> {
-    let Some((holder, first)) = source.leader().await? else {
+async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
+    let Some((holder, first)) = fleet_client.leader().await? else {
         return Ok(finding(
             false,
             "",
@@ -239,7 +230,7 @@ async fn leader(source: &Source, timeout: Duration) -> Result<Finding, Failure> 
     let renewed = async {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            match source.leader().await? {
+            match fleet_client.leader().await? {
                 Some((_, version)) if version == first => {}
                 Some((holder, _)) => return Ok::<_, Failure>(Some(holder)),
                 None => return Ok(None),
@@ -303,12 +294,12 @@ async fn tenants(client: &kube::Client) -> Vec<Finding> {
 /// Returns why the statuses of Ingestors may be old: there is no leader, or some Ingestors have no core that would
 /// write them.
 pub(super) async fn unreported(
-    source: &Source,
+    fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
 ) -> Result<Option<String>, Failure> {
-    let mut found = leader(source, RENEWED_WITHIN).await?;
+    let mut found = leader(fleet_client, RENEWED_WITHIN).await?;
     if found.ok {
-        found = owned(&source.fleet(streams).await?.map);
+        found = owned(&fleet_client.read(streams).await?.map);
     }
     Ok((!found.ok).then_some(found.text))
 }

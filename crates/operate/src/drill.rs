@@ -28,12 +28,12 @@ use self::{
     stage::Stage,
 };
 use super::{
-    fleet::Source,
+    fleet::FleetClient,
     http::Client as Http,
     replicas::duration,
     send::{deliver::Template, sign::Scheme},
 };
-use command::{Environment, Exit, Failure, Streams, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.
@@ -223,12 +223,10 @@ async fn drill(
     if args.kind != What::Region && (args.regions.is_some() || args.other_kubeconfig.is_some()) {
         return Err(Error::NoRegion(args.kind.as_str()).into());
     }
-    let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-    let (namespace, fleet) = (args.namespace.as_deref(), args.fleet.as_deref());
-    let source = Source::of(client.clone(), namespace, fleet, environment)?;
-    let Source::Cluster { place, .. } = &source else {
-        return Err("a drill needs a cluster".into());
-    };
+    let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
+    let fleet_client =
+        FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
+    let place = &fleet_client.place;
     let drill = Drill {
         args,
         run: format!("drill-{}", Uuid::new_v4().simple()),
@@ -237,9 +235,9 @@ async fn drill(
         fleet: format!("{}/{}", place.namespace, place.release),
     };
     let pods = Pods {
-        client: &client,
+        client: &fleet_client.client,
         namespace: &place.namespace,
-        source: &source,
+        fleet_client: &fleet_client,
     };
     let ills = pods.ills(streams).await?;
     if !ills.is_empty() {
@@ -249,7 +247,7 @@ async fn drill(
         What::Leader => eviction::hold(&drill, &pods, Kind::Leader, http, streams).await,
         What::Core => eviction::hold(&drill, &pods, Kind::Core, http, streams).await,
         What::Gateway => eviction::hold(&drill, &pods, Kind::Gateway, http, streams).await,
-        What::Region => region::hold(&drill, &client, place, http, streams).await,
+        What::Region => region::hold(&drill, &fleet_client, http, streams).await,
     };
     let Some(report) = held? else {
         return Ok(Exit::Success);

@@ -16,7 +16,7 @@ use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
     cluster::{find, get, list},
-    reach::{self, named},
+    reach::{self, in_reach, named},
 };
 use config::{Config, SETTINGS};
 use coordination::{
@@ -127,10 +127,10 @@ impl Fleet {
 
     /// Returns the current owner of each bucket.
     pub(super) fn current(&self) -> BTreeMap<Bucket, Holder> {
-        let owner = |(bucket, grant): (&Bucket, &coordination::records::Grant)| {
-            (*bucket, grant.owner.clone())
-        };
-        self.map.grants.iter().map(owner).collect()
+        let grants = self.map.grants.iter();
+        grants
+            .map(|(bucket, grant)| (*bucket, grant.owner.clone()))
+            .collect()
     }
 }
 
@@ -143,21 +143,22 @@ pub(super) struct Found {
     pub(super) bucket: Bucket,
 }
 
-/// Place from which the ShardMap of a fleet is read.
-pub(crate) enum Source {
-    File(PathBuf),
-    Cluster { client: Client, place: Place },
+/// Reads the objects of one fleet from its cluster.
+pub(crate) struct FleetClient {
+    pub(crate) client: Client,
+    pub(crate) place: Place,
 }
 
-impl Source {
-    /// Returns where to find the ShardMap in a cluster: the namespace, and the name of the fleet. Each comes from
-    /// the command-line flag, else from the environment variable, else from the defaults.
-    pub(crate) fn of(
-        client: Client,
+impl FleetClient {
+    /// Connects to the cluster. The namespace and the name of the fleet each come from the command-line flag, else
+    /// from the environment variable, else from the defaults.
+    pub(crate) async fn connect(
+        kubeconfig: Option<&Path>,
         namespace: Option<&str>,
         release: Option<&str>,
         environment: &Environment,
     ) -> Result<Self, Error> {
+        let client = in_reach(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
         let told = |flag: Option<&str>, setting, default| {
             let text = flag
@@ -170,14 +171,12 @@ impl Source {
             release: told(release, "fleet", fleet.name)?.into(),
             owned: false,
         };
-        Ok(Self::Cluster { client, place })
+        Ok(Self { client, place })
     }
 
-    pub(crate) async fn fleet(&self, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
-        let (client, place) = match self {
-            Self::File(path) => return file(path, streams),
-            Self::Cluster { client, place } => (client, place),
-        };
+    /// Reads the ShardMap, and if they may be read also the cores' Leases and the Ingestors.
+    pub(crate) async fn read(&self, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
+        let Self { client, place } = self;
         let (namespace, name) = (&*place.namespace, &*place.release);
         let uri = format!("{}/{name}", ShardMap::url_path(&(), Some(namespace)));
         let object = format!("shardmap {namespace}/{name}");
@@ -196,56 +195,93 @@ impl Source {
         let map = text::read(stored.get("spec").unwrap_or(&Value::Null))?;
         // Both are optional: without Leases the replicas' builds are unknown, and without Ingestors
         // how much work each bucket is.
-        let mut known = |what, failure: Option<Failure>| {
-            if let Some(failure) = failure {
-                drop(writeln!(streams.err, "note: can't read {what}: {failure}"));
-            }
+        let mut note = |what, failure: &Failure| {
+            drop(writeln!(streams.err, "note: can't read {what}: {failure}"));
         };
-        let (leases, failure) = split(leases(client, place).await);
-        known("the cores' Leases", failure);
-        let (uids, failure) = split(ingestors(client).await);
-        known("Ingestors", failure);
+        let leases = leases(client, place).await;
+        let leases = leases.inspect_err(|failure| note("the cores' Leases", failure));
+        let uids = ingestors(client).await;
+        let uids = uids.inspect_err(|failure| note("Ingestors", failure));
         Ok(Fleet {
             map,
             leases: leases.unwrap_or_default(),
-            loads: uids.as_ref().map(counted),
+            loads: uids.ok().as_ref().map(counted),
         })
     }
 
-    /// Returns the bucket that `key` means: that of an Ingestor, given by `NAMESPACE/NAME` or UID, or the one with
-    /// this number.
-    pub(super) async fn key(&self, key: &str) -> Result<Found, Error> {
-        let found = |uid: Option<String>, bucket| Found {
-            key: key.to_owned(),
-            uid,
-            bucket,
+    /// Returns the replica that holds the leader Lease, and the version of the Lease, which changes with each
+    /// renewal. `None`: there is no Lease, or nobody holds it.
+    pub(crate) async fn leader(&self) -> Result<Option<(Holder, String)>, Failure> {
+        let Self { client, place } = self;
+        let lease = place.name(&Object::Leader);
+        let uri = format!("{}/{lease}", Lease::url_path(&(), Some(&place.namespace)));
+        let object = format!("lease {}/{lease}", place.namespace);
+        let Some(object) = find(client, object, uri).await? else {
+            return Ok(None);
         };
-        if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_digit()) {
-            let number = key.parse().ok().filter(|n| *n < BUCKETS);
-            let number = number.ok_or_else(|| Error::NotAKey(key.to_owned()))?;
-            return Ok(found(None, Bucket(number)));
-        }
-        let uid = match key.split_once('/') {
-            Some((namespace, ingestor)) => self.uid(key, namespace, ingestor).await?,
-            None => uuid::Uuid::try_parse(key)
-                .map_err(|_not_a_uid| Error::NotAKey(key.to_owned()))?
-                .to_string(),
-        };
-        let bucket = Bucket::of(&IngestorUid(uid.as_str().into()));
-        Ok(found(Some(uid), bucket))
+        let version = object.pointer("/metadata/resourceVersion");
+        let version = version.and_then(Value::as_str).unwrap_or_default();
+        Ok(match wire::decode(&Object::Leader, &object).record {
+            Record::Leader(record) => record.holder.map(|holder| (holder, version.to_owned())),
+            Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
+        })
     }
 
-    async fn uid(&self, key: &str, namespace: &str, ingestor: &str) -> Result<String, Error> {
-        let Self::Cluster { client, .. } = self else {
-            return Err(Error::KeyNeedsCluster {
-                key: key.to_owned(),
-            });
-        };
-        let (namespace, ingestor) = (name(namespace)?, name(ingestor)?);
-        let uri = format!("{}/{ingestor}", Ingestor::url_path(&(), Some(&namespace)));
-        let object = get(client, format!("ingestor {key}"), uri).await?;
-        Ok(uid_of(&object).unwrap_or_default().to_owned())
+    /// Returns whether the API server has an admission policy with this name, and a binding for it. `None`: it
+    /// knows no such policies, or they may not be read.
+    pub(crate) async fn has_policy(&self, name: &str) -> Option<bool> {
+        let client = &self.client;
+        for kind in fence::KINDS {
+            let all = fence::collection(kind);
+            // An API server that doesn't know the kind answers 404 to the list as well.
+            list(client, kind, &all, |_| Some(())).await.ok()?;
+            match get(client, format!("{kind} {name}"), format!("{all}/{name}")).await {
+                Ok(_) => {}
+                Err(failure) => return (failure.cause.code() == Some(404)).then_some(false),
+            }
+        }
+        Some(true)
     }
+}
+
+/// Returns the bucket that `key` means: that of an Ingestor, given by `NAMESPACE/NAME` or UID, or the one with
+/// this number.
+pub(super) async fn find_bucket(key: &str, cluster: Option<&FleetClient>) -> Result<Found, Error> {
+    let found = |uid: Option<String>, bucket| Found {
+        key: key.to_owned(),
+        uid,
+        bucket,
+    };
+    if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_digit()) {
+        let number = key.parse().ok().filter(|n| *n < BUCKETS);
+        let number = number.ok_or_else(|| Error::NotAKey(key.to_owned()))?;
+        return Ok(found(None, Bucket(number)));
+    }
+    let uid = match key.split_once('/') {
+        Some((namespace, ingestor)) => ingestor_uid(cluster, key, namespace, ingestor).await?,
+        None => uuid::Uuid::try_parse(key)
+            .map_err(|_not_a_uid| Error::NotAKey(key.to_owned()))?
+            .to_string(),
+    };
+    let bucket = Bucket::of(&IngestorUid(uid.as_str().into()));
+    Ok(found(Some(uid), bucket))
+}
+
+async fn ingestor_uid(
+    cluster: Option<&FleetClient>,
+    key: &str,
+    namespace: &str,
+    ingestor: &str,
+) -> Result<String, Error> {
+    let Some(FleetClient { client, .. }) = cluster else {
+        return Err(Error::KeyNeedsCluster {
+            key: key.to_owned(),
+        });
+    };
+    let (namespace, ingestor) = (name(namespace)?, name(ingestor)?);
+    let uri = format!("{}/{ingestor}", Ingestor::url_path(&(), Some(&namespace)));
+    let object = get(client, format!("ingestor {key}"), uri).await?;
+    Ok(uid_of(&object).unwrap_or_default().to_owned())
 }
 
 /// Reads a ShardMap from a file, or from standard input for `-`.
@@ -287,14 +323,6 @@ fn variable(environment: &Environment, setting: &str) -> Option<String> {
     named(environment, &setting.variable()).map(str::to_owned)
 }
 
-/// Splits a result into its value and its error, one of which is `None`.
-fn split<T>(read: Result<T, Failure>) -> (Option<T>, Option<Failure>) {
-    match read {
-        Ok(read) => (Some(read), None),
-        Err(failure) => (None, Some(failure)),
-    }
-}
-
 /// Checks that `text` is safe as a name in a URL's path.
 fn name(text: &str) -> Result<String, Error> {
     let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
@@ -328,44 +356,4 @@ async fn leases(client: &Client, place: &Place) -> Result<Vec<MemberRecord>, Fai
 
 fn uid_of(object: &Value) -> Option<&str> {
     object.pointer("/metadata/uid").and_then(Value::as_str)
-}
-
-impl Source {
-    /// Returns the replica that holds the leader Lease, and the version of the Lease, which changes with each
-    /// renewal. `None`: there is no Lease, nobody holds it, or the ShardMap comes from a file.
-    pub(crate) async fn leader(&self) -> Result<Option<(Holder, String)>, Failure> {
-        let Self::Cluster { client, place } = self else {
-            return Ok(None);
-        };
-        let lease = place.name(&Object::Leader);
-        let uri = format!("{}/{lease}", Lease::url_path(&(), Some(&place.namespace)));
-        let object = format!("lease {}/{lease}", place.namespace);
-        let Some(object) = find(client, object, uri).await? else {
-            return Ok(None);
-        };
-        let version = object.pointer("/metadata/resourceVersion");
-        let version = version.and_then(Value::as_str).unwrap_or_default();
-        Ok(match wire::decode(&Object::Leader, &object).record {
-            Record::Leader(record) => record.holder.map(|holder| (holder, version.to_owned())),
-            Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
-        })
-    }
-
-    /// Returns whether the API server has an admission policy with this name, and a binding for it. `None`: it
-    /// knows no such policies, or they may not be read.
-    pub(crate) async fn has_policy(&self, name: &str) -> Option<bool> {
-        let Self::Cluster { client, .. } = self else {
-            return None;
-        };
-        for kind in fence::KINDS {
-            let all = fence::collection(kind);
-            // An API server that doesn't know the kind answers 404 to the list as well.
-            list(client, kind, &all, |_| Some(())).await.ok()?;
-            match get(client, format!("{kind} {name}"), format!("{all}/{name}")).await {
-                Ok(_) => {}
-                Err(failure) => return (failure.cause.code() == Some(404)).then_some(false),
-            }
-        }
-        Some(true)
-    }
 }

@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use kube::Client;
 use serde_json::json;
 
-use super::fleet::Source;
-use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
+use super::fleet::FleetClient;
+use command::{Environment, Exit, Failure, Streams, cluster};
 use ops::kube::failure::Failure as Refused;
 use region::mark;
 
@@ -48,10 +48,11 @@ struct FleetFlags {
     fleet: Option<String>,
 }
 
-async fn source(place: &FleetFlags, environment: &Environment) -> Result<Source, Failure> {
-    let client = in_reach(place.kubeconfig.as_deref(), environment).await?;
-    let (namespace, fleet) = (place.namespace.as_deref(), place.fleet.as_deref());
-    Ok(Source::of(client, namespace, fleet, environment)?)
+impl FleetFlags {
+    async fn connect(&self, environment: &Environment) -> Result<FleetClient, Failure> {
+        let (namespace, name) = (self.namespace.as_deref(), self.fleet.as_deref());
+        Ok(FleetClient::connect(self.kubeconfig.as_deref(), namespace, name, environment).await?)
+    }
 }
 
 /// The `ConfigMap` that drains a region for as long as it exists.
@@ -62,15 +63,8 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    async fn of(place: &FleetFlags, environment: &Environment) -> Result<Self, Failure> {
-        Self::in_cluster(&source(place, environment).await?)
-    }
-
-    fn in_cluster(source: &Source) -> Result<Self, Failure> {
-        let Source::Cluster { client, place } = source else {
-            return Err("a region is a cluster".into());
-        };
-        Ok(Self::new(client.clone(), &place.namespace, &place.release))
+    pub(super) fn for_fleet(FleetClient { client, place }: &FleetClient) -> Self {
+        Self::new(client.clone(), &place.namespace, &place.release)
     }
 
     /// Creates the handle for the `ConfigMap` that drains a region: while it exists, the region's gateways hand
@@ -144,7 +138,7 @@ pub async fn run(
         What::Status(args) => gateways::status(args, environment, streams).await,
         What::Drain(args) => drain::run(args, environment, streams).await,
         What::Undrain(place) => {
-            let mark = Mark::of(place, environment).await?;
+            let mark = Mark::for_fleet(&place.connect(environment).await?);
             let told = mark.end().await?;
             writeln!(streams.out, "{told}")?;
             Ok(Exit::Success)

@@ -8,7 +8,7 @@ mod print;
 
 use std::path::PathBuf;
 
-use command::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use coordination::{
     assign::assign,
     explain::explain,
@@ -16,7 +16,7 @@ use coordination::{
     preview::{self, Change},
 };
 
-use crate::fleet::{self, Source};
+use crate::fleet::{self, FleetClient};
 
 /// The arguments of `zen-fabric ring`.
 #[derive(clap::Args, Debug)]
@@ -86,39 +86,29 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let source = match (&args.command, &args.file) {
-        // Between two files there is nothing to ask of a cluster.
-        (
-            Command::Diff {
-                old: Some(old),
-                new: Some(new),
-            },
-            _,
-        ) => {
-            let before = fleet::file(old, streams)?;
-            let after = fleet::file(new, streams)?;
-            return print::diff(
-                &after.diff(&before.current(), &after.current()),
-                args.output,
-                streams,
-            );
-        }
-        (_, Some(file)) => Source::File(file.clone()),
-        (_, None) => {
-            let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-            Source::of(
-                client,
-                args.namespace.as_deref(),
-                args.fleet.as_deref(),
-                environment,
-            )?
-        }
+    // Between two files there is nothing to ask of a cluster.
+    if let Command::Diff {
+        old: Some(old),
+        new: Some(new),
+    } = &args.command
+    {
+        let before = fleet::file(old, streams)?;
+        let after = fleet::file(new, streams)?;
+        let diff = after.diff(&before.current(), &after.current());
+        return print::diff(&diff, args.output, streams);
+    }
+    let (fleet, cluster) = if let Some(path) = &args.file {
+        (fleet::file(path, streams)?, None)
+    } else {
+        let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
+        let cluster =
+            FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
+        (cluster.read(streams).await?, Some(cluster))
     };
-    let fleet = source.fleet(streams).await?;
     match &args.command {
         Command::Show => print::show(&fleet, args.output, streams),
         Command::Explain { key } => {
-            let found = source.key(key).await?;
+            let found = fleet::find_bucket(key, cluster.as_ref()).await?;
             let wanted = fleet.wanted();
             let place = assign(&wanted).remove(&found.bucket);
             let standby = place.and_then(|place| place.standby);

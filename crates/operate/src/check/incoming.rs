@@ -5,7 +5,7 @@ use kube::{Client, Resource as _};
 use serde_json::Value;
 
 use super::{Finding, finding, release::ours};
-use crate::fleet::Source;
+use crate::fleet::FleetClient;
 use api::{
     Ingestor,
     ingestor::{Endpoint, State, shut_out},
@@ -21,8 +21,8 @@ const HOOKS: &str = "hooks";
 const TOLD: usize = 10;
 
 /// Checks whether the Services that the Helm chart has made for senders of webhooks lead to ready gateways.
-pub(super) async fn services(source: &Source) -> Vec<Finding> {
-    match read(source).await {
+pub(super) async fn services(fleet_client: &FleetClient) -> Vec<Finding> {
+    match read(fleet_client).await {
         Ok((services, slices)) => lead(services, &slices),
         // The API of `dev` has no Services.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
@@ -35,10 +35,10 @@ pub(super) async fn services(source: &Source) -> Vec<Finding> {
 
 type Slice = (String, usize);
 
-async fn read(source: &Source) -> Result<(Vec<String>, Vec<Slice>), Failure> {
-    let services = ours(source, "/api/v1/services", "gateway", for_senders).await?;
+async fn read(fleet_client: &FleetClient) -> Result<(Vec<String>, Vec<Slice>), Failure> {
+    let services = ours(fleet_client, "/api/v1/services", "gateway", for_senders).await?;
     let slices = "/apis/discovery.k8s.io/v1/endpointslices";
-    let slices = ours(source, slices, "gateway", |slice| Some(ready(slice))).await?;
+    let slices = ours(fleet_client, slices, "gateway", |slice| Some(ready(slice))).await?;
     Ok((services, slices))
 }
 

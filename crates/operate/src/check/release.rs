@@ -4,20 +4,18 @@
 use serde_json::Value;
 
 use super::{Finding, finding};
-use crate::{fleet::Source, processes::selector};
+use crate::{fleet::FleetClient, processes::selector};
 use command::cluster::{escaped, list};
 use ops::kube::failure::Failure;
 
 /// Lists objects in the fleet's namespace that the Helm chart has made for these components, such as `gateway`.
 pub(super) async fn ours<T>(
-    source: &Source,
+    fleet_client: &FleetClient,
     collection: &str,
     components: &str,
     read: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
-    let Source::Cluster { client, place } = source else {
-        return Ok(Vec::new());
-    };
+    let FleetClient { client, place } = fleet_client;
     let (group, plural) = collection.rsplit_once('/').unwrap_or(("", collection));
     let namespace = &place.namespace;
     let selector = escaped(&selector(components));
@@ -26,17 +24,25 @@ pub(super) async fn ours<T>(
 }
 
 /// Checks whether each Pod of cores and gateways runs, and by the current template.
-pub(super) async fn rolled_out(source: &Source) -> Vec<Finding> {
-    let cores = ours(source, "/apis/apps/v1/deployments", "core", |object| {
-        Some(judge("deployment", object, true))
-    });
+pub(super) async fn rolled_out(fleet_client: &FleetClient) -> Vec<Finding> {
+    let cores = ours(
+        fleet_client,
+        "/apis/apps/v1/deployments",
+        "core",
+        |object| Some(judge("deployment", object, true)),
+    );
     // Who may not read these objects still learns the rest.
     let mut findings = cores.await.unwrap_or_default();
-    let gateways = ours(source, "/apis/apps/v1/statefulsets", "gateway", |object| {
-        let revision = |name: &str| object.pointer(&format!("/status/{name}Revision"));
-        let is_new = revision("current") == revision("update");
-        Some(judge("statefulset", object, is_new))
-    });
+    let gateways = ours(
+        fleet_client,
+        "/apis/apps/v1/statefulsets",
+        "gateway",
+        |object| {
+            let revision = |name: &str| object.pointer(&format!("/status/{name}Revision"));
+            let is_new = revision("current") == revision("update");
+            Some(judge("statefulset", object, is_new))
+        },
+    );
     findings.extend(gateways.await.unwrap_or_default());
     findings
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     check,
-    fleet::{Fleet, Source},
+    fleet::{Fleet, FleetClient},
 };
 use base::Bucket;
 use command::{
@@ -93,13 +93,13 @@ impl Kind {
 pub(super) struct Pods<'a> {
     pub(super) client: &'a Client,
     pub(super) namespace: &'a str,
-    pub(super) source: &'a Source,
+    pub(super) fleet_client: &'a FleetClient,
 }
 
 impl Pods<'_> {
     /// Returns what is wrong with the fleet, by the checks of `zen-fabric check`.
     pub(super) async fn ills(&self, streams: &mut Streams<'_>) -> Result<Vec<String>, Told> {
-        let findings = check::judge_fleet(self.source, RENEWED_WITHIN, streams).await?;
+        let findings = check::judge_fleet(self.fleet_client, RENEWED_WITHIN, streams).await?;
         let wrong = findings.into_iter().filter(|finding| !finding.ok);
         Ok(wrong.map(|finding| finding.text).collect())
     }
@@ -113,8 +113,12 @@ impl Pods<'_> {
         if kind == Kind::Gateway {
             return self.gateway().await;
         }
-        let fleet = self.source.fleet(streams).await?;
-        let leader = self.source.leader().await?.map(|(holder, _)| holder.pod);
+        let fleet = self.fleet_client.read(streams).await?;
+        let leader = self
+            .fleet_client
+            .leader()
+            .await?
+            .map(|(holder, _)| holder.pod);
         let name = chosen(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
         let Some(pod) = self.pod(&name.0).await? else {
             let namespace = self.namespace.to_owned();
@@ -221,7 +225,7 @@ impl Pods<'_> {
         let (what, found) = match target.kind {
             Kind::Gateway => ("gateways are Ready", self.gateways().await?.len()),
             Kind::Leader | Kind::Core => {
-                let fleet = self.source.fleet(streams).await?;
+                let fleet = self.fleet_client.read(streams).await?;
                 ("cores are active", active(&fleet).count())
             }
         };

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     check::{Finding, finding},
+    fleet::FleetClient,
     http::Client as Http,
     region::Mark,
 };
@@ -26,7 +27,6 @@ use ops::{
     kube::{client, failure::Failure as Refused},
     shutdown::Signals,
 };
-use wire::Place;
 
 /// Index of the region that is drained, in every array with an entry for each of the two regions. The region that
 /// takes over has the index `OTHER`.
@@ -88,8 +88,7 @@ struct Drain {
 /// Runs a drill that drains the region of this fleet, or with `--dry-run` only says what it would do.
 pub(super) async fn hold(
     drill: &Drill<'_>,
-    client: &Client,
-    place: &Place,
+    fleet_client: &FleetClient,
     http: Http,
     streams: &mut Streams<'_>,
 ) -> Result<Option<Report>, Failure> {
@@ -97,7 +96,7 @@ pub(super) async fn hold(
     let (Some(names), Some(path)) = (&args.regions, &args.other_kubeconfig) else {
         return Err(Error::Unnamed.into());
     };
-    let mark = Mark::new(client.clone(), &place.namespace, &place.release);
+    let (client, mark) = (&fleet_client.client, Mark::for_fleet(fleet_client));
     if mark.stands().await? {
         return Err(Error::Drained(names.home.clone()).into());
     }

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{FleetFlags, Mark, gateways};
 use crate::{
     check,
-    fleet::{Error as Unread, Source},
+    fleet::{Error as Unread, FleetClient},
     replicas::duration,
 };
 use api::Ingestor;
@@ -166,7 +166,7 @@ fn stay(all: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure
 
 /// The region that is drained, and what was known of its fleet before the drain.
 struct Region {
-    source: Source,
+    fleet_client: FleetClient,
     mark: Mark,
     /// Name of the drained region. `None`: neither its gateways nor its cores have told it.
     own: Option<Arc<str>>,
@@ -185,9 +185,9 @@ impl Region {
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
-        let source = super::source(place, environment).await?;
-        let mark = Mark::in_cluster(&source)?;
-        let fleet = match source.fleet(streams).await {
+        let fleet_client = place.connect(environment).await?;
+        let mark = Mark::for_fleet(&fleet_client);
+        let fleet = match fleet_client.read(streams).await {
             // Nobody would look at the drain.
             Err(error @ Unread::NoMap { .. }) => return Err(error.into()),
             // Nor can it be made where nobody answers.
@@ -196,7 +196,7 @@ impl Region {
             }
             fleet => fleet.map_err(Failure::from),
         };
-        let leader = source.leader().await.map_err(Failure::from);
+        let leader = fleet_client.leader().await.map_err(Failure::from);
         let unseen = fleet.as_ref().err().or_else(|| leader.as_ref().err());
         if let Some(failure) = unseen {
             let why = failure.in_one_line();
@@ -221,7 +221,7 @@ impl Region {
             regions: count.unwrap_or(usize::MAX),
             is_alone: known.is_some_and(|known| !gateways::others_take(&known)),
             sees_cores,
-            source,
+            fleet_client,
             mark,
         })
     }
@@ -243,7 +243,7 @@ impl Region {
         }
         let mut why = Vec::new();
         if self.sees_cores {
-            let silent = check::unreported(&self.source, streams).await;
+            let silent = check::unreported(&self.fleet_client, streams).await;
             why.extend(silent.unwrap_or_else(|failure| Some(failure.in_one_line())));
         }
         let stay = looked.staying(now, &all);
@@ -391,7 +391,7 @@ mod tests {
         };
         let mut region = Region {
             mark: Mark::new(client.clone(), "zen", "f"),
-            source: Source::Cluster { client, place },
+            fleet_client: FleetClient { client, place },
             own: None,
             regions: 2,
             is_alone: false,

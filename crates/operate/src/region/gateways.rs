@@ -79,8 +79,8 @@ pub(super) async fn status(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let (known, silent) = if args.admin_url.is_empty() && args.data_dir.is_none() {
-        let mark = Mark::of(&args.place, environment).await?;
-        match of_pods(&mark.client, &mark.namespace).await {
+        let cluster = args.place.connect(environment).await?;
+        match of_pods(&cluster.client, &cluster.place.namespace).await {
             Err(Error::Alone(gateway)) => (KnownRegions::from([(gateway, Vec::new())]), Vec::new()),
             asked => asked?,
         }
