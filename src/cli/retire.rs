@@ -81,14 +81,12 @@ fn explained(error: process::Error) -> Failure {
 
 /// Returns the folder of the gateway's journal, by the same rules as the gateway itself.
 fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
-    let told = environment
-        .iter()
-        .find(|(name, _)| name == "ZEN_FABRIC_JOURNAL_DIR");
     let mut config = Config {
         data_dir,
         ..Config::default()
     };
-    config.journal.dir = told.map(|(_, dir)| PathBuf::from(dir));
+    config.journal.dir =
+        command::variable(environment, "ZEN_FABRIC_JOURNAL_DIR").map(PathBuf::from);
     config.journal_dir()
 }
 

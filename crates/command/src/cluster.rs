@@ -83,6 +83,12 @@ pub async fn delete(client: &Client, object: String, uri: String) -> Result<(), 
     }
 }
 
+/// Returns the text at a JSON pointer of an object; empty if there is none.
+pub fn text_at<'v>(object: &'v Value, pointer: &str) -> &'v str {
+    let text = object.pointer(pointer).and_then(Value::as_str);
+    text.unwrap_or_default()
+}
+
 /// Escapes text for a URL's query: continue tokens are base64, whose `+`, `/` and `=` mean something there.
 pub fn escaped(text: &str) -> String {
     text.bytes().map(call::percent).collect()

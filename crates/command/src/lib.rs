@@ -50,3 +50,9 @@ impl From<Exit> for ExitCode {
 
 /// The environment variables of the process, as names and values; what is not UTF-8 is left out.
 pub type Environment = Vec<(String, String)>;
+
+/// Returns the value of an environment variable, also if it is empty.
+pub fn variable<'e>(environment: &'e Environment, name: &str) -> Option<&'e str> {
+    let found = environment.iter().find(|(key, _)| key == name);
+    found.map(|(_, value)| value.as_str())
+}

@@ -6,6 +6,8 @@ use std::{
     io::{self, Read, Write},
 };
 
+use serde::Serialize;
+
 use super::Exit;
 
 /// Standard streams of a subcommand: those of the process, or buffers of a test.
@@ -18,6 +20,17 @@ pub struct Streams<'a> {
     pub told: Box<dyn Write + Send>,
     /// Standard error, for problems and notes.
     pub err: &'a mut (dyn Write + Send),
+}
+
+impl Streams<'_> {
+    /// Prints a result as indented JSON.
+    pub fn print_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+        Ok(writeln!(
+            self.out,
+            "{}",
+            serde_json::to_string_pretty(value)?
+        )?)
+    }
 }
 
 impl fmt::Debug for Streams<'_> {

@@ -52,10 +52,7 @@ pub async fn in_reach(flag: Option<&Path>, environment: &Environment) -> Result<
 
 /// Returns the value of an environment variable that is set and not empty.
 pub fn named<'e>(environment: &'e Environment, wanted: &str) -> Option<&'e str> {
-    let found = environment.iter().find(|(name, _)| name == wanted);
-    found
-        .map(|(_, value)| value.as_str())
-        .filter(|value| !value.is_empty())
+    crate::variable(environment, wanted).filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use api::{
     remediation::{Action, Verify},
     tenant,
 };
-use command::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams, cluster::text_at};
 
 /// The arguments of `zen-fabric validate`.
 #[derive(clap::Args, Debug)]
@@ -241,11 +241,8 @@ pub fn validate(inputs: &[Input]) -> Report {
     report
 }
 
-fn kind(object: &serde_json::Value) -> &str {
-    object
-        .get("kind")
-        .and_then(serde_json::Value::as_str)
-        .unwrap_or_default()
+pub(crate) fn kind(object: &serde_json::Value) -> &str {
+    text_at(object, "/kind")
 }
 
 /// Returns the first fault in the CEL expressions or the signature of a Destination.

@@ -105,7 +105,7 @@ pub async fn run(
     let report = judged(args, captured, environment).await?;
     match args.output {
         Format::Text => write!(streams.out, "{report}")?,
-        Format::Json => writeln!(streams.out, "{}", serde_json::to_string_pretty(&report)?)?,
+        Format::Json => streams.print_json(&report)?,
     }
     Ok(Exit::of(report.accepted))
 }
@@ -181,10 +181,8 @@ fn given(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Fai
         .iter()
         .map(read)
         .collect::<Result<_, _>>()?;
-    let named = |(name, _): &&(String, String)| name == SECRET_VARIABLE;
-    let variable = environment.iter().find(named);
-    let variable = variable.filter(|_| files.is_empty());
-    let variable = variable.map(|(_, value)| secret(value.as_str()));
+    let variable = command::variable(environment, SECRET_VARIABLE);
+    let variable = variable.filter(|_| files.is_empty()).map(secret);
     Ok(files.into_iter().chain(variable).collect())
 }
 

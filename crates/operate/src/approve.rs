@@ -196,9 +196,7 @@ async fn me(client: &Client) -> Result<String, Refused> {
         Err(failure) if failure.cause.code() == Some(404) => return Ok("dev".to_owned()),
         Err(failure) => return Err(failure),
     };
-    let name = review.pointer("/status/userInfo/username");
-    let name = name.and_then(Value::as_str).unwrap_or_default();
-    Ok(name.to_owned())
+    Ok(cluster::text_at(&review, "/status/userInfo/username").to_owned())
 }
 
 /// Prints what the remediation does after the decision, or how to follow it if it takes more than 10 seconds.

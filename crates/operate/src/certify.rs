@@ -146,14 +146,9 @@ async fn authority(
         return Ok(Exit::Success);
     };
     let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-    let known = environment
-        .iter()
-        .find(|(name, _)| name == "ZEN_FABRIC_NAMESPACE");
-    let namespace = args
-        .namespace
-        .clone()
-        .or_else(|| known.map(|(_, value)| value.clone()))
-        .unwrap_or_else(|| Config::default().fleet.namespace);
+    let namespace = args.namespace.as_deref();
+    let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
+    let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);
     let done = in_secret(client, &namespace, name, &args.fleet, made).await?;
     writeln!(streams.out, "secret {namespace}/{name}: {done}")?;
     Ok(Exit::Success)

@@ -74,6 +74,16 @@ pub(super) struct Finding {
     pub(super) text: String,
 }
 
+impl Finding {
+    pub(super) fn passed(text: impl Into<String>) -> Self {
+        finding(true, text, "")
+    }
+
+    pub(super) fn failed(text: impl Into<String>) -> Self {
+        Finding::failed(text)
+    }
+}
+
 /// Creates the result of a check of the fleet, with the text `right` if `ok` is true, or else `wrong`.
 pub(super) fn finding(ok: bool, right: impl Into<String>, wrong: impl Into<String>) -> Finding {
     let text = if ok { right.into() } else { wrong.into() };
@@ -106,7 +116,7 @@ pub async fn run(
     match args.output {
         Format::Json => {
             let all = serde_json::json!({ "healthy": healthy, "findings": findings });
-            writeln!(streams.out, "{}", serde_json::to_string_pretty(&all)?)?;
+            streams.print_json(&all)?;
         }
         Format::Text => {
             for Finding { ok, text } in &findings {
@@ -206,7 +216,7 @@ pub(super) async fn judge_fleet(
     }
     match fleet_client.read(streams).await {
         Ok(found) => findings.extend(fleet(&found)),
-        Err(error) => findings.push(finding(false, "", Failure::from(error).in_one_line())),
+        Err(error) => findings.push(Finding::failed(Failure::from(error).in_one_line())),
     }
     if let Some(there) = fleet_client.has_policy(POLICY).await {
         findings.push(finding(
@@ -221,9 +231,7 @@ pub(super) async fn judge_fleet(
 /// Checks whether there is a leader: the Lease must be renewed within `timeout`, whatever clocks say.
 async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
     let Some((holder, first)) = fleet_client.leader().await? else {
-        return Ok(finding(
-            false,
-            "",
+        return Ok(Finding::failed(
             "the fleet has no leader: no core runs, or none reaches the API server",
         ));
     };
@@ -242,21 +250,17 @@ async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding
         Err(_elapsed) => None,
     };
     Ok(match leads {
-        Some(holder) => finding(true, format!("{holder} leads"), ""),
-        None => finding(
-            false,
-            "",
-            format!(
-                "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
-            ),
-        ),
+        Some(holder) => Finding::passed(format!("{holder} leads")),
+        None => Finding::failed(format!(
+            "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
+        )),
     })
 }
 
 /// Checks whether accepted events wait in gateways that don't answer any more.
 fn gateways(missing: &[Missing]) -> Vec<Finding> {
     if missing.is_empty() {
-        return vec![finding(true, "no events wait in missing gateways", "")];
+        return vec![Finding::passed("no events wait in missing gateways")];
     }
     let told = missing.iter().map(|one| {
         let Missing {
@@ -267,7 +271,7 @@ fn gateways(missing: &[Missing]) -> Vec<Finding> {
         let why = format!(
             "gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume: bring it back, or give them up (zen-fabric abandon {gateway})"
         );
-        finding(false, "", why)
+        Finding::failed(why)
     });
     told.collect()
 }
@@ -285,7 +289,7 @@ async fn tenants(client: &kube::Client) -> Vec<Finding> {
             let why = format!(
                 "gateways ignore an annotation of namespace {name}, and use their flags: {wrong}"
             );
-            finding(false, "", why)
+            Finding::failed(why)
         })
     });
     wrong.collect()

@@ -66,7 +66,7 @@ pub async fn run(
     }
     if args.output == Format::Json {
         let status = replica.status().await?;
-        writeln!(streams.out, "{}", serde_json::to_string_pretty(&status)?)?;
+        streams.print_json(&status)?;
         return Ok(Exit::Success);
     }
     if what == What::Undrain {

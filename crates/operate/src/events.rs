@@ -126,7 +126,7 @@ fn one_line(text: &str) -> String {
 
 async fn show(client: &Client, id: LetterName, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let detail: Detail = client.show(&id.to_string()).await?;
-    writeln!(streams.out, "{}", serde_json::to_string_pretty(&detail)?)?;
+    streams.print_json(&detail)?;
     Ok(Exit::Success)
 }
 

@@ -15,10 +15,10 @@ use api::{Ingestor, ShardMap};
 use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
-    cluster::{find, get, list},
+    cluster::{find, get, list, text_at},
     reach::{self, in_reach, named},
 };
-use config::{Config, SETTINGS};
+use config::Config;
 use coordination::{
     assign::counted,
     explain,
@@ -160,15 +160,15 @@ impl FleetClient {
     ) -> Result<Self, Error> {
         let client = in_reach(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
-        let told = |flag: Option<&str>, setting, default| {
-            let text = flag
-                .map(str::to_owned)
-                .or_else(|| variable(environment, setting));
-            name(&text.unwrap_or(default))
+        let setting = |flag: Option<&str>, variable, default: &str| {
+            name(
+                flag.or_else(|| named(environment, variable))
+                    .unwrap_or(default),
+            )
         };
         let place = Place {
-            namespace: told(namespace, "namespace", fleet.namespace)?.into(),
-            release: told(release, "fleet", fleet.name)?.into(),
+            namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
+            release: setting(release, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
             owned: false,
         };
         Ok(Self { client, place })
@@ -219,8 +219,7 @@ impl FleetClient {
         let Some(object) = find(client, object, uri).await? else {
             return Ok(None);
         };
-        let version = object.pointer("/metadata/resourceVersion");
-        let version = version.and_then(Value::as_str).unwrap_or_default();
+        let version = text_at(&object, "/metadata/resourceVersion");
         Ok(match wire::decode(&Object::Leader, &object).record {
             Record::Leader(record) => record.holder.map(|holder| (holder, version.to_owned())),
             Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
@@ -314,13 +313,6 @@ pub(super) fn file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Erro
         leases: Vec::new(),
         loads: None,
     })
-}
-
-/// Returns the value of the environment variable for a setting. The same variable also configures cores and
-/// gateways.
-fn variable(environment: &Environment, setting: &str) -> Option<String> {
-    let setting = SETTINGS.iter().find(|known| known.name == setting)?;
-    named(environment, &setting.variable()).map(str::to_owned)
 }
 
 /// Checks that `text` is safe as a name in a URL's path.

@@ -13,7 +13,7 @@ use http_body_util::Full;
 
 use super::http as client;
 use command::{Environment, Failure};
-use config::{ENV_PREFIX, SETTINGS, Value as _};
+use config::Value as _;
 use ops::admin::{
     fleet::Status,
     gateway,
@@ -105,16 +105,11 @@ pub fn data_dir(flag: Option<&Path>, environment: &Environment) -> Result<PathBu
         return Ok(dir.to_owned());
     }
     let mut config = config::Config::default();
-    let setting = SETTINGS.iter().find(|setting| setting.name == "data-dir");
-    let variable = setting.map(config::Setting::variable);
-    let told = environment
-        .iter()
-        .find(|(name, _)| Some(name) == variable.as_ref());
-    if let Some((_, text)) = told {
+    if let Some(text) = command::variable(environment, "ZEN_FABRIC_DATA_DIR") {
         config
             .data_dir
             .set(text)
-            .map_err(|message| Failure::usage(format!("{ENV_PREFIX}DATA_DIR: {message}")))?;
+            .map_err(|message| Failure::usage(format!("ZEN_FABRIC_DATA_DIR: {message}")))?;
     }
     Ok(config.data_dir)
 }

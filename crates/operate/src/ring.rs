@@ -95,7 +95,8 @@ pub async fn run(
         let before = fleet::file(old, streams)?;
         let after = fleet::file(new, streams)?;
         let diff = after.diff(&before.current(), &after.current());
-        return print::diff(&diff, args.output, streams);
+        print::diff(&diff, args.output, streams)?;
+        return Ok(Exit::Success);
     }
     let (fleet, cluster) = if let Some(path) = &args.file {
         (fleet::file(path, streams)?, None)
@@ -106,7 +107,7 @@ pub async fn run(
         (cluster.read(streams).await?, Some(cluster))
     };
     match &args.command {
-        Command::Show => print::show(&fleet, args.output, streams),
+        Command::Show => print::show(&fleet, args.output, streams)?,
         Command::Explain { key } => {
             let found = fleet::find_bucket(key, cluster.as_ref()).await?;
             let wanted = fleet.wanted();
@@ -117,7 +118,7 @@ pub async fn run(
                 Some(_) => explained,
                 None => explained.without_loads(),
             };
-            print::explanation(&found, &explained, args.output, streams)
+            print::explanation(&found, &explained, args.output, streams)?;
         }
         Command::Preview {
             without,
@@ -126,19 +127,20 @@ pub async fn run(
         } => {
             let change = change(without.as_deref(), *add, zone_down.as_deref());
             let diff = preview::preview(&fleet.wanted(), &change)?;
-            print::diff(&fleet.judged(diff), args.output, streams)
+            print::diff(&fleet.judged(diff), args.output, streams)?;
         }
         Command::Diff { old: Some(old), .. } => {
             let before = fleet::file(old, streams)?;
             let diff = fleet.diff(&before.current(), &fleet.current());
-            print::diff(&diff, args.output, streams)
+            print::diff(&diff, args.output, streams)?;
         }
         Command::Diff { old: None, .. } => {
             let next = preview::owners(&assign(&fleet.wanted()));
             let diff = fleet.diff(&fleet.current(), &next);
-            print::diff(&diff, args.output, streams)
+            print::diff(&diff, args.output, streams)?;
         }
     }
+    Ok(Exit::Success)
 }
 
 /// Returns the change to the fleet that the flags ask to preview; `clap` has made sure that one of them is set.

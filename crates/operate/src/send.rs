@@ -142,9 +142,6 @@ fn secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>
         let line = text.strip_suffix('\n').unwrap_or(&text);
         return Ok(Some(line.strip_suffix('\r').unwrap_or(line).into()));
     }
-    let variable = environment
-        .iter()
-        .find(|(name, _)| name == SECRET_VARIABLE)
-        .map(|(_, value)| SecretString::from(value.as_str()));
+    let variable = command::variable(environment, SECRET_VARIABLE).map(SecretString::from);
     Ok(args.secret.clone().or(variable))
 }

@@ -41,9 +41,7 @@ pub async fn run(
                 return Err(failure);
             };
             match args.output {
-                Format::Json => {
-                    writeln!(streams.out, "{}", serde_json::to_string_pretty(&gateway)?)?;
-                }
+                Format::Json => streams.print_json(&gateway)?,
                 Format::Text => print_gateway(&gateway, streams.out)?,
             }
             return Ok(Exit::Success);
@@ -52,7 +50,7 @@ pub async fn run(
     let answers = answers.into_iter().map(|(_, status)| status).collect();
     let status = Status::merged(answers).ok_or(Nobody)?;
     match args.output {
-        Format::Json => writeln!(streams.out, "{}", serde_json::to_string_pretty(&status)?)?,
+        Format::Json => streams.print_json(&status)?,
         Format::Text => print(&status, streams.out)?,
     }
     Ok(Exit::Success)

@@ -19,6 +19,7 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use api::{Destination, Ingestor};
+use verify::sign::hex;
 
 /// Namespace of the sample Ingestor that `dev` creates.
 pub(super) const NAMESPACE: &str = "demo";
@@ -297,10 +298,6 @@ fn value_made_here(secret: Secret) -> Option<String> {
 
 fn digest_of(value: &str) -> String {
     hex(&Sha256::digest(value))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the sample Ingestor, with the annotation that `kubectl apply` would have left.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use api::{GROUP, crds};
 use base::Millis;
+use command::cluster::text_at;
 use embedded::store::{Action, At, Body, Fields, Limits, Request, Store, Target, Write};
 
 /// Time of every request to the simulated API server. Any moment will do: nothing that is decided here depends on
@@ -214,24 +215,20 @@ fn refused(field: &str, message: &str) -> Verdict {
 /// Returns the complaints in an API server's answer of the kind `Status`: its causes, else the unknown fields that
 /// its message lists, else the message.
 fn complaints(status: &Value) -> Vec<Complaint> {
-    let text = |value: &Value, name: &str| {
-        let text = value.get(name).and_then(Value::as_str);
-        text.unwrap_or_default().to_owned()
-    };
     let causes: Vec<Complaint> = status
         .pointer("/details/causes")
         .and_then(Value::as_array)
         .into_iter()
         .flatten()
         .map(|cause| Complaint {
-            field: text(cause, "field").replace("<nil>", ""),
-            message: text(cause, "message"),
+            field: text_at(cause, "/field").replace("<nil>", ""),
+            message: text_at(cause, "/message").to_owned(),
         })
         .collect();
     if !causes.is_empty() {
         return causes;
     }
-    let message = text(status, "message");
+    let message = text_at(status, "/message").to_owned();
     let unknown: Vec<Complaint> = message
         .split("unknown field \"")
         .skip(1)

@@ -8,7 +8,7 @@ use kube::{Client, Resource as _, ResourceExt as _};
 use secrecy::SecretSlice;
 use serde_json::Value;
 
-use crate::validate::{Input, documents};
+use crate::validate::{Input, documents, kind};
 use api::{Ingestor, ingestor::Auth, paths};
 use command::{
     Failure,
@@ -208,11 +208,6 @@ fn parsed(mut object: Value) -> Result<Ingestor, Failure> {
         metadata.insert("namespace".to_owned(), "default".into());
     }
     serde_json::from_value(object).map_err(|error| Failure::usage(Error::Ingestor(error)))
-}
-
-fn kind(object: &Value) -> &str {
-    let kind = object.get("kind").and_then(Value::as_str);
-    kind.unwrap_or_default()
 }
 
 /// Returns the values of a Secret or a `ConfigMap`.

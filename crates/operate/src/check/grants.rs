@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use command::cluster::list;
+use command::cluster::{list, text_at};
 use ops::kube::accounts::CoreAccount;
 
 /// Service accounts as which cores act for a namespace.
@@ -21,20 +21,16 @@ pub(super) async fn elsewhere(client: &kube::Client, home: &str) -> Vec<String> 
 }
 
 fn judge(binding: &Value, home: &str) -> Vec<String> {
-    let text = |value: &Value, path: &str| {
-        let text = value.pointer(path).and_then(Value::as_str);
-        text.unwrap_or_default().to_owned()
-    };
-    let within = text(binding, "/metadata/namespace");
+    let within = text_at(binding, "/metadata/namespace");
     let subjects = binding.pointer("/subjects").and_then(Value::as_array);
     let subjects = subjects.into_iter().flatten().filter_map(|subject| {
-        let (account, namespace) = (text(subject, "/name"), text(subject, "/namespace"));
-        let is_ours = text(subject, "/kind") == "ServiceAccount"
-            && ACCOUNTS.contains(&account.as_str())
+        let (account, namespace) = (text_at(subject, "/name"), text_at(subject, "/namespace"));
+        let is_ours = text_at(subject, "/kind") == "ServiceAccount"
+            && ACCOUNTS.contains(&account)
             && namespace != within;
         let kind = if within.is_empty() { "ClusterRoleBinding" } else { "RoleBinding" };
-        let name = text(binding, "/metadata/name");
-        let right = CoreAccount::elsewhere(&account, &namespace);
+        let name = text_at(binding, "/metadata/name");
+        let right = CoreAccount::elsewhere(account, namespace);
         is_ours.then(|| format!(
             "{kind} {name} gives {account} of namespace {namespace} rights outside of it, which everybody with the role `edit` there has, too: give them to {right} of namespace {home}"
         ))

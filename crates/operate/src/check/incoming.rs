@@ -10,7 +10,7 @@ use api::{
     Ingestor,
     ingestor::{Endpoint, State, shut_out},
 };
-use command::cluster::list;
+use command::cluster::{list, text_at};
 use ops::kube::failure::Failure;
 
 /// Name of the port for senders of webhooks in the Services that the Helm chart makes.
@@ -28,7 +28,7 @@ pub(super) async fn services(fleet_client: &FleetClient) -> Vec<Finding> {
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         Err(failure) => {
             let why = format!("can't check whether senders reach a gateway: {failure}");
-            vec![finding(false, "", why)]
+            vec![Finding::failed(why)]
         }
     }
 }
@@ -70,8 +70,7 @@ fn for_senders(service: &Value) -> Option<String> {
 /// Returns the name of the Service to which an `EndpointSlice` belongs, and how many of the Pods in the slice are
 /// ready.
 fn ready(slice: &Value) -> Slice {
-    let service = slice.pointer("/metadata/labels/kubernetes.io~1service-name");
-    let service = service.and_then(Value::as_str).unwrap_or_default();
+    let service = text_at(slice, "/metadata/labels/kubernetes.io~1service-name");
     let endpoints = slice.get("endpoints").and_then(Value::as_array);
     // Absent means ready.
     let is_ready = |it: &&Value| it.pointer("/conditions/ready") != Some(&Value::Bool(false));
@@ -102,10 +101,10 @@ fn judge(all: Vec<Endpoint>) -> Vec<Finding> {
     let mut findings: Vec<_> = closed.into_iter().take(TOLD).map(refuses).collect();
     if more > 0 {
         let more = format!("{more} more endpoints are closed: kubectl get ingestors -A lists them");
-        findings.push(finding(false, "", more));
+        findings.push(Finding::failed(more));
     }
     if findings.is_empty() {
-        findings.push(finding(true, told, ""));
+        findings.push(Finding::passed(told));
     }
     findings
 }
@@ -120,11 +119,9 @@ fn refuses(one: Endpoint) -> Finding {
         ingestor,
         ..
     } = one;
-    finding(
-        false,
-        "",
-        format!("the endpoint of Ingestor {namespace}/{ingestor} accepts no events: {why}"),
-    )
+    Finding::failed(format!(
+        "the endpoint of Ingestor {namespace}/{ingestor} accepts no events: {why}"
+    ))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) fn metrics(name: &str, told: Result<Bytes, String>, least: Duration) 
             SystemClock.now().0 / 1_000,
             least,
         ),
-        Err(why) => vec![finding(false, "", why)],
+        Err(why) => vec![Finding::failed(why)],
     }
 }
 

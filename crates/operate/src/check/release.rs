@@ -61,7 +61,7 @@ fn judge(kind: &str, object: &Value, is_new: bool) -> Finding {
     let wanted = count("/spec/replicas").unwrap_or(1);
     if wanted == 0 {
         let why = format!("{kind} {name} has no Pods: kubectl scale {kind} {name} --replicas=1");
-        return finding(false, "", why);
+        return Finding::failed(why);
     }
     let seen = status("observedGeneration") >= count("/metadata/generation").unwrap_or_default();
     // A Deployment counts those of its template, and all that are still there.

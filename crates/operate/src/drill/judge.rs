@@ -215,7 +215,7 @@ fn wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
 
 fn within(what: &str, found: Option<f64>, limit: Option<Duration>) -> Finding {
     let Some(found) = found else {
-        return finding(false, "", format!("{what} nothing that could be measured"));
+        return Finding::failed(format!("{what} nothing that could be measured"));
     };
     let told = format!("{what} {}", time(found));
     let most = limit.map(millis);

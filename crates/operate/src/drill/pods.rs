@@ -12,7 +12,7 @@ use crate::{
 use base::Bucket;
 use command::{
     Failure as Told, Streams,
-    cluster::{self, escaped},
+    cluster::{self, escaped, text_at},
 };
 use coordination::{names::PodName, records::MemberState};
 use ops::kube::failure::Failure;
@@ -269,24 +269,19 @@ fn chosen(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<PodName
     others.max_by_key(|pod| owned(pod)).cloned()
 }
 
-fn text(object: &Value, path: &str) -> String {
-    let found = object.pointer(path).and_then(Value::as_str);
-    found.unwrap_or_default().to_owned()
-}
-
 fn name(pod: &Value) -> String {
-    text(pod, "/metadata/name")
+    text_at(pod, "/metadata/name").to_owned()
 }
 
 fn uid(pod: &Value) -> String {
-    text(pod, "/metadata/uid")
+    text_at(pod, "/metadata/uid").to_owned()
 }
 
 /// Returns whether a Pod is Ready and not ending.
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let mut conditions = conditions.into_iter().flatten();
-    let ready = conditions.any(|one| text(one, "/type") == "Ready" && one["status"] == "True");
+    let ready = conditions.any(|one| text_at(one, "/type") == "Ready" && one["status"] == "True");
     ready && pod.pointer("/metadata/deletionTimestamp").is_none()
 }
 

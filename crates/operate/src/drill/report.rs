@@ -130,7 +130,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::check::finding;
+    use crate::check::Finding;
     use ops::samples::Samples;
 
     fn report() -> Report {
@@ -159,8 +159,8 @@ mod tests {
                 during: part(20, refused),
                 after: None,
                 checks: vec![
-                    finding(true, "nothing *is* lost", ""),
-                    finding(false, "", "<b>2</b>"),
+                    Finding::passed("nothing *is* lost"),
+                    Finding::failed("<b>2</b>"),
                 ],
             },
         }

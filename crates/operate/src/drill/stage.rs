@@ -12,7 +12,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
 use api::{Ingestor, Observation, annotations::SOURCE_LABEL};
-use command::cluster::{self, escaped};
+use command::cluster::{self, escaped, text_at};
 use ops::kube::failure::Failure;
 
 /// Name of the Ingestor and of the Secret that a drill creates.
@@ -96,7 +96,7 @@ impl Stage {
             let object = self.named("ingestor");
             let ingestor = ingestor(&self.run, &self.regions);
             match cluster::create(&self.client, object, uri, &ingestor).await {
-                Ok(made) => return Ok(text(&made, "/metadata/uid").to_owned()),
+                Ok(made) => return Ok(text_at(&made, "/metadata/uid").to_owned()),
                 Err(failure) if failure.cause.code() == Some(409) => self.make_room(tell).await?,
                 Err(failure) => return Err(failure.into()),
             }
@@ -188,7 +188,7 @@ impl Stage {
         let read = |object: &Value| {
             let id = object.pointer("/metadata/annotations/zen.io~1event-id")?;
             Some((
-                text(object, "/metadata/uid").to_owned(),
+                text_at(object, "/metadata/uid").to_owned(),
                 id.as_str()?.to_owned(),
             ))
         };
@@ -279,19 +279,12 @@ pub(super) fn selector() -> String {
     format!("{SOURCE_LABEL}={NAME}")
 }
 
-fn text<'v>(object: &'v Value, path: &str) -> &'v str {
-    object
-        .pointer(path)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-}
-
 fn run(ingestor: &Value) -> &str {
-    text(ingestor, "/metadata/annotations/zen.io~1drill")
+    text_at(ingestor, "/metadata/annotations/zen.io~1drill")
 }
 
 fn beat(ingestor: &Value) -> &str {
-    text(ingestor, "/metadata/annotations/zen.io~1drill-beat")
+    text_at(ingestor, "/metadata/annotations/zen.io~1drill-beat")
 }
 
 /// Returns the URL of an Ingestor's endpoint, or why it isn't served.
@@ -300,14 +293,14 @@ fn endpoint(ingestor: &Value) -> Result<String, String> {
     let conditions = conditions.and_then(Value::as_array).into_iter().flatten();
     for wanted in ["Accepted", "Ready"] {
         let mut conditions = conditions.clone();
-        let Some(condition) = conditions.find(|one| text(one, "/type") == wanted) else {
+        let Some(condition) = conditions.find(|one| text_at(one, "/type") == wanted) else {
             return Err("no core has reported on it".to_owned());
         };
         if condition["status"] != "True" {
-            return Err(text(condition, "/message").to_owned());
+            return Err(text_at(condition, "/message").to_owned());
         }
     }
-    match text(ingestor, "/status/endpoint") {
+    match text_at(ingestor, "/status/endpoint") {
         "" => Err("its status has no endpoint".to_owned()),
         url => Ok(url.to_owned()),
     }

@@ -88,7 +88,7 @@ pub(super) async fn status(
         (by_url(args, environment).await?, Vec::new())
     };
     match args.output {
-        Format::Json => writeln!(streams.out, "{}", serde_json::to_string_pretty(&known)?)?,
+        Format::Json => streams.print_json(&known)?,
         Format::Text => write!(streams.out, "{}", table(&known))?,
     }
     for failure in &silent {

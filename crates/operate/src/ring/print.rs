@@ -7,10 +7,9 @@ use serde_json::{Value, json};
 use super::Format;
 use crate::fleet::{Fleet, Found, Judged};
 use base::Epoch;
-use command::{Exit, Failure, Streams, output};
+use command::{Failure, Streams, output};
 use coordination::{
     assign::{Account, accounts, assign},
-    buckets::Buckets,
     explain::{Choice, Explanation, Why},
     names::Holder,
     preview::{Share, Shift},
@@ -46,11 +45,11 @@ pub(super) fn show(
     fleet: &Fleet,
     output: Format,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     let outlook = fleet.outlook();
     let rows = rows(fleet, &outlook);
     match output {
-        Format::Json => print(&show_json(fleet, &rows), streams),
+        Format::Json => streams.print_json(&show_json(fleet, &rows), streams),
         Format::Text => show_text(fleet, &rows, streams),
     }
 }
@@ -98,7 +97,7 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
         .collect()
 }
 
-fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Result<Exit, Failure> {
+fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Result<(), Failure> {
     let map = &fleet.map;
     writeln!(
         streams.out,
@@ -154,7 +153,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             stage(listed.stage.into())
         )?;
     }
-    Ok(Exit::Success)
+    Ok(())
 }
 
 fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
@@ -167,7 +166,7 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
             "weight": row.member.map(|member| member.weight),
             "state": row.state(),
             "build": row.build,
-            "buckets": set(&row.account.buckets),
+            "buckets": row.account.buckets.to_string(),
             "ingestors": weighed.then_some(row.account.load),
             "bound": row.account.bound.filter(|_| weighed),
             "standbyFor": row.standby_for,
@@ -192,9 +191,9 @@ pub(super) fn explanation(
     explained: &Explanation,
     output: Format,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     match output {
-        Format::Json => print(&explanation_json(found, explained), streams),
+        Format::Json => streams.print_json(&explanation_json(found, explained), streams),
         Format::Text => {
             let bucket = explained.bucket.0;
             match &found.uid {
@@ -206,7 +205,7 @@ pub(super) fn explanation(
                 None => writeln!(streams.out, "Bucket:  {bucket}")?,
             }
             write!(streams.out, "{explained}")?;
-            Ok(Exit::Success)
+            Ok(())
         }
     }
 }
@@ -249,14 +248,14 @@ pub(super) fn diff(
     diff: &Judged,
     output: Format,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     match output {
-        Format::Json => print(&diff_json(diff), streams),
+        Format::Json => streams.print_json(&diff_json(diff), streams),
         Format::Text => diff_text(diff, streams),
     }
 }
 
-fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
+fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<(), Failure> {
     let Judged { diff, weighed } = judged;
     let load = |load: u64| number(Some(load).filter(|_| *weighed));
     let moved = diff.moved();
@@ -293,7 +292,7 @@ fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<Exit, Failure
         ]);
     }
     write!(streams.out, "{}", output::table(&table))?;
-    Ok(Exit::Success)
+    Ok(())
 }
 
 fn diff_json(judged: &Judged) -> Value {
@@ -304,7 +303,7 @@ fn diff_json(judged: &Judged) -> Value {
         json!({
             "from": shift.from.as_ref().map(ToString::to_string),
             "to": shift.to.as_ref().map(ToString::to_string),
-            "buckets": set(&shift.buckets),
+            "buckets": shift.buckets.to_string(),
             "ingestors": load(shift.load),
         })
     };
@@ -321,15 +320,6 @@ fn diff_json(judged: &Judged) -> Value {
         "moves": diff.shifts.iter().map(shift).collect::<Vec<_>>(),
         "replicas": shares,
     })
-}
-
-fn print(value: &Value, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    writeln!(streams.out, "{}", serde_json::to_string_pretty(value)?)?;
-    Ok(Exit::Success)
-}
-
-fn set(buckets: &Buckets) -> String {
-    buckets.to_string()
 }
 
 /// Formats a number as text, or returns `-` if it is unknown.
