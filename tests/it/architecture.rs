@@ -96,7 +96,7 @@ const PURE: &[&str] = &[
     "crates/manifests/src/verify/capture.rs",
     "crates/manifests/src/verify/capture/",
     "crates/manifests/src/verify/causes.rs",
-    "crates/manifests/src/verify/changed.rs",
+    "crates/manifests/src/verify/body_changes.rs",
     "crates/manifests/src/verify/report.rs",
     "crates/judge/",
     "crates/mapping-lints/",

@@ -6,8 +6,8 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod cluster;
+pub mod connection;
 pub mod output;
-pub mod reach;
 pub mod request;
 
 use std::process::ExitCode;

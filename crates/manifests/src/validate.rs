@@ -3,23 +3,23 @@
 //!
 //! ```text
 //!  files ──▶ documents ──▶ server: the embedded API's store, asked to create each and keep nothing
-//!                    └───▶ unseen: expressions, filters that decide nothing, paths, Secrets
+//!                    └───▶ lints: expressions, filters that decide nothing, paths, Secrets
 //! ```
 
-mod attempt;
+mod lints;
 mod server;
-mod unseen;
+mod trial;
 
 use std::{collections::BTreeMap, fmt, fs, io, path::PathBuf};
 
 use ::delivery::Rules;
 
 pub use decide::documents::{self, Document, Input, Unreadable};
-pub use unseen::Level;
+pub use lints::Level;
 
 use self::{
+    lints::Accepted,
     server::{Complaint, DEFAULT_NAMESPACE, Server, Verdict},
-    unseen::Accepted,
 };
 use api::{
     Destination, RemediationRule, ZenAgentRemediation,
@@ -106,7 +106,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         .iter()
         .filter(|one| report.is_valid(one))
         .collect();
-    let text = attempt::attempt(&valid, &tried).map_err(|error| wrong(&error))?;
+    let text = trial::attempt(&valid, &tried).map_err(|error| wrong(&error))?;
     if text.is_empty() {
         writeln!(
             streams.err,
@@ -222,12 +222,12 @@ pub fn validate(inputs: &[Input]) -> Report {
         report.checked += 1;
     }
     let alone = accepted.iter().flat_map(|one| {
-        let found = unseen::alone(&one.ingestor).into_iter();
+        let found = lints::alone(&one.ingestor).into_iter();
         found.map(|(level, complaint)| (one.document, level, complaint))
     });
     let repeated = repeated(&documents);
     for (document, level, complaint) in alone
-        .chain(unseen::together(&accepted, &secrets))
+        .chain(lints::together(&accepted, &secrets))
         .chain(repeated)
     {
         let place = documents

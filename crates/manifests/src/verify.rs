@@ -6,10 +6,10 @@
 //!                                              └─ a signature that doesn't fit ─▶ causes
 //! ```
 
+mod body_changes;
 mod capture;
 mod causes;
-mod changed;
-pub(super) mod found;
+pub(super) mod lookup;
 mod report;
 
 use std::{fs, net::SocketAddr, path::PathBuf};
@@ -20,12 +20,12 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 pub(super) use self::capture::Captured;
 use self::{
     causes::Causes,
-    found::{Held, Objects, learn, secret},
+    lookup::{Held, Objects, learn, secret},
     report::{Check, Report},
 };
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, output::Format, reach::in_reach, request};
+use command::{Environment, Exit, Failure, Streams, connection::in_reach, output::Format, request};
 use endpoint::routes::Endpoint;
 use verify::{Place, Request, SecretBytes, Unusable, Verifier};
 

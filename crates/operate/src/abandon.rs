@@ -17,7 +17,7 @@ use api::{
     ingestor::{self, Missing, Waiting},
 };
 use base::time::SystemClock;
-use command::{Environment, Exit, Failure, Streams, cluster::list, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster::list, connection::in_reach};
 use engine::status::waiting::WRITTEN;
 use ops::kube::{FIELD_MANAGER, date, failure::Failure as Refused};
 use resources::status::{self, Target};

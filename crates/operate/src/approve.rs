@@ -13,7 +13,7 @@ use api::{
     RemediationStatus, ZenAgentRemediation,
     remediation::{Decision, Phase},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster, connection::in_reach};
 use ops::kube::{call, failure::Failure as Refused};
 
 /// Interval at which the command checks what a remediation does after the decision about it, for 10 seconds at

@@ -22,7 +22,7 @@ use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster, connection::in_reach};
 use config::Config;
 use ops::{
     admin::{self, Admin, Probes},

@@ -16,16 +16,16 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
 use super::{
-    abandon,
+    abandon, admin_pods,
     fleet::{Fleet, FleetClient},
-    http as client, processes, replicas,
+    http as client, replicas,
 };
 use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
+    connection::{Reach, reach},
     output::Format,
-    reach::{Reach, reach},
 };
 use coordination::records::{Grant, Life, MemberState, ShardMapSpec};
 use ops::kube::fence::{POLICY, missing};
@@ -164,7 +164,7 @@ async fn of_processes(
     let http = client::Client::new(None)?;
     let mut findings = Vec::new();
     for url in &args.metrics_url {
-        let told = processes::ask(&http, url, METRICS).await;
+        let told = admin_pods::ask(&http, url, METRICS).await;
         findings.extend(metrics::metrics(url, told, args.certificates));
     }
     let FleetClient { client, place } = fleet_client;
@@ -173,11 +173,11 @@ async fn of_processes(
     }
     let is_near = reach(args.kubeconfig.as_deref(), environment) == Some(Reach::Pod);
     // A fleet that somebody has installed in another way has none of these Pods.
-    let running = processes::running(client, &place.namespace, "core,gateway").await;
+    let running = admin_pods::running(client, &place.namespace, "core,gateway").await;
     let running = running.unwrap_or_default();
     let asked = running.iter().map(|process| async {
         if is_near {
-            processes::ask(&http, &process.url(), METRICS).await
+            admin_pods::ask(&http, &process.url(), METRICS).await
         } else {
             let told = process.through(client, METRICS).await;
             told.map_err(|failure| failure.to_string())

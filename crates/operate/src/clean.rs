@@ -15,7 +15,7 @@ use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster::escaped, reach::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster::escaped, connection::in_reach};
 use engine::retention::due::window_is_open;
 use ops::kube::failure::Failure as Refused;
 use resources::observations::{Aging, Observations, Page};

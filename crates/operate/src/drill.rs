@@ -1,17 +1,17 @@
 //! `zen-fabric drill`: disturbs a fleet on purpose, and reports what senders saw and whether any event was lost.
 //!
-//! `eviction` lets a Pod go, which `pods` chooses; `region` drains a region. `stage` makes what events need;
-//! `course` sends them and watches; `ledger`, `judge` and `report` are pure, and know nothing of what happens.
+//! `eviction` lets a Pod go, which `pods` chooses; `region` drains a region. `fixture` makes what events need;
+//! `traffic` sends them and watches; `ledger`, `judge` and `report` are pure, and know nothing of what happens.
 
-mod course;
 mod eviction;
+mod fixture;
 mod judge;
 mod ledger;
 mod pods;
 mod print;
 mod region;
 mod report;
-mod stage;
+mod traffic;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -21,11 +21,11 @@ use secrecy::SecretString;
 use uuid::Uuid;
 
 use self::{
+    fixture::Stage,
     judge::{Limits, Verdict, millis},
     pods::{Kind, Pods},
     region::Names,
     report::Report,
-    stage::Stage,
 };
 use super::{
     fleet::FleetClient,
@@ -277,7 +277,7 @@ struct Drill<'a> {
 impl Drill<'_> {
     /// Creates the handle for the objects that the drill's test events need in a cluster: an Ingestor, a Secret and
     /// Observations. `regions` are the regions that may store these events.
-    fn stage(&self, client: Client, regions: &[&str]) -> Stage {
+    fn fixture(&self, client: Client, regions: &[&str]) -> Stage {
         let regions = regions.iter().map(|&region| region.to_owned()).collect();
         Stage::new(client, self.events, &self.run, self.secret.clone(), regions)
     }
@@ -359,12 +359,12 @@ fn address(told: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure> {
 /// Removes the objects that the drill has created for its test events, also after an error or a signal. If some
 /// can't be removed, the user is told, but the drill doesn't fail for that.
 async fn clean(
-    stage: &Stage,
+    fixture: &Stage,
     signals: &mut Signals,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let removed = tokio::select! {
-        removed = tokio::time::timeout(CLEAN_WITHIN, stage.remove()) => removed,
+        removed = tokio::time::timeout(CLEAN_WITHIN, fixture.remove()) => removed,
         _ = signals.next() => return tell(streams, LEFT),
     };
     match removed {

@@ -16,7 +16,7 @@ use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
     cluster::{find, get, list, text_at},
-    reach::{self, in_reach, named},
+    connection::{self, in_reach, named},
 };
 use config::Config;
 use coordination::{
@@ -37,7 +37,7 @@ use wire::Place;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(transparent)]
-    Cluster(#[from] reach::Error),
+    Cluster(#[from] connection::Error),
     #[error("{0:?} is no name of a Kubernetes object")]
     Name(String),
     #[error(

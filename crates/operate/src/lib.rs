@@ -4,6 +4,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod abandon;
+mod admin_pods;
 pub mod approve;
 pub mod certify;
 pub mod check;
@@ -16,7 +17,6 @@ mod fleet;
 pub mod http;
 pub mod page;
 pub mod process;
-mod processes;
 pub mod region;
 pub mod replicas;
 pub mod ring;

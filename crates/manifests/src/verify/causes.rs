@@ -5,8 +5,8 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
 
 use super::{
-    changed,
-    found::{Held, secret},
+    body_changes,
+    lookup::{Held, secret},
     verifier,
 };
 use api::ingestor::Auth;
@@ -69,7 +69,7 @@ impl Causes<'_> {
         if fits(request.body) {
             return None;
         }
-        changed::explain(request.body, fits)
+        body_changes::explain(request.body, fits)
     }
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
@@ -103,7 +103,7 @@ impl Causes<'_> {
             return None;
         }
         let fits = |body: &[u8]| signed(self.verifiers, &Request { body, ..*request }, &[]).is_ok();
-        changed::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
+        body_changes::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
     }
 
     fn secret(&self, request: &Request<'_>) -> Option<Cause> {

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::{Finding, finding};
-use crate::{fleet::FleetClient, processes::selector};
+use crate::{admin_pods::selector, fleet::FleetClient};
 use command::cluster::{escaped, list};
 use ops::kube::failure::Failure;
 

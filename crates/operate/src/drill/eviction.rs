@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::{
     Drill, Error, LOOK_EVERY,
-    course::Course,
+    fixture::Stage,
     judge::{Marks, judge, millis, time},
     pods::{Kind, Pods, Target},
     report::Report,
-    stage::Stage,
     tell,
+    traffic::Course,
 };
 use crate::{
     check::{Finding, finding},
@@ -35,7 +35,7 @@ struct Eviction<'a> {
     drill: &'a Drill<'a>,
     pods: &'a Pods<'a>,
     target: &'a Target,
-    stage: Stage,
+    fixture: Stage,
 }
 
 /// Runs a drill that evicts a Pod, or with `--dry-run` only says what it would do.
@@ -56,14 +56,14 @@ pub(super) async fn hold(
         drill,
         pods,
         target,
-        stage: drill.stage(pods.client.clone(), &[]),
+        fixture: drill.fixture(pods.client.clone(), &[]),
     };
     let mut signals = Signals::of_process()?;
     let outcome = tokio::select! {
         outcome = eviction.hold(http, streams) => outcome,
         _ = signals.next() => Err(Error::Stopped.into()),
     };
-    super::clean(&eviction.stage, &mut signals, streams).await?;
+    super::clean(&eviction.fixture, &mut signals, streams).await?;
     outcome.map(Some)
 }
 
@@ -105,7 +105,7 @@ impl Eviction<'_> {
         self.claim(streams).await?;
         tokio::select! {
             report = self.measure(http, at.0, streams) => report,
-            () = self.stage.beat() => Err(Error::Removed.into()),
+            () = self.fixture.beat() => Err(Error::Removed.into()),
         }
     }
 
@@ -114,13 +114,13 @@ impl Eviction<'_> {
     async fn claim(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
         let mut say = |text: &str| drop(writeln!(streams.err, "{text}"));
         for _ in 0..TRIES {
-            let uid = self.stage.claim(&mut say).await?;
+            let uid = self.fixture.claim(&mut say).await?;
             let bucket = Bucket::of(&IngestorUid(uid.into()));
             let wanted = &self.target.buckets;
             if wanted.is_empty() || wanted.contains(&bucket) {
                 return Ok(());
             }
-            self.stage.withdraw().await?;
+            self.fixture.withdraw().await?;
         }
         Err(NoBucket(self.target.name.clone()).into())
     }
@@ -133,17 +133,17 @@ impl Eviction<'_> {
     ) -> Result<Report, Failure> {
         let (drill, pods, target) = (self.drill, self.pods, self.target);
         let args = drill.args;
-        let endpoint = drill.address(&self.stage.open().await?, streams)?;
-        let course = Course::new(http, drill.template(&endpoint), &drill.run);
+        let endpoint = drill.address(&self.fixture.open().await?, streams)?;
+        let traffic = Course::new(http, drill.template(&endpoint), &drill.run);
         let clients = [pods.client.clone()];
-        course.begin(&clients, drill.events, args.rate).await?;
-        let calm = course.now();
+        traffic.begin(&clients, drill.events, args.rate).await?;
+        let calm = traffic.now();
         tokio::time::sleep(args.calm).await;
 
-        let disturbed = course.now();
+        let disturbed = traffic.now();
         pods.let_go(target).await?;
         tell(streams, &format!("{} is evicted", target.name))?;
-        let (whole, missing) = self.recovery(&course, disturbed, streams).await;
+        let (whole, missing) = self.recovery(&traffic, disturbed, streams).await;
         let after = whole.map(|whole| whole.saturating_sub(disturbed));
         if let Some(after) = after {
             let took = time(millis(after));
@@ -152,17 +152,17 @@ impl Eviction<'_> {
         }
 
         let limits = drill.limits();
-        let over = course.now();
+        let over = traffic.now();
         let most = limits.wait.unwrap_or(args.timeout);
-        course.finish(most).await;
-        course.listed(&self.stage.observations().await?);
+        traffic.finish(most).await;
+        traffic.listed(&self.fixture.observations().await?);
         let marks = Marks {
             calm,
             disturbed,
             whole,
             over,
         };
-        let mut verdict = judge(&course.ledger(), &marks, &limits);
+        let mut verdict = judge(&traffic.ledger(), &marks, &limits);
         verdict.checks.push(self.in_time(after, &missing));
         let what = format!("The {} {} was evicted.", target.kind.as_str(), target.name);
         drill.report(what, &endpoint, at, after, verdict)
@@ -187,20 +187,20 @@ impl Eviction<'_> {
     /// when time was over.
     async fn recovery(
         &self,
-        course: &Course,
+        traffic: &Course,
         since: Duration,
         streams: &mut Streams<'_>,
     ) -> (Option<Duration>, Vec<String>) {
         loop {
             // The judgement takes seconds, since it waits for the leader's next renewal.
-            let looked = course.now();
+            let looked = traffic.now();
             let missing = match self.pods.missing(self.target, streams).await {
                 Ok(missing) if missing.is_empty() => return (Some(looked), missing),
                 Ok(missing) => missing,
                 // The API server may be away for a moment.
                 Err(failure) => vec![failure.in_one_line()],
             };
-            if course.now().saturating_sub(since) >= self.drill.args.timeout {
+            if traffic.now().saturating_sub(since) >= self.drill.args.timeout {
                 return (None, missing);
             }
             tokio::time::sleep(LOOK_EVERY).await;

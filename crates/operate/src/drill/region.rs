@@ -9,11 +9,11 @@ use kube::Client;
 
 use super::{
     Drill, LOOK_EVERY,
-    course::Course,
+    fixture::Stage,
     judge::{Marks, judge, millis, time},
     report::Report,
-    stage::Stage,
     tell,
+    traffic::Course,
 };
 use crate::{
     check::{Finding, finding},
@@ -73,7 +73,7 @@ struct Region<'a> {
     drill: &'a Drill<'a>,
     names: &'a Names,
     clusters: [Client; 2],
-    stages: [Stage; 2],
+    fixtures: [Stage; 2],
     drain: Drain,
 }
 
@@ -114,7 +114,7 @@ pub(super) async fn hold(
     let region = Region {
         drill,
         names,
-        stages: [client, &other].map(|client| drill.stage(client.clone(), &regions)),
+        fixtures: [client, &other].map(|client| drill.fixture(client.clone(), &regions)),
         clusters: [client.clone(), other],
         drain: Drain {
             mark,
@@ -166,11 +166,11 @@ impl Drain {
 impl Region<'_> {
     async fn hold(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let at = SystemClock.now();
-        for stage in &self.stages {
+        for fixture in &self.fixtures {
             let mut say = |text: &str| drop(writeln!(streams.err, "{text}"));
-            stage.claim(&mut say).await?;
+            fixture.claim(&mut say).await?;
         }
-        let [home, other] = &self.stages;
+        let [home, other] = &self.fixtures;
         tokio::select! {
             report = self.measure(http, at.0, streams) => report,
             () = home.beat() => Err(super::Error::Removed.into()),
@@ -185,33 +185,33 @@ impl Region<'_> {
         streams: &mut Streams<'_>,
     ) -> Result<Report, Failure> {
         let (drill, args, names) = (self.drill, self.drill.args, self.names);
-        let [home, other] = &self.stages;
+        let [home, other] = &self.fixtures;
         // The other region must serve the endpoint first, or nobody could take over.
         other.open().await?;
         let endpoint = drill.address(&home.open().await?, streams)?;
-        let course = Course::new(http, drill.template(&endpoint), &drill.run);
-        course
+        let traffic = Course::new(http, drill.template(&endpoint), &drill.run);
+        traffic
             .begin(&self.clusters, drill.events, args.rate)
             .await?;
-        if !course.came(HOME, Duration::ZERO) {
+        if !traffic.came(HOME, Duration::ZERO) {
             let (home, other) = (names.home.clone(), names.other.clone());
             return Err(Error::Elsewhere { home, other }.into());
         }
-        let calm = course.now();
+        let calm = traffic.now();
         tokio::time::sleep(args.calm).await;
 
-        let disturbed = course.now();
+        let disturbed = traffic.now();
         if !self.drain.begin().await? {
             return Err(Error::Drained(names.home.clone()).into());
         }
         tell(streams, &format!("{} is drained", names.home))?;
-        let away = self.came(&course, OTHER, disturbed, streams).await?;
+        let away = self.came(&traffic, OTHER, disturbed, streams).await?;
         tokio::time::sleep(args.calm).await;
 
-        let undrained = course.now();
+        let undrained = traffic.now();
         self.drain.end().await?;
         tell(streams, &format!("{} accepts events again", names.home))?;
-        let back = self.came(&course, HOME, undrained, streams).await?;
+        let back = self.came(&traffic, HOME, undrained, streams).await?;
         let whole = back.filter(|_| away.is_some());
         if whole.is_some() {
             tokio::time::sleep(args.calm).await;
@@ -220,20 +220,20 @@ impl Region<'_> {
             calm,
             disturbed,
             whole,
-            over: course.now(),
+            over: traffic.now(),
         };
         let found = [
             self.found(&names.other, "the drain", disturbed, away),
             self.found(&names.home, "its end", undrained, back),
         ];
-        self.judge(&course, &marks, found, &endpoint, at).await
+        self.judge(&traffic, &marks, found, &endpoint, at).await
     }
 
     /// Waits until an event that the drill sent after `since` is stored in this region. Returns when that was.
     /// `None`: no event came in time.
     async fn came(
         &self,
-        course: &Course,
+        traffic: &Course,
         region: usize,
         since: Duration,
         streams: &mut Streams<'_>,
@@ -244,9 +244,9 @@ impl Region<'_> {
             &self.names.other
         };
         loop {
-            let now = course.now();
+            let now = traffic.now();
             let waited = now.saturating_sub(since);
-            if course.came(region, since) {
+            if traffic.came(region, since) {
                 let took = time(millis(waited));
                 tell(streams, &format!("events come to {name} after {took}"))?;
                 return Ok(Some(now));
@@ -276,7 +276,7 @@ impl Region<'_> {
 
     async fn judge(
         &self,
-        course: &Course,
+        traffic: &Course,
         marks: &Marks,
         found: [Finding; 2],
         endpoint: &Uri,
@@ -285,11 +285,11 @@ impl Region<'_> {
         let (drill, names) = (self.drill, self.names);
         let limits = drill.limits();
         let most = limits.wait.unwrap_or(drill.args.timeout);
-        course.finish(most).await;
-        for stage in &self.stages {
-            course.listed(&stage.observations().await?);
+        traffic.finish(most).await;
+        for fixture in &self.fixtures {
+            traffic.listed(&fixture.observations().await?);
         }
-        let mut verdict = judge(&course.ledger(), marks, &limits);
+        let mut verdict = judge(&traffic.ledger(), marks, &limits);
         verdict.checks.extend(found);
         let after = marks.whole;
         let after = after.map(|whole| whole.saturating_sub(marks.disturbed));
@@ -310,8 +310,8 @@ impl Region<'_> {
             );
             tell(streams, &text)?;
         }
-        for stage in &self.stages {
-            super::clean(stage, signals, streams).await?;
+        for fixture in &self.fixtures {
+            super::clean(fixture, signals, streams).await?;
         }
         Ok(())
     }

@@ -10,9 +10,8 @@ use kube::Client;
 
 use super::{FleetFlags, Mark};
 use crate::{
-    http as web,
-    processes::{self, Process},
-    replicas,
+    admin_pods::{self, Process},
+    http as web, replicas,
 };
 use command::{
     Environment, Exit, Failure, Streams,
@@ -135,7 +134,7 @@ pub(super) fn count(known: &KnownRegions) -> usize {
 /// events wait in the gateways. `stay` is the number of waiting events of Ingestors that no other region serves;
 /// with `None`, waiting events aren't checked. Gateways that can't be asked are left out.
 pub(super) async fn doubts(mark: &Mark, stay: Option<u64>) -> Vec<String> {
-    let gateways = processes::running(&mark.client, &mark.namespace, "gateway").await;
+    let gateways = admin_pods::running(&mark.client, &mark.namespace, "gateway").await;
     let gateways = gateways.unwrap_or_default();
     let asked = gateways.iter().map(|gateway| async move {
         let regions = ask(&mark.client, gateway).await.unwrap_or_default();
@@ -193,7 +192,7 @@ async fn by_url(args: &Args, environment: &Environment) -> Result<KnownRegions, 
 /// Asks all gateways of a cluster which regions they know. Returns their answers, and the failures of the gateways
 /// that didn't answer. Fails if no gateway answers.
 async fn of_pods(client: &Client, namespace: &str) -> Result<(KnownRegions, Vec<Refused>), Error> {
-    let gateways = match processes::running(client, namespace, "gateway").await {
+    let gateways = match admin_pods::running(client, namespace, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         listed => listed?,

@@ -15,7 +15,7 @@ use super::{
     documents::Document,
     server::{Complaint, DEFAULT_NAMESPACE},
 };
-use crate::verify::found::values;
+use crate::verify::lookup::values;
 use api::{
     DecisionSpec, Ingestor,
     ingestor::{Auth, Field, Filter, SecretRef},

@@ -20,7 +20,7 @@ use kube::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{ledger::Ledger, stage};
+use super::{fixture, ledger::Ledger};
 use crate::{
     http::{Client as Http, Error as NoAnswer},
     send::deliver::{self, Template},
@@ -158,7 +158,7 @@ impl Shared {
 
     async fn watch(self: Arc<Self>, cluster: usize, client: Client, namespace: String) {
         let api: Api<PartialObjectMeta<Observation>> = Api::namespaced(client, &namespace);
-        let config = client::watching().labels(&stage::selector());
+        let config = client::watching().labels(&fixture::selector());
         let mut stream = std::pin::pin!(watcher(api, config).backoff(Waits::default()));
         while let Some(event) = stream.next().await {
             match event {
