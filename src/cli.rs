@@ -125,10 +125,15 @@ fn dispatch(
         Command::Gateway(args) => gateway::run(&args, environment, streams),
         Command::Core(args) => core::run(&args, environment, streams),
         Command::Status(args) => wait(status::run(&args, &environment, streams)),
-        Command::Drain(args) => wait(drain::run(&args, drain::What::Drain, &environment, streams)),
+        Command::Drain(args) => wait(drain::run(
+            &args,
+            drain::Action::Drain,
+            &environment,
+            streams,
+        )),
         Command::Undrain(args) => wait(drain::run(
             &args,
-            drain::What::Undrain,
+            drain::Action::Undrain,
             &environment,
             streams,
         )),

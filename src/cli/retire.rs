@@ -16,7 +16,7 @@ use operate::{
 use ops::admin::retire::Retirement;
 
 /// Interval at which the gateway is asked how many events are left in its journal.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval at which the number of waiting events is printed.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -137,7 +137,7 @@ pub(super) async fn run(
     let waiting = async {
         let mut told = SystemClock.instant();
         while !standing.retired || standing.waiting > 0 {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             standing = client.retirement().await?;
             let now = SystemClock.instant();
             if now.saturating_duration_since(told) >= TELL_EVERY {

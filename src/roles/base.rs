@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const REPEAT: Duration = Duration::from_mins(10);
 
 /// Interval at which the process checks whether it is ready. The ready file appears by this much later at most.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Parts that every process has, whatever its role: the clock, metrics, readiness, the admin port and background
 /// tasks.
@@ -108,8 +108,8 @@ impl Base {
             let Some((gate, why)) = waiting.first() else {
                 return;
             };
-            tokio::time::sleep(LOOK_EVERY).await;
-            waited += LOOK_EVERY;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            waited += POLL_INTERVAL;
             let news = told.as_ref().is_some_and(|told| *told != waiting);
             if waited >= patience || (news && waited >= PATIENCE) {
                 let more = waiting.len() - 1;

@@ -12,7 +12,7 @@ use journal::{Journal as _, Stats, wal::Wal};
 use ops::ready::Gate;
 
 /// Interval at which the process checks whether the journal has room: shorter than that of readiness probes.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The journal counts as full when less than this part of its size limit is free: 1/1,024. At 8 GiB this is 8 MiB,
 /// which a busy gateway fills within the seconds that a load balancer takes to send elsewhere.
@@ -37,7 +37,7 @@ pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Task
                     }
                     why = now;
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         stop.run_until_cancelled(looking).await;

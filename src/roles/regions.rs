@@ -23,7 +23,7 @@ use region::{Own, Ports, Regions, Seen};
 
 /// Interval at which the gateway checks whether its region accepts events: as often as gateways of other regions
 /// ask.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval at which the API server is asked whether the region is drained, which also shows whether it answers.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -148,7 +148,7 @@ async fn follow(
     base.tasks.spawn("region: standing", async move {
         let looking = async {
             loop {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 look();
             }
         };

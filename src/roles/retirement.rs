@@ -36,7 +36,7 @@ const TEXT: &str =
 const RETIRED: &str = "retired: it accepts no events; `zen-fabric retire --undo` ends that";
 
 /// Interval at which a retired gateway checks whether events still wait in its journal.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time for which a retired gateway still runs after its journal is empty, so that the waiting command `zen-fabric
 /// retire` sees that nothing is left.
@@ -159,7 +159,7 @@ impl Retiring for Leaving {
         self.tasks.spawn("retirement: end", async move {
             let empty = async {
                 while !retired.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 tokio::time::sleep(LAST_LOOK).await;
             };

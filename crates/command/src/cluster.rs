@@ -15,7 +15,11 @@ pub async fn get(client: &Client, object: String, uri: String) -> Result<Value, 
 }
 
 /// Reads an object as [`get`] does; returns `None` if there is none.
-pub async fn find(client: &Client, object: String, uri: String) -> Result<Option<Value>, Failure> {
+pub async fn get_optional(
+    client: &Client,
+    object: String,
+    uri: String,
+) -> Result<Option<Value>, Failure> {
     match get(client, object, uri).await {
         Err(failure) if failure.cause.code() == Some(404) => Ok(None),
         found => found.map(Some),
@@ -23,7 +27,7 @@ pub async fn find(client: &Client, object: String, uri: String) -> Result<Option
 }
 
 /// Reads an answer of the API server that is no Kubernetes object, such as one that it passes on from a Pod.
-pub async fn text(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
+pub async fn get_raw(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
     call::send(client, Call::new(Verb::Get, object, uri)).await
 }
 
@@ -36,16 +40,16 @@ pub async fn list<T>(
 ) -> Result<Vec<T>, Failure> {
     let mut all = Vec::new();
     let mut next = String::new();
-    let joint = if path.contains('?') { '&' } else { '?' };
+    let separator = if path.contains('?') { '&' } else { '?' };
     loop {
         // A page of a thousand Ingestors has a few MiB.
-        let uri = format!("{path}{joint}limit=1000{next}");
+        let uri = format!("{path}{separator}limit=1000{next}");
         let call = Call::new(Verb::List, object.to_owned(), uri);
         let page: Value = call::send_for(client, call).await?;
         let items = page.get("items").and_then(Value::as_array);
         all.extend(items.into_iter().flatten().filter_map(&read));
         match page.pointer("/metadata/continue").and_then(Value::as_str) {
-            Some(more) if !more.is_empty() => next = format!("&continue={}", escaped(more)),
+            Some(more) if !more.is_empty() => next = format!("&continue={}", escape_query(more)),
             _ => return Ok(all),
         }
     }
@@ -63,7 +67,7 @@ pub async fn create(
 }
 
 /// Applies `body` to an object as a merge patch.
-pub async fn merge(
+pub async fn merge_patch(
     client: &Client,
     object: String,
     uri: String,
@@ -90,6 +94,6 @@ pub fn text_at<'v>(object: &'v Value, pointer: &str) -> &'v str {
 }
 
 /// Escapes text for a URL's query: continue tokens are base64, whose `+`, `/` and `=` mean something there.
-pub fn escaped(text: &str) -> String {
+pub fn escape_query(text: &str) -> String {
     text.bytes().map(call::percent).collect()
 }

@@ -18,7 +18,7 @@ pub enum Error {
 
 /// How a subcommand reaches the cluster: by a kubeconfig, or from within a Pod.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum ClusterAccess {
     Kubeconfig(PathBuf),
     /// The subcommand runs in a Pod of the cluster, so that it can reach other Pods directly as well.
     Pod,
@@ -26,33 +26,36 @@ pub enum Reach {
 
 /// Returns the way to the cluster that a subcommand uses: by the flag `--kubeconfig`, else by environment
 /// variables, else from within the Pod in which this runs, else by `kubectl`'s default kubeconfig.
-pub fn reach(flag: Option<&Path>, environment: &Environment) -> Option<Reach> {
+pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<ClusterAccess> {
     // KUBECONFIG may name several; what is meant by "current" is in the first.
-    let listed = || named(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
-    let variable = || named(environment, "ZEN_FABRIC_KUBECONFIG").or_else(listed);
-    let told = flag.map(Path::to_owned);
-    if let Some(path) = told.or_else(|| variable().map(PathBuf::from)) {
-        return Some(Reach::Kubeconfig(path));
+    let listed =
+        || non_empty_variable(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
+    let variable = || non_empty_variable(environment, "ZEN_FABRIC_KUBECONFIG").or_else(listed);
+    let flag_path = flag.map(Path::to_owned);
+    if let Some(path) = flag_path.or_else(|| variable().map(PathBuf::from)) {
+        return Some(ClusterAccess::Kubeconfig(path));
     }
-    if named(environment, "KUBERNETES_SERVICE_HOST").is_some() {
-        return Some(Reach::Pod);
+    if non_empty_variable(environment, "KUBERNETES_SERVICE_HOST").is_some() {
+        return Some(ClusterAccess::Pod);
     }
-    let home = named(environment, "HOME")?;
-    Some(Reach::Kubeconfig(Path::new(home).join(".kube/config")))
+    let home = non_empty_variable(environment, "HOME")?;
+    Some(ClusterAccess::Kubeconfig(
+        Path::new(home).join(".kube/config"),
+    ))
 }
 
-/// Connects to the cluster that [`reach`] chooses: that of a kubeconfig, or the one in whose Pod this process runs.
-pub async fn in_reach(flag: Option<&Path>, environment: &Environment) -> Result<Client, Error> {
-    let (client, _) = match reach(flag, environment).ok_or(Error::NoKubeconfig)? {
-        Reach::Kubeconfig(path) => client::from_kubeconfig(&path).await?,
-        Reach::Pod => client::in_cluster()?,
+/// Connects to the cluster that [`choose_access`] chooses: that of a kubeconfig, or the one in whose Pod this process runs.
+pub async fn connect(flag: Option<&Path>, environment: &Environment) -> Result<Client, Error> {
+    let (client, _) = match choose_access(flag, environment).ok_or(Error::NoKubeconfig)? {
+        ClusterAccess::Kubeconfig(path) => client::from_kubeconfig(&path).await?,
+        ClusterAccess::Pod => client::in_cluster()?,
     };
     Ok(client)
 }
 
 /// Returns the value of an environment variable that is set and not empty.
-pub fn named<'e>(environment: &'e Environment, wanted: &str) -> Option<&'e str> {
-    crate::variable(environment, wanted).filter(|value| !value.is_empty())
+pub fn non_empty_variable<'e>(environment: &'e Environment, name: &str) -> Option<&'e str> {
+    crate::variable(environment, name).filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]
@@ -60,24 +63,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_named_comes_before_the_pods_cluster_and_that_before_the_users() {
-        let of = |flag: Option<&str>, variables: &[(&str, &str)]| {
+    fn flag_beats_variable_beats_pod_beats_home() {
+        let access = |flag: Option<&str>, variables: &[(&str, &str)]| {
             let pairs = variables.iter();
             let environment: Environment = pairs
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect();
-            reach(flag.map(Path::new), &environment)
+            choose_access(flag.map(Path::new), &environment)
         };
-        let file = |path: &str| Some(Reach::Kubeconfig(path.into()));
+        let file = |path: &str| Some(ClusterAccess::Kubeconfig(path.into()));
         let pod = ("KUBERNETES_SERVICE_HOST", "10.0.0.1");
         let home = ("HOME", "/home/me");
-        assert_eq!(of(None, &[home]), file("/home/me/.kube/config"));
-        assert_eq!(of(None, &[home, pod]), Some(Reach::Pod));
-        assert_eq!(of(None, &[pod, ("KUBECONFIG", "/a:/b")]), file("/a"));
-        assert_eq!(of(None, &[pod, ("KUBECONFIG", "")]), Some(Reach::Pod));
+        assert_eq!(access(None, &[home]), file("/home/me/.kube/config"));
+        assert_eq!(access(None, &[home, pod]), Some(ClusterAccess::Pod));
+        assert_eq!(access(None, &[pod, ("KUBECONFIG", "/a:/b")]), file("/a"));
+        assert_eq!(
+            access(None, &[pod, ("KUBECONFIG", "")]),
+            Some(ClusterAccess::Pod)
+        );
         let both = [("KUBECONFIG", "/a"), ("ZEN_FABRIC_KUBECONFIG", "/b")];
-        assert_eq!(of(None, &both), file("/b"));
-        assert_eq!(of(Some("/flag"), &both), file("/flag"));
-        assert_eq!(of(None, &[]), None);
+        assert_eq!(access(None, &both), file("/b"));
+        assert_eq!(access(Some("/flag"), &both), file("/flag"));
+        assert_eq!(access(None, &[]), None);
     }
 }

@@ -167,14 +167,17 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_that_was_told_is_not_told_again() {
-        let told = |text| {
+    fn repeated_cause_is_printed_once() {
+        let printed = |text| {
             let source = io::Error::other("no such file");
             Failure::from(Caused { text, source }).to_string()
         };
-        assert_eq!(told("read x"), "error: read x\n  because: no such file\n");
         assert_eq!(
-            told("read x: no such file"),
+            printed("read x"),
+            "error: read x\n  because: no such file\n"
+        );
+        assert_eq!(
+            printed("read x: no such file"),
             "error: read x: no such file\n"
         );
     }

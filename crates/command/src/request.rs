@@ -7,7 +7,7 @@ use http::{HeaderName, HeaderValue};
 
 use super::{Failure, Streams};
 
-pub fn header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
+pub fn parse_header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     let (name, value) = text
         .split_once(':')
         .ok_or_else(|| format!("`{text}` is not NAME: VALUE"))?;
@@ -16,22 +16,22 @@ pub fn header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     Ok((name, value))
 }
 
-pub fn body(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure> {
+pub fn read_body(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure> {
     if data == "-" || data == "@-" {
         let mut body = Vec::new();
         streams.input.read_to_end(&mut body)?;
         return Ok(body.into());
     }
     if let Some(name) = data.strip_prefix('@') {
-        return read(Path::new(name)).map(Bytes::from);
+        return read_file(Path::new(name)).map(Bytes::from);
     }
     let path = Path::new(data);
     if !data.starts_with(['{', '[']) && path.is_file() {
-        return read(path).map(Bytes::from);
+        return read_file(path).map(Bytes::from);
     }
     Ok(Bytes::copy_from_slice(data.as_bytes()))
 }
 
-pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     fs::read(path).map_err(|error| Failure::from(format!("read {}: {error}", path.display())))
 }

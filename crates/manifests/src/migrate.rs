@@ -37,7 +37,7 @@ pub struct Args {
 /// A field that has no counterpart in Zen Fabric. It is in an object of Zen Watcher, the older program from which
 /// `zen-fabric migrate` converts objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Left {
+struct UnmappedField {
     /// Path of the field in the old object, such as `spec.dedup.fields`.
     field: String,
     /// Advice to the user on what to do without this field of the old object, or why Zen Fabric doesn't need it.
@@ -46,9 +46,9 @@ struct Left {
 
 /// An object that was converted from one of Zen Watcher, with the old fields that have no counterpart.
 #[derive(Clone, Debug, PartialEq)]
-struct Moved {
+struct Converted {
     object: Value,
-    left: Vec<Left>,
+    unmapped: Vec<UnmappedField>,
 }
 
 /// Result of converting objects of Zen Watcher, another program with Observations, from which users can change to
@@ -91,10 +91,10 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     }
     for document in documents {
         let title = one_line(&document.title());
-        match moved(&document.object) {
+        match convert(&document.object) {
             Ok(all) => {
-                for moved in all {
-                    print(&title, &moved, &mut migrated.text)?;
+                for converted in all {
+                    print(&title, &converted, &mut migrated.text)?;
                 }
             }
             Err(why) => {
@@ -125,21 +125,21 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     Ok(migrated)
 }
 
-fn moved(object: &Value) -> Result<Vec<Moved>, &'static str> {
+fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
     let (group, version) = text("apiVersion").split_once('/').unwrap_or_default();
     let mut all = match (group, text("kind")) {
-        (GROUP, "Ingester") => ingestor::moved(object)?,
-        (GROUP, "Observation") => vec![observation::moved(object)],
+        (GROUP, "Ingester") => ingestor::convert(object)?,
+        (GROUP, "Observation") => vec![observation::convert(object)],
         _ => return Err("is no Ingester or Observation of zen.kube-zen.io, and is left out"),
     };
     if !VERSIONS.contains(&version) {
-        for moved in &mut all {
-            let unknown = Left {
+        for converted in &mut all {
+            let unknown = UnmappedField {
                 field: format!("apiVersion {version}"),
                 why: "isn't known, so that fields may have another meaning",
             };
-            moved.left.insert(0, unknown);
+            converted.unmapped.insert(0, unknown);
         }
     }
     Ok(all)
@@ -147,23 +147,27 @@ fn moved(object: &Value) -> Result<Vec<Moved>, &'static str> {
 
 /// Writes an object of Zen Fabric that was converted from one of the older program Zen Watcher, as YAML. The
 /// comment before it lists the fields of the Zen Watcher object that have no counterpart in Zen Fabric.
-fn print(title: &str, moved: &Moved, text: &mut String) -> Result<(), serde_saphyr::ser::Error> {
-    let mut object = serde_saphyr::to_string(&moved.object)?;
+fn print(
+    title: &str,
+    converted: &Converted,
+    text: &mut String,
+) -> Result<(), serde_saphyr::ser::Error> {
+    let mut object = serde_saphyr::to_string(&converted.object)?;
     if object.contains(is_obeyed) {
         // Such characters are printed escaped, which YAML reads in quotes alone. JSON is YAML, too.
-        object = format!("{:#}", moved.object);
+        object = format!("{:#}", converted.object);
     }
     if !text.is_empty() {
         text.push_str("---\n");
     }
-    let end = if moved.left.is_empty() {
+    let end = if converted.unmapped.is_empty() {
         "."
     } else {
         ". Without a counterpart:"
     };
     // Writing to a String can't fail.
     writeln!(text, "# From {title}{end}").ok();
-    for Left { field, why } in &moved.left {
+    for UnmappedField { field, why } in &converted.unmapped {
         writeln!(text, "#   {}: {why}", one_line(field)).ok();
     }
     text.push_str(&object);
@@ -195,6 +199,6 @@ fn metadata(object: &Value) -> serde_json::Map<String, Value> {
     if let Some(Value::Object(annotations)) = kept.get_mut("annotations") {
         annotations.remove(APPLIED);
     }
-    kept.retain(|_, value| !fields::is_nothing(value));
+    kept.retain(|_, value| !fields::is_empty_value(value));
     kept
 }

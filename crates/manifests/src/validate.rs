@@ -106,7 +106,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         .iter()
         .filter(|one| report.is_valid(one))
         .collect();
-    let text = trial::attempt(&valid, &tried).map_err(|error| wrong(&error))?;
+    let text = trial::run(&valid, &tried).map_err(|error| wrong(&error))?;
     if text.is_empty() {
         writeln!(
             streams.err,
@@ -140,13 +140,13 @@ pub(super) fn read(file: &PathBuf, streams: &mut Streams<'_>) -> io::Result<Inpu
     }
     Ok(Input {
         name: file.display().to_string(),
-        text: decoded(bytes)?,
+        text: decode_text(bytes)?,
     })
 }
 
 /// Decodes the text of a file in UTF-8, or in UTF-16, which older shells of Windows write for `kubectl get … >
 /// file`.
-fn decoded(bytes: Vec<u8>) -> io::Result<String> {
+fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
     let unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
         Some([0xfe, 0xff]) => u16::from_be_bytes,
@@ -177,7 +177,7 @@ pub fn validate(inputs: &[Input]) -> Report {
     let mut accepted = Vec::new();
     let mut secrets = Vec::new();
     for (document, findings) in documents.iter().zip(&mut findings) {
-        let mut add = |level, complaint| findings.push(Finding::of(document, level, complaint));
+        let mut add = |level, complaint| findings.push(Finding::new(document, level, complaint));
         match server.judge(&document.object) {
             Verdict::Foreign => {
                 report.foreign.push(document.title());
@@ -194,13 +194,13 @@ pub fn validate(inputs: &[Input]) -> Report {
                         Ok(ingestor) => accepted.push(Accepted { document, ingestor }),
                         // The server's own words come first.
                         Err(_) if !complaints.is_empty() => {}
-                        Err(error) => complaints.push(Complaint::of_all(error.to_string())),
+                        Err(error) => complaints.push(Complaint::whole_object(error.to_string())),
                     },
-                    "Destination" => complaints.extend(destination(object)),
-                    "RemediationRule" => complaints.extend(rule(object)),
-                    "ZenAgentRemediation" => complaints.extend(remediation(object)),
+                    "Destination" => complaints.extend(destination_fault(object)),
+                    "RemediationRule" => complaints.extend(rule_fault(object)),
+                    "ZenAgentRemediation" => complaints.extend(remediation_fault(object)),
                     "Secret" => secrets.push(document),
-                    "Namespace" => complaints.extend(allowance(&document.object)),
+                    "Namespace" => complaints.extend(namespace_faults(&document.object)),
                     _ => {}
                 }
                 for complaint in complaints {
@@ -222,19 +222,19 @@ pub fn validate(inputs: &[Input]) -> Report {
         report.checked += 1;
     }
     let alone = accepted.iter().flat_map(|one| {
-        let found = lints::alone(&one.ingestor).into_iter();
+        let found = lints::lint_ingestor(&one.ingestor).into_iter();
         found.map(|(level, complaint)| (one.document, level, complaint))
     });
-    let repeated = repeated(&documents);
+    let repeated = duplicate_documents(&documents);
     for (document, level, complaint) in alone
-        .chain(lints::together(&accepted, &secrets))
+        .chain(lints::lint_across_documents(&accepted, &secrets))
         .chain(repeated)
     {
-        let place = documents
+        let index = documents
             .iter()
             .position(|known| std::ptr::eq(known, document));
-        if let Some(findings) = place.and_then(|place| findings.get_mut(place)) {
-            findings.push(Finding::of(document, level, complaint));
+        if let Some(findings) = index.and_then(|index| findings.get_mut(index)) {
+            findings.push(Finding::new(document, level, complaint));
         }
     }
     report.findings = findings.into_iter().flatten().collect();
@@ -246,10 +246,10 @@ pub(crate) fn kind(object: &serde_json::Value) -> &str {
 }
 
 /// Returns the first fault in the CEL expressions or the signature of a Destination.
-fn destination(object: serde_json::Value) -> Option<Complaint> {
+fn destination_fault(object: serde_json::Value) -> Option<Complaint> {
     let spec = match serde_json::from_value::<Destination>(object) {
         Ok(destination) => destination.spec,
-        Err(error) => return Some(Complaint::of_all(error.to_string())),
+        Err(error) => return Some(Complaint::whole_object(error.to_string())),
     };
     if let Err((field, error)) = Rules::new(&spec) {
         return Some(Complaint {
@@ -265,31 +265,31 @@ fn destination(object: serde_json::Value) -> Option<Complaint> {
 }
 
 /// Returns the first fault in the patch or the CEL expression of a remediation.
-fn remediation(object: serde_json::Value) -> Option<Complaint> {
+fn remediation_fault(object: serde_json::Value) -> Option<Complaint> {
     match serde_json::from_value::<ZenAgentRemediation>(object) {
-        Ok(one) => action(&one.spec.action, one.spec.verify.as_ref()),
-        Err(error) => Some(Complaint::of_all(error.to_string())),
+        Ok(one) => action_fault(&one.spec.action, one.spec.verify.as_ref()),
+        Err(error) => Some(Complaint::whole_object(error.to_string())),
     }
 }
 
 /// Returns the first fault in the patch or the CEL expressions of a `RemediationRule`.
-fn rule(object: serde_json::Value) -> Option<Complaint> {
+fn rule_fault(object: serde_json::Value) -> Option<Complaint> {
     let spec = match serde_json::from_value::<RemediationRule>(object) {
         Ok(rule) => rule.spec,
-        Err(error) => return Some(Complaint::of_all(error.to_string())),
+        Err(error) => return Some(Complaint::whole_object(error.to_string())),
     };
     let wrong = remedy::rules::Rule::new(&spec).err();
     let wrong = wrong.map(|(field, error)| Complaint {
         field: format!("spec.{field}"),
         message: error.to_string(),
     });
-    wrong.or_else(|| action(&spec.action.change, spec.verify.as_ref()))
+    wrong.or_else(|| action_fault(&spec.action.change, spec.verify.as_ref()))
 }
 
-fn action(action: &Action, verify: Option<&Verify>) -> Option<Complaint> {
+fn action_fault(action: &Action, verify: Option<&Verify>) -> Option<Complaint> {
     let patch = action.patch.as_deref().map(remedy::plan::read);
     if let Some(Err(refusal)) = patch {
-        return Some(Complaint::of_all(refusal.message));
+        return Some(Complaint::whole_object(refusal.message));
     }
     let error = remedy::verify::compile(verify?).err()?;
     Some(Complaint {
@@ -300,7 +300,7 @@ fn action(action: &Action, verify: Option<&Verify>) -> Option<Complaint> {
 
 /// Returns the faults in the annotations of a Namespace that limit the webhook requests to all its Ingestors, for
 /// example their number per second.
-fn allowance(namespace: &serde_json::Value) -> Vec<Complaint> {
+fn namespace_faults(namespace: &serde_json::Value) -> Vec<Complaint> {
     let annotations = namespace.pointer("/metadata/annotations").cloned();
     let annotations = annotations.and_then(|it| serde_json::from_value(it).ok());
     let wrong = tenant::complaints(&annotations.unwrap_or_default()).into_iter();
@@ -313,7 +313,7 @@ fn allowance(namespace: &serde_json::Value) -> Vec<Complaint> {
 }
 
 /// Returns the documents that describe the same object as an earlier document.
-fn repeated(documents: &[Document]) -> Vec<(&Document, Level, Complaint)> {
+fn duplicate_documents(documents: &[Document]) -> Vec<(&Document, Level, Complaint)> {
     let mut first: BTreeMap<String, &Document> = BTreeMap::new();
     let mut found = Vec::new();
     for document in documents {
@@ -352,7 +352,7 @@ fn repeated(documents: &[Document]) -> Vec<(&Document, Level, Complaint)> {
 }
 
 impl Complaint {
-    fn of_all(message: String) -> Self {
+    fn whole_object(message: String) -> Self {
         Self {
             field: String::new(),
             message,
@@ -361,7 +361,7 @@ impl Complaint {
 }
 
 impl Finding {
-    fn of(document: &Document, level: Level, complaint: Complaint) -> Self {
+    fn new(document: &Document, level: Level, complaint: Complaint) -> Self {
         Self {
             file: document.file.clone(),
             document: document.number,

@@ -17,15 +17,15 @@ use std::{fs, net::SocketAddr, path::PathBuf};
 use http::{HeaderName, HeaderValue, Method, header};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
-pub(super) use self::capture::Captured;
+pub(super) use self::capture::CapturedRequest;
 use self::{
-    causes::Causes,
-    lookup::{Held, Objects, learn, secret},
+    causes::Diagnosis,
+    lookup::{AuthKeys, ObjectSource, learn_public_keys, secret},
     report::{Check, Report},
 };
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, connection::in_reach, output::Format, request};
+use command::{Environment, Exit, Failure, Streams, connection, output::Format, request};
 use endpoint::routes::Endpoint;
 use verify::{Place, Request, SecretBytes, Unusable, Verifier};
 
@@ -45,7 +45,7 @@ pub struct Args {
     #[arg(value_name = "FILE", required_unless_present = "headers")]
     capture: Option<PathBuf>,
     /// A header of the request that replaces the capture's of that name; may be given several times
-    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = request::header)]
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = request::parse_header)]
     headers: Vec<(HeaderName, HeaderValue)>,
     /// The body of the request: a file's name, `-` for standard input, or the text itself; `@NAME` is always a file
     #[arg(long, value_name = "FILE|-|TEXT", allow_hyphen_values = true)]
@@ -101,8 +101,8 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let captured = captured(args, streams)?;
-    let report = judged(args, captured, environment).await?;
+    let captured = read_capture(args, streams)?;
+    let report = judge_capture(args, captured, environment).await?;
     match args.output {
         Format::Text => write!(streams.out, "{report}")?,
         Format::Json => streams.print_json(&report)?,
@@ -111,9 +111,9 @@ pub async fn run(
 }
 
 /// Returns the captured request, with the changes that the flags make to it.
-fn captured(args: &Args, streams: &mut Streams<'_>) -> Result<Captured, Failure> {
+fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedRequest, Failure> {
     let mut captured = match &args.capture {
-        None => Captured::default(),
+        None => CapturedRequest::default(),
         Some(path) => {
             let mut text = Vec::new();
             if path.as_os_str() == "-" {
@@ -122,7 +122,7 @@ fn captured(args: &Args, streams: &mut Streams<'_>) -> Result<Captured, Failure>
                 let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
                 text = fs::read(path).map_err(wrong)?;
             }
-            Captured::read(&text).map_err(Failure::usage)?
+            CapturedRequest::read(&text).map_err(Failure::usage)?
         }
     };
     for (name, _) in &args.headers {
@@ -132,7 +132,7 @@ fn captured(args: &Args, streams: &mut Streams<'_>) -> Result<Captured, Failure>
         captured.headers.append(name.clone(), value.clone());
     }
     if let Some(data) = &args.data {
-        let body = request::body(data, streams).map_err(|error| error.exiting(Exit::Usage))?;
+        let body = request::read_body(data, streams).map_err(|error| error.exiting(Exit::Usage))?;
         captured.body = Some(body.to_vec());
         captured.is_rewritten = false;
     }
@@ -145,12 +145,12 @@ fn captured(args: &Args, streams: &mut Streams<'_>) -> Result<Captured, Failure>
             "the capture has no body, as `curl -v` doesn't print it: give it with --data",
         ));
     }
-    cut(&mut captured);
+    trim_added_line_end(&mut captured);
     Ok(captured)
 }
 
 /// Removes a line end that a tool has added to the captured body, if the body is longer than `Content-Length` says.
-fn cut(captured: &mut Captured) {
+fn trim_added_line_end(captured: &mut CapturedRequest) {
     let length = captured.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.trim().parse::<usize>().ok());
     let (Some(length), Some(body)) = (length, &mut captured.body) else {
@@ -170,7 +170,7 @@ fn cut(captured: &mut Captured) {
 }
 
 /// Returns the secrets that the user has given by flags or by the environment variable.
-fn given(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Failure> {
+fn given_secrets(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Failure> {
     let read = |path: &PathBuf| {
         let bytes = fs::read(path);
         let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
@@ -186,16 +186,16 @@ fn given(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Fai
     Ok(files.into_iter().chain(variable).collect())
 }
 
-async fn judged(
+async fn judge_capture(
     args: &Args,
-    mut captured: Captured,
+    mut captured: CapturedRequest,
     environment: &Environment,
 ) -> Result<Report, Failure> {
     let objects = if let Some(path) = &args.manifest {
-        Objects::read(path)?
+        ObjectSource::read(path)?
     } else {
-        let client = in_reach(args.kubeconfig.as_deref(), environment).await;
-        Objects::Cluster(client.map_err(Failure::usage)?)
+        let client = connection::connect(args.kubeconfig.as_deref(), environment).await;
+        ObjectSource::Cluster(client.map_err(Failure::usage)?)
     };
     let target = captured.target().to_owned();
     let path = endpoint_of(&target);
@@ -208,31 +208,31 @@ async fn judged(
     };
     let mut report = Report::new(&title(&ingestor), now);
     report.notes.append(&mut captured.notes);
-    let mut report = report.with(Check::route(route(&ingestor, path)));
+    let mut report = report.with(Check::route(check_route(&ingestor, path)));
     let endpoint = match Endpoint::of(&ingestor) {
         Ok(endpoint) => endpoint,
         Err(refused) => return Ok(report.with(Check::closed(refused.to_string()))),
     };
-    let given = given(args, environment)?;
-    let mut held = Vec::new();
+    let given = given_secrets(args, environment)?;
+    let mut keys = Vec::new();
     for auth in &endpoint.auth {
-        held.push(if given.is_empty() {
-            objects.held(&ingestor, auth).await?
+        keys.push(if given.is_empty() {
+            objects.auth_keys(&ingestor, auth).await?
         } else {
-            Held::Values(given.clone())
+            AuthKeys::Values(given.clone())
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
     let place = Place {
         namespace: &endpoint.namespace,
         public_url: &public_url,
-        any_host: is_address(&public_url),
+        any_host: has_ip_host(&public_url),
         remembered: Some(endpoint.replay.window.as_secs()),
     };
-    let entries: Vec<_> = endpoint.auth.iter().zip(&held).collect();
+    let entries: Vec<_> = endpoint.auth.iter().zip(&keys).collect();
     let (mut verifiers, mut unusable) = (Vec::new(), Vec::new());
-    for (auth, held) in &entries {
-        match verifier(place, auth, held) {
+    for (auth, keys) in &entries {
+        match verifier(place, auth, keys) {
             Ok(verifier) => verifiers.push(verifier),
             Err(why) => unusable.push(why),
         }
@@ -252,25 +252,25 @@ async fn judged(
         target: &target,
         certificates: &certificates,
     };
-    learn(&verifiers, &request, &given).await?;
-    let causes = Causes {
+    learn_public_keys(&verifiers, &request, &given).await?;
+    let causes = Diagnosis {
         entries: &entries,
         place,
         base: captured.base(),
         verifiers: &verifiers,
     };
-    Ok(checked(report, &endpoint, &causes, &captured, request))
+    Ok(add_checks(report, &endpoint, &causes, &captured, request))
 }
 
 /// Checks the captured request as a gateway would, and looks for the cause if its signature doesn't fit.
-fn checked(
+fn add_checks(
     mut report: Report,
     endpoint: &Endpoint,
-    causes: &Causes<'_>,
-    captured: &Captured,
+    causes: &Diagnosis<'_>,
+    captured: &CapturedRequest,
     request: Request<'_>,
 ) -> Report {
-    let original = captured.is_rewritten.then(|| causes.original(&request));
+    let original = captured.is_rewritten.then(|| causes.signed_body(&request));
     let original = original.flatten();
     if let Some((how, _)) = &original {
         let note = format!("the capture has a rewritten body; {how}, it matches");
@@ -280,9 +280,9 @@ fn checked(
     let body = body.map_or(request.body, |(_, body)| body.as_slice());
     let request = Request { body, ..request };
     for step in judge::judge(endpoint, causes.verifiers, &request) {
-        let mut check = Check::of(step);
+        let mut check = Check::for_step(step);
         if check.check == "signature" && !check.ok {
-            check.add(causes.find(&request), captured.at.is_some());
+            check.add_advice(causes.find(&request), captured.at.is_some());
         }
         report = report.with(check);
     }
@@ -297,13 +297,13 @@ fn checked(
 ///
 /// # Errors
 /// The text has none of these forms, or lacks the body.
-pub(super) fn capture(text: &[u8]) -> Result<Captured, String> {
-    let mut captured = Captured::read(text).map_err(|error| error.to_string())?;
+pub(super) fn capture(text: &[u8]) -> Result<CapturedRequest, String> {
+    let mut captured = CapturedRequest::read(text).map_err(|error| error.to_string())?;
     let length = captured.headers.get(header::CONTENT_LENGTH);
     if captured.body.is_none() && length.is_none_or(|length| length != "0") {
         return Err(NO_BODY.to_owned());
     }
-    cut(&mut captured);
+    trim_added_line_end(&mut captured);
     Ok(captured)
 }
 
@@ -323,7 +323,7 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
 
 /// Checks whether the captured request was sent to the Ingestor's endpoint. A request that was captured elsewhere
 /// has another path.
-fn route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
+fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
     let own = paths::path_of(ingestor);
     let (namespace, name) = own.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
     let url = format!("/hooks/{namespace}/{name}");
@@ -343,11 +343,11 @@ fn route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, Stri
 }
 
 /// Creates the verifier of an entry of an Ingestor's `auth`, or returns why the entry accepts nothing.
-fn verifier(place: Place<'_>, auth: &Auth, held: &Held) -> Result<Verifier, String> {
-    let made = match held {
-        Held::Missing(what) => return Err(format!("{what} doesn't exist")),
-        Held::Object(values) => Verifier::with_held(place, auth, values).map(|(made, _)| made),
-        Held::Values(values) => Verifier::at(place, auth, values),
+fn verifier(place: Place<'_>, auth: &Auth, keys: &AuthKeys) -> Result<Verifier, String> {
+    let made = match keys {
+        AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
+        AuthKeys::Object(values) => Verifier::with_held(place, auth, values).map(|(made, _)| made),
+        AuthKeys::Values(values) => Verifier::at(place, auth, values),
     };
     made.map_err(|error: Unusable| error.to_string())
 }
@@ -355,15 +355,15 @@ fn verifier(place: Place<'_>, auth: &Auth, held: &Held) -> Result<Verifier, Stri
 /// Returns the part of the webhook endpoint's URL before the path, such as `https://hooks.example.com`. It comes
 /// from the flag `--public-url`, or else from the Ingestor's status, or else from the recorded request that is
 /// checked. Empty if none has it.
-fn public_url(args: &Args, ingestor: &Ingestor, captured: &Captured) -> String {
+fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> String {
     let status = ingestor.status.as_ref();
     let endpoint = status.and_then(|status| status.endpoint.as_deref());
-    let told = endpoint.and_then(|url| Some(url.split_once("/hooks/")?.0.to_owned()));
+    let from_status = endpoint.and_then(|url| Some(url.split_once("/hooks/")?.0.to_owned()));
     let host = captured.headers.get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok());
     args.public_url
         .clone()
-        .or(told)
+        .or(from_status)
         .or_else(|| captured.base())
         .or_else(|| host.map(|host| format!("https://{host}")))
         .unwrap_or_default()
@@ -371,7 +371,7 @@ fn public_url(args: &Args, ingestor: &Ingestor, captured: &Captured) -> String {
 
 /// Returns whether a URL has an IP address and a port instead of a host name. The URL of a gateway is of this form
 /// until somebody sets its public URL.
-fn is_address(url: &str) -> bool {
+fn has_ip_host(url: &str) -> bool {
     let host = url.split_once("://").map(|(_, host)| host);
     host.is_some_and(|host| host.parse::<SocketAddr>().is_ok())
 }

@@ -17,18 +17,18 @@ use api::{
     ingestor::{self, Missing, Waiting},
 };
 use base::time::SystemClock;
-use command::{Environment, Exit, Failure, Streams, cluster::list, connection::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster::list, connection};
 use engine::status::waiting::WRITTEN;
-use ops::kube::{FIELD_MANAGER, date, failure::Failure as Refused};
+use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
 use resources::status::{self, Target};
 
 /// Time for which a gateway must have been missing before the user can give up the events in its journal. In the
 /// first five minutes ([`WRITTEN`]), cores may still write into the statuses of Ingestors how many events wait in
 /// that gateway, which would undo the command.
-const SURE: Duration = WRITTEN.saturating_mul(2);
+const MISSING_AT_LEAST: Duration = WRITTEN.saturating_mul(2);
 
 /// Maximum number of attempts to change an Ingestor's status that somebody else writes at the same time.
-const TRIES: usize = 10;
+const MAX_ATTEMPTS: usize = 10;
 
 /// The arguments of `zen-fabric abandon`.
 #[derive(clap::Args, Debug)]
@@ -46,14 +46,14 @@ pub struct Args {
 /// from the numbers of waiting events in the statuses of Ingestors.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("no gateway {gateway} is missing with events{}", others(.missing))]
+    #[error("no gateway {gateway} is missing with events{}", missing_hint(.missing))]
     NotMissing {
         gateway: String,
         missing: Vec<Missing>,
     },
     #[error(
         "gateway {gateway} has been silent only since {since}: it may still come back. Try again when that is {} minutes ago",
-        SURE.as_secs() / 60
+        MISSING_AT_LEAST.as_secs() / 60
     )]
     TooSoon { gateway: String, since: String },
     #[error(
@@ -66,12 +66,12 @@ enum Error {
     Refused {
         ingestor: String,
         #[source]
-        source: Box<Refused>,
+        source: Box<ApiFailure>,
     },
 }
 
 /// Returns the names of the missing gateways, for a user who has mistyped one.
-fn others(missing: &[Missing]) -> String {
+fn missing_hint(missing: &[Missing]) -> String {
     if missing.is_empty() {
         return String::new();
     }
@@ -84,9 +84,9 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
-    let all = ingestors(&client).await?;
-    is_gone(&client, &args.gateway, &all).await?;
+    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
+    let all = ingestors_with_waiting_events(&client).await?;
+    require_long_missing(&client, &args.gateway, &all).await?;
     let (mut events, mut count) = (0_i64, 0_u32);
     for ingestor in all {
         let given_up = give_up(&client, ingestor, &args.gateway).await?;
@@ -101,7 +101,7 @@ pub async fn run(
             ingestor.name_any()
         );
         writeln!(streams.out, "{name}: {given_up} events")?;
-        if let Err(error) = tell(&client, &ingestor, &args.gateway, given_up).await {
+        if let Err(error) = publish_event(&client, &ingestor, &args.gateway, given_up).await {
             writeln!(
                 streams.err,
                 "note: the Event for this Ingestor wasn't created: {error}"
@@ -117,7 +117,7 @@ pub async fn run(
 }
 
 /// Returns the Ingestors whose status lists events that wait in gateways.
-async fn ingestors(client: &Client) -> Result<Vec<Ingestor>, Refused> {
+async fn ingestors_with_waiting_events(client: &Client) -> Result<Vec<Ingestor>, ApiFailure> {
     let path = Ingestor::url_path(&(), None);
     let waits = |object: &Value| {
         let waiting = object.pointer("/status/waiting")?.as_array()?;
@@ -128,8 +128,8 @@ async fn ingestors(client: &Client) -> Result<Vec<Ingestor>, Refused> {
 }
 
 /// Returns the gateways that don't answer although accepted events wait in them.
-pub(super) async fn missing(client: &Client) -> Result<Vec<Missing>, Refused> {
-    let all = ingestors(client).await?;
+pub(super) async fn missing(client: &Client) -> Result<Vec<Missing>, ApiFailure> {
+    let all = ingestors_with_waiting_events(client).await?;
     Ok(ingestor::missing(statuses(&all)))
 }
 
@@ -137,7 +137,11 @@ fn statuses(all: &[Ingestor]) -> impl Iterator<Item = &IngestorStatus> {
     all.iter().filter_map(|one| one.status.as_ref())
 }
 
-async fn is_gone(client: &Client, gateway: &str, all: &[Ingestor]) -> Result<(), Error> {
+async fn require_long_missing(
+    client: &Client,
+    gateway: &str,
+    all: &[Ingestor],
+) -> Result<(), Error> {
     let missing = ingestor::missing(statuses(all));
     let Some(found) = missing.iter().find(|one| one.gateway == gateway) else {
         let gateway = gateway.to_owned();
@@ -149,7 +153,7 @@ async fn is_gone(client: &Client, gateway: &str, all: &[Ingestor]) -> Result<(),
     let gone = since.map_or(0, |since| {
         now.server.0.saturating_sub(since.as_millisecond())
     });
-    if u128::try_from(gone).unwrap_or(0) < SURE.as_millis() {
+    if u128::try_from(gone).unwrap_or(0) < MISSING_AT_LEAST.as_millis() {
         return Err(Error::TooSoon {
             gateway: gateway.to_owned(),
             since: found.since.clone(),
@@ -191,7 +195,7 @@ async fn give_up(
         tries += 1;
         match status::abandon(client, &target, &left, backlog).await {
             Ok(_) => return Ok(Some((ingestor, events))),
-            Err(failure) if failure.cause.code() == Some(409) && tries < TRIES => {
+            Err(failure) if failure.cause.code() == Some(409) && tries < MAX_ATTEMPTS => {
                 let api: kube::Api<Ingestor> = kube::Api::namespaced(client.clone(), &namespace);
                 let Some(now) = api.get_opt(&name).await? else {
                     return Ok(None);
@@ -212,7 +216,7 @@ async fn give_up(
 }
 
 /// Creates a Kubernetes Event for the Ingestor, so that its users learn that these waiting events were given up.
-async fn tell(
+async fn publish_event(
     client: &Client,
     ingestor: &Ingestor,
     gateway: &str,

@@ -10,23 +10,23 @@ use kube::Client;
 use serde_json::Value;
 
 use super::http as web;
-use command::cluster::{self, escaped};
+use command::cluster::{self, escape_query};
 use ops::kube::failure::{Cause, Failure, Verb};
 
 /// Beginning of the label selector for the Pods that the Helm chart makes. The names of components, such as
 /// `gateway`, are appended.
-const OURS: &str = "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component";
+const CHART_SELECTOR: &str = "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component";
 
 /// Name of the port for health checks and metrics in the Pods that the Helm chart makes.
-const ADMIN: &str = "admin";
+const ADMIN_PORT: &str = "admin";
 
 /// Longest wait for a Pod's answer to a request that the API server forwards to it (`pods/proxy`). If a firewall
 /// keeps the API server from Pods, the API server itself would try for longer.
-const PASSED_ON_WITHIN: Duration = Duration::from_secs(3);
+const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running Pod of a gateway or a core.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Process {
+pub(super) struct AdminPod {
     namespace: String,
     pub(super) name: String,
     address: String,
@@ -35,7 +35,7 @@ pub(super) struct Process {
 
 /// Returns the label selector for the Pods of these components, such as `core,gateway`.
 pub(super) fn selector(components: &str) -> String {
-    format!("{OURS} in ({components})")
+    format!("{CHART_SELECTOR} in ({components})")
 }
 
 /// Returns the running Pods that the Helm chart has made for these components in a namespace.
@@ -43,15 +43,15 @@ pub(super) async fn running(
     client: &Client,
     namespace: &str,
     components: &str,
-) -> Result<Vec<Process>, Failure> {
+) -> Result<Vec<AdminPod>, Failure> {
     let selector = selector(components);
     let object = format!("pods {namespace}/{selector}");
-    let selector = escaped(&selector);
+    let selector = escape_query(&selector);
     let uri = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
-    cluster::list(client, &object, &uri, |pod| process(namespace, pod)).await
+    cluster::list(client, &object, &uri, |pod| parse_pod(namespace, pod)).await
 }
 
-fn process(namespace: &str, pod: &Value) -> Option<Process> {
+fn parse_pod(namespace: &str, pod: &Value) -> Option<AdminPod> {
     let name = pod.pointer("/metadata/name")?.as_str()?;
     let address = pod.pointer("/status/podIP")?.as_str()?;
     // One that ends has nothing more to say, and one that begins doesn't answer yet.
@@ -63,8 +63,8 @@ fn process(namespace: &str, pod: &Value) -> Option<Process> {
     let mut ports = containers
         .filter_map(|it| it.get("ports")?.as_array())
         .flatten();
-    let port = ports.find(|port| port.get("name").and_then(Value::as_str) == Some(ADMIN))?;
-    Some(Process {
+    let port = ports.find(|port| port.get("name").and_then(Value::as_str) == Some(ADMIN_PORT))?;
+    Some(AdminPod {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         address: address.to_owned(),
@@ -72,7 +72,7 @@ fn process(namespace: &str, pod: &Value) -> Option<Process> {
     })
 }
 
-impl Process {
+impl AdminPod {
     /// Returns the URL of the Pod's admin port within the cluster.
     pub(super) fn url(&self) -> String {
         let Self { address, port, .. } = self;
@@ -85,7 +85,7 @@ impl Process {
 
     /// Returns the path of a request that the API server passes on to the Pod. The path has the port's number,
     /// since the API server doesn't know the ports of a Pod by their names.
-    fn path(&self, path: &str) -> String {
+    fn proxy_path(&self, path: &str) -> String {
         let Self {
             namespace,
             name,
@@ -96,22 +96,26 @@ impl Process {
     }
 
     /// Sends a `GET` request to the Pod by way of the API server, and returns the answer.
-    pub(super) async fn through(&self, client: &Client, path: &str) -> Result<Bytes, Failure> {
+    pub(super) async fn get_via_proxy(
+        &self,
+        client: &Client,
+        path: &str,
+    ) -> Result<Bytes, Failure> {
         let object = format!("pods/proxy {}/{}", self.namespace, self.name);
-        let asked = cluster::text(client, object.clone(), self.path(path));
-        if let Ok(answer) = tokio::time::timeout(PASSED_ON_WITHIN, asked).await {
+        let asked = cluster::get_raw(client, object.clone(), self.proxy_path(path));
+        if let Ok(answer) = tokio::time::timeout(PROXY_TIMEOUT, asked).await {
             return answer;
         }
         Err(Failure {
             verb: Verb::Get,
             object,
-            cause: Cause::TimedOut(PASSED_ON_WITHIN),
+            cause: Cause::TimedOut(PROXY_TIMEOUT),
         })
     }
 }
 
 /// Sends a `GET` request to the admin port of a process. Returns the answer, or why there is none.
-pub(super) async fn ask(http: &web::Client, url: &str, path: &str) -> Result<Bytes, String> {
+pub(super) async fn get(http: &web::Client, url: &str, path: &str) -> Result<Bytes, String> {
     let uri = format!("{}{path}", url.trim_end_matches('/'));
     let request = Request::builder().uri(&uri).body(Full::new(Bytes::new()));
     let request = request.map_err(|error| format!("{uri}: {error}"))?;
@@ -129,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_admin_port_of_a_running_pod_is_asked() {
+    fn running_pod_has_admin_url() {
         let mut pod = json!({
             "metadata": { "name": "core-1" },
             "spec": { "containers": [
@@ -137,12 +141,12 @@ mod tests {
             ] },
             "status": { "phase": "Running", "podIP": "fd00::1" },
         });
-        let found = process("zen", &pod).unwrap();
+        let found = parse_pod("zen", &pod).unwrap();
         assert_eq!(found.name, "core-1");
         assert_eq!(found.url(), "http://[fd00::1]:8081");
         let through = "/api/v1/namespaces/zen/pods/core-1:8081/proxy/metrics";
-        assert_eq!(found.path("/metrics"), through);
+        assert_eq!(found.proxy_path("/metrics"), through);
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
-        assert_eq!(process("zen", &pod), None);
+        assert_eq!(parse_pod("zen", &pod), None);
     }
 }

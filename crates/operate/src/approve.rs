@@ -13,13 +13,13 @@ use api::{
     RemediationStatus, ZenAgentRemediation,
     remediation::{Decision, Phase},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, connection::in_reach};
-use ops::kube::{call, failure::Failure as Refused};
+use command::{Environment, Exit, Failure, Streams, cluster, connection};
+use ops::kube::{call, failure::Failure as ApiFailure};
 
 /// Interval at which the command checks what a remediation does after the decision about it, for 10 seconds at
 /// most.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-const LOOKS: usize = 40;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_POLLS: usize = 40;
 
 /// The arguments of `zen-fabric approve`.
 #[derive(clap::Args, Debug)]
@@ -68,21 +68,21 @@ pub async fn run(
     let Some((namespace, name)) = named.filter(|(_, name)| !name.contains('/')) else {
         return Err(Failure::usage(Error::Name(args.remediation.clone())));
     };
-    let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
+    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
     let one: ZenAgentRemediation = call::get(&client, Some(namespace), name).await?;
     let decision = match (args.deny, args.undo) {
         (true, _) => Decision::Deny,
         (_, true) => Decision::Undo,
         _ => Decision::Approve,
     };
-    let plan = decidable(&args.remediation, &one, decision)?;
-    show(&one, decision, streams)?;
+    let plan = plan_to_decide(&args.remediation, &one, decision)?;
+    print_plan(&one, decision, streams)?;
     let word = format!("{decision:?}");
-    if !args.yes && !agrees(&word, streams)? {
+    if !args.yes && !confirm(&word, streams)? {
         writeln!(streams.out, "nothing is decided")?;
         return Ok(Exit::Failure);
     }
-    let by = me(&client).await?;
+    let by = current_user(&client).await?;
     let approval = json!({ "decision": word, "plan": plan, "by": by });
     let path = ZenAgentRemediation::url_path(&(), Some(namespace));
     let write = async |approval: &Value| {
@@ -90,7 +90,7 @@ pub async fn run(
             "metadata": { "uid": one.metadata.uid }, "spec": { "approval": approval },
         });
         let object = format!("remediation {}", args.remediation);
-        cluster::merge(&client, object, format!("{path}/{name}"), &patch).await
+        cluster::merge_patch(&client, object, format!("{path}/{name}"), &patch).await
     };
     // The same decision again would change nothing, so that nobody would carry it out.
     if serde_json::to_value(&one.spec.approval)? == approval {
@@ -100,21 +100,25 @@ pub async fn run(
     let generation = written
         .pointer("/metadata/generation")
         .and_then(Value::as_i64);
-    follow(&client, (namespace, name), (decision, generation), streams).await
+    await_outcome(&client, (namespace, name), (decision, generation), streams).await
 }
 
 /// Returns the digest of the remediation's plan, which a decision must name, or an error if the remediation's phase
 /// doesn't allow the decision.
-fn decidable(name: &str, one: &ZenAgentRemediation, decision: Decision) -> Result<String, Error> {
+fn plan_to_decide(
+    name: &str,
+    one: &ZenAgentRemediation,
+    decision: Decision,
+) -> Result<String, Error> {
     let status = one.status.clone().unwrap_or_default();
-    let (phase, why) = (status.phase, told(&status));
+    let (phase, why) = (status.phase, condition_suffix(&status));
     let name = name.to_owned();
-    let is_time = match decision {
+    let is_allowed = match decision {
         Decision::Approve | Decision::Deny => phase == Some(Phase::Proposed),
         Decision::Undo => matches!(phase, Some(Phase::Succeeded | Phase::Failed)),
     };
     match (status.plan, phase) {
-        (Some(plan), _) if is_time => Ok(plan),
+        (Some(plan), _) if is_allowed => Ok(plan),
         (_, Some(phase)) => Err(Error::Phase {
             name,
             phase: phase.as_str(),
@@ -130,12 +134,12 @@ fn decidable(name: &str, one: &ZenAgentRemediation, decision: Decision) -> Resul
 }
 
 /// Returns the message of the remediation's condition, with a colon before it; empty if there is none.
-fn told(status: &RemediationStatus) -> String {
+fn condition_suffix(status: &RemediationStatus) -> String {
     let ready = status.conditions.first();
     ready.map_or_else(String::new, |ready| format!(": {}", ready.message))
 }
 
-fn show(
+fn print_plan(
     one: &ZenAgentRemediation,
     decision: Decision,
     streams: &mut Streams<'_>,
@@ -176,7 +180,7 @@ fn show(
     Ok(())
 }
 
-fn agrees(word: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
+fn confirm(word: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
     write!(streams.out, "{word}? [y/N] ")?;
     streams.out.flush()?;
     let mut line = String::new();
@@ -186,7 +190,7 @@ fn agrees(word: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
 
 /// Returns the name of the user who runs the command, as the API server knows it. The API of `dev` has no users:
 /// the name is `dev`.
-async fn me(client: &Client) -> Result<String, Refused> {
+async fn current_user(client: &Client) -> Result<String, ApiFailure> {
     let uri = "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned();
     let review = json!({
         "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview",
@@ -200,30 +204,30 @@ async fn me(client: &Client) -> Result<String, Refused> {
 }
 
 /// Prints what the remediation does after the decision, or how to follow it if it takes more than 10 seconds.
-async fn follow(
+async fn await_outcome(
     client: &Client,
     (namespace, name): (&str, &str),
     (decision, generation): (Decision, Option<i64>),
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let mut last = String::new();
-    for _ in 0..LOOKS {
-        tokio::time::sleep(LOOK_EVERY).await;
+    for _ in 0..MAX_POLLS {
+        tokio::time::sleep(POLL_INTERVAL).await;
         let one: ZenAgentRemediation = call::get(client, Some(namespace), name).await?;
         let status = one.status.unwrap_or_default();
         let is_running = status.phase == Some(Phase::Running);
         if status.observed_generation < generation || is_running {
-            last = told(&status);
+            last = condition_suffix(&status);
             continue;
         }
         let phase = status.phase.map_or("", Phase::as_str);
-        writeln!(streams.out, "{phase}{}", told(&status))?;
-        let is_well = match decision {
+        writeln!(streams.out, "{phase}{}", condition_suffix(&status))?;
+        let succeeded = match decision {
             Decision::Approve => status.phase == Some(Phase::Succeeded),
             Decision::Deny => status.phase == Some(Phase::Denied),
             Decision::Undo => status.phase == Some(Phase::Undone),
         };
-        return Ok(Exit::of(is_well));
+        return Ok(Exit::of(succeeded));
     }
     writeln!(
         streams.out,

@@ -22,7 +22,7 @@ use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, connection::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster, connection};
 use config::Config;
 use ops::{
     admin::{self, Admin, Probes},
@@ -37,7 +37,7 @@ use peer::{
 
 /// Interval at which `--watch` checks whether the certificate authority has changed, or the certificate must be
 /// renewed.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Age at which a certificate is renewed: two thirds of its lifetime, so that a failure leaves days to fix it.
 const RENEW_AFTER: Duration = Duration::from_hours(LEAF_DAYS as u64 * 24 * 2 / 3);
@@ -128,74 +128,75 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     match &args.command {
-        Command::Ca(args) => authority(args, environment, streams).await,
+        Command::Ca(args) => run_ca(args, environment, streams).await,
         Command::Peer(args) => peer(args, streams).await,
     }
 }
 
-async fn authority(
+async fn run_ca(
     args: &Ca,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let made = || Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair);
+    let create = || Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair);
     let Some(name) = &args.secret else {
         let dir = args.out.clone().unwrap_or_default();
-        let done = in_files(&dir, made)?;
+        let done = ensure_ca_in_files(&dir, create)?;
         writeln!(streams.out, "{}: {done}", dir.display())?;
         return Ok(Exit::Success);
     };
-    let client = in_reach(args.kubeconfig.as_deref(), environment).await?;
+    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);
-    let done = in_secret(client, &namespace, name, &args.fleet, made).await?;
+    let done = ensure_ca_in_secret(client, &namespace, name, &args.fleet, create).await?;
     writeln!(streams.out, "secret {namespace}/{name}: {done}")?;
     Ok(Exit::Success)
 }
 
-const MADE: &str = "made a new authority";
-const LEFT: &str = "already has a CA, which was left as it is";
+const CREATED: &str = "made a new authority";
+const ALREADY_EXISTS: &str = "already has a CA, which was left as it is";
 
-fn in_files(
+fn ensure_ca_in_files(
     dir: &Path,
-    made: impl FnOnce() -> Result<Pair, ca::Error>,
+    create: impl FnOnce() -> Result<Pair, ca::Error>,
 ) -> Result<&'static str, Failure> {
     if dir.join("tls.crt").exists() || dir.join("tls.key").exists() {
         Authority::read(dir).map_err(|source| {
             let object = format!("authority in {}", dir.display());
             Error { object, source }
         })?;
-        return Ok(LEFT);
+        return Ok(ALREADY_EXISTS);
     }
-    made()?.keep(dir)?;
-    Ok(MADE)
+    create()?.keep(dir)?;
+    Ok(CREATED)
 }
 
-async fn in_secret(
+async fn ensure_ca_in_secret(
     client: Client,
     namespace: &str,
     name: &str,
     fleet: &str,
-    made: impl FnOnce() -> Result<Pair, ca::Error>,
+    create: impl FnOnce() -> Result<Pair, ca::Error>,
 ) -> Result<&'static str, Failure> {
     let object = format!("secret {namespace}/{name}");
     let all = format!("/api/v1/namespaces/{namespace}/secrets");
-    let stored = async || cluster::find(&client, object.clone(), format!("{all}/{name}")).await;
+    let stored =
+        async || cluster::get_optional(&client, object.clone(), format!("{all}/{name}")).await;
     if let Some(secret) = stored().await? {
-        return left(&object, secret);
+        return check_existing_ca(&object, secret);
     }
-    let pair = made()?;
+    let pair = create()?;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
         "metadata": { "name": name, "labels": { "zen.io/fleet": fleet } },
         "stringData": { "tls.crt": pair.certificate, "tls.key": *pair.key },
     });
     match cluster::create(&client, object.clone(), all.clone(), &secret).await {
-        Ok(_) => Ok(MADE),
+        Ok(_) => Ok(CREATED),
         // Another one was quicker: its authority is as good.
         Err(failure) if failure.cause.code() == Some(409) => match stored().await? {
-            Some(secret) => left(&object, secret),
+            Some(secret) => check_existing_ca(&object, secret),
             None => Err(failure.into()),
         },
         Err(failure) => Err(failure.into()),
@@ -204,7 +205,7 @@ async fn in_secret(
 
 /// Checks that an existing Secret has a usable certificate authority, from which Pods can get certificates. Changes
 /// nothing, and returns a text that tells the user that the old authority was kept.
-fn left(object: &str, secret: Value) -> Result<&'static str, Failure> {
+fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failure> {
     let data = serde_json::from_value::<Secret>(secret)?.data;
     let text = |name: &str| {
         let stored = data.as_ref().and_then(|data| data.get(name));
@@ -218,7 +219,7 @@ fn left(object: &str, secret: Value) -> Result<&'static str, Failure> {
             Error { object, source }
         },
     )?;
-    Ok(LEFT)
+    Ok(ALREADY_EXISTS)
 }
 
 async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
@@ -229,11 +230,11 @@ async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let identity =
         PeerIdentity::new(&args.fleet, role, args.pod_name.as_deref()).map_err(Failure::usage)?;
     // Before the authority is read: one that is replaced meanwhile then counts as new.
-    let known = seen(&args.ca);
+    let known = ca_digest(&args.ca);
     issue(args, &identity)?;
     writeln!(streams.out, "{}: {identity}", args.out.display())?;
     if args.watch {
-        watch(args, &identity, known, streams).await?;
+        keep_renewing(args, &identity, known, streams).await?;
     }
     Ok(Exit::Success)
 }
@@ -245,7 +246,7 @@ fn issue(args: &Peer, identity: &PeerIdentity) -> Result<(), ca::Error> {
 }
 
 /// Returns a digest of the certificate authority's files. Another digest means that the authority was replaced.
-fn seen(dir: &Path) -> Option<[u8; 32]> {
+fn ca_digest(dir: &Path) -> Option<[u8; 32]> {
     let mut digest = Sha256::new();
     for name in ["tls.crt", "tls.key"] {
         digest.update(Zeroizing::new(fs::read(dir.join(name)).ok()?));
@@ -255,7 +256,7 @@ fn seen(dir: &Path) -> Option<[u8; 32]> {
 
 /// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz`
 /// says why.
-async fn watch(
+async fn keep_renewing(
     args: &Peer,
     identity: &PeerIdentity,
     mut known: Option<[u8; 32]>,
@@ -275,12 +276,12 @@ async fn watch(
     };
     server.serve(admin::probes(probes), &tasks);
     gate.open();
-    let mut made = SystemClock.instant();
+    let mut issued_at = SystemClock.instant();
     let renewing = async {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
-            let (now, found) = (SystemClock.instant(), seen(&args.ca));
-            let is_due = now.duration_since(made) >= RENEW_AFTER;
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let (now, found) = (SystemClock.instant(), ca_digest(&args.ca));
+            let is_due = now.duration_since(issued_at) >= RENEW_AFTER;
             if !is_due && (found.is_none() || found == known) {
                 continue;
             }
@@ -288,7 +289,7 @@ async fn watch(
                 Ok(()) => {
                     info!(%identity, "made a new certificate");
                     gate.open();
-                    (made, known) = (now, found);
+                    (issued_at, known) = (now, found);
                 }
                 Err(failure) => {
                     let why: &dyn std::error::Error = &failure;
@@ -315,13 +316,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn half_an_authority_is_left_and_told() {
+    fn incomplete_ca_is_kept_and_reported() {
         let dir = tempfile::tempdir().unwrap();
-        let made = || Authority::create(None).map(|(_, pair)| pair);
-        assert_eq!(in_files(dir.path(), made).unwrap(), MADE);
+        let create = || Authority::create(None).map(|(_, pair)| pair);
+        assert_eq!(ensure_ca_in_files(dir.path(), create).unwrap(), CREATED);
         fs::remove_file(dir.path().join("tls.crt")).unwrap();
-        let told = in_files(dir.path(), made).unwrap_err().to_string();
-        assert!(told.contains("delete it"), "{told}");
-        assert!(told.contains("tls.crt"), "{told}");
+        let message = ensure_ca_in_files(dir.path(), create)
+            .unwrap_err()
+            .to_string();
+        assert!(message.contains("delete it"), "{message}");
+        assert!(message.contains("tls.crt"), "{message}");
     }
 }

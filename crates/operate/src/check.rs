@@ -24,14 +24,14 @@ use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
-    connection::{Reach, reach},
+    connection::{ClusterAccess, choose_access},
     output::Format,
 };
 use coordination::records::{Grant, Life, MemberState, ShardMapSpec};
 use ops::kube::fence::{POLICY, missing};
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shortest time that the leader gets to renew its Lease, whatever `--timeout` says: it does so every 2 s.
 const RENEWED_WITHIN: Duration = Duration::from_secs(5);
@@ -80,7 +80,7 @@ impl Finding {
     }
 
     pub(super) fn failed(text: impl Into<String>) -> Self {
-        Finding::failed(text)
+        finding(false, "", text)
     }
 }
 
@@ -105,12 +105,12 @@ pub async fn run(
             told: Box::new(io::sink()),
             err: &mut notes,
         };
-        let findings = look(args, environment, &mut quiet).await?;
+        let findings = run_checks(args, environment, &mut quiet).await?;
         let healthy = findings.iter().all(|finding| finding.ok);
         if healthy || SystemClock.instant() >= until {
             break (findings, notes, healthy);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     streams.err.write_all(&notes)?;
     match args.output {
@@ -131,7 +131,7 @@ pub async fn run(
     Ok(Exit::of(healthy))
 }
 
-async fn look(
+async fn run_checks(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
@@ -140,22 +140,22 @@ async fn look(
     let fleet_client =
         FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
     let patience = args.timeout.max(RENEWED_WITHIN);
-    let mut findings = judge_fleet(&fleet_client, patience, streams).await?;
+    let mut findings = check_fleet(&fleet_client, patience, streams).await?;
     findings.extend(incoming::services(&fleet_client).await);
-    let FleetClient { client, place } = &fleet_client;
-    for note in grants::elsewhere(client, &place.namespace).await {
+    let FleetClient { client, names } = &fleet_client;
+    for note in grants::cross_namespace_notes(client, &names.namespace).await {
         writeln!(streams.err, "note: {note}")?;
     }
     // Who may not read Ingestors has been told so.
     findings.extend(incoming::endpoints(client).await.unwrap_or_default());
-    findings.extend(tenants(client).await);
-    findings.extend(of_processes(args, environment, &fleet_client, streams).await?);
+    findings.extend(check_namespace_annotations(client).await);
+    findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)
 }
 
 /// Checks the health of gateways and cores by their metrics: for example, whether certificates expire soon, a
 /// journal is almost full, or a clock is wrong.
-async fn of_processes(
+async fn check_processes(
     args: &Args,
     environment: &Environment,
     fleet_client: &FleetClient,
@@ -164,28 +164,29 @@ async fn of_processes(
     let http = client::Client::new(None)?;
     let mut findings = Vec::new();
     for url in &args.metrics_url {
-        let told = admin_pods::ask(&http, url, METRICS).await;
-        findings.extend(metrics::metrics(url, told, args.certificates));
+        let answer = admin_pods::get(&http, url, METRICS).await;
+        findings.extend(metrics::check(url, answer, args.certificates));
     }
-    let FleetClient { client, place } = fleet_client;
+    let FleetClient { client, names } = fleet_client;
     if !args.metrics_url.is_empty() {
         return Ok(findings);
     }
-    let is_near = reach(args.kubeconfig.as_deref(), environment) == Some(Reach::Pod);
+    let runs_in_cluster =
+        choose_access(args.kubeconfig.as_deref(), environment) == Some(ClusterAccess::Pod);
     // A fleet that somebody has installed in another way has none of these Pods.
-    let running = admin_pods::running(client, &place.namespace, "core,gateway").await;
+    let running = admin_pods::running(client, &names.namespace, "core,gateway").await;
     let running = running.unwrap_or_default();
     let asked = running.iter().map(|process| async {
-        if is_near {
-            admin_pods::ask(&http, &process.url(), METRICS).await
+        if runs_in_cluster {
+            admin_pods::get(&http, &process.url(), METRICS).await
         } else {
-            let told = process.through(client, METRICS).await;
-            told.map_err(|failure| failure.to_string())
+            let answer = process.get_via_proxy(client, METRICS).await;
+            answer.map_err(|failure| failure.to_string())
         }
     });
     let answers = join_all(asked).await;
     // Some API servers reach no Pod, and some users may not ask for it: no fault of the fleet.
-    if !is_near
+    if !runs_in_cluster
         && let Some(Err(why)) = answers.first()
         && answers.iter().all(Result::is_err)
     {
@@ -195,27 +196,27 @@ async fn of_processes(
         )?;
         return Ok(findings);
     }
-    for (process, told) in running.iter().zip(answers) {
-        findings.extend(metrics::metrics(&process.name, told, args.certificates));
+    for (process, answer) in running.iter().zip(answers) {
+        findings.extend(metrics::check(&process.name, answer, args.certificates));
     }
     Ok(findings)
 }
 
 /// Checks the health of a fleet by what the API server knows of it: the leader, the Pods, the owners of buckets and
 /// missing gateways. `patience` is how long the leader may take to renew its Lease.
-pub(super) async fn judge_fleet(
+pub(super) async fn check_fleet(
     fleet_client: &FleetClient,
     patience: Duration,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    let mut findings = vec![leader(fleet_client, patience).await?];
-    findings.extend(release::rolled_out(fleet_client).await);
+    let mut findings = vec![check_leader(fleet_client, patience).await?];
+    findings.extend(release::check_rollouts(fleet_client).await);
     // A user who may not read Ingestors is told so below.
     if let Ok(missing) = abandon::missing(&fleet_client.client).await {
-        findings.extend(gateways(&missing));
+        findings.extend(check_missing_gateways(&missing));
     }
     match fleet_client.read(streams).await {
-        Ok(found) => findings.extend(fleet(&found)),
+        Ok(found) => findings.extend(check_members(&found)),
         Err(error) => findings.push(Finding::failed(Failure::from(error).in_one_line())),
     }
     if let Some(there) = fleet_client.has_policy(POLICY).await {
@@ -229,7 +230,7 @@ pub(super) async fn judge_fleet(
 }
 
 /// Checks whether there is a leader: the Lease must be renewed within `timeout`, whatever clocks say.
-async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
+async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
     let Some((holder, first)) = fleet_client.leader().await? else {
         return Ok(Finding::failed(
             "the fleet has no leader: no core runs, or none reaches the API server",
@@ -237,7 +238,7 @@ async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding
     };
     let renewed = async {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             match fleet_client.leader().await? {
                 Some((_, version)) if version == first => {}
                 Some((holder, _)) => return Ok::<_, Failure>(Some(holder)),
@@ -258,11 +259,11 @@ async fn leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding
 }
 
 /// Checks whether accepted events wait in gateways that don't answer any more.
-fn gateways(missing: &[Missing]) -> Vec<Finding> {
+fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     if missing.is_empty() {
         return vec![Finding::passed("no events wait in missing gateways")];
     }
-    let told = missing.iter().map(|one| {
+    let answer = missing.iter().map(|one| {
         let Missing {
             gateway,
             since,
@@ -273,12 +274,12 @@ fn gateways(missing: &[Missing]) -> Vec<Finding> {
         );
         Finding::failed(why)
     });
-    told.collect()
+    answer.collect()
 }
 
 /// Checks the annotations by which Namespaces set their limits. Returns only annotations that can't be used, and
 /// nothing if Namespaces may not be listed.
-async fn tenants(client: &kube::Client) -> Vec<Finding> {
+async fn check_namespace_annotations(client: &kube::Client) -> Vec<Finding> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let listed = namespaces.list_metadata(&ListParams::default()).await;
     let listed = listed.map(|list| list.items).unwrap_or_default();
@@ -297,19 +298,19 @@ async fn tenants(client: &kube::Client) -> Vec<Finding> {
 
 /// Returns why the statuses of Ingestors may be old: there is no leader, or some Ingestors have no core that would
 /// write them.
-pub(super) async fn unreported(
+pub(super) async fn why_statuses_may_be_stale(
     fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
 ) -> Result<Option<String>, Failure> {
-    let mut found = leader(fleet_client, RENEWED_WITHIN).await?;
+    let mut found = check_leader(fleet_client, RENEWED_WITHIN).await?;
     if found.ok {
-        found = owned(&fleet_client.read(streams).await?.map);
+        found = check_bucket_owners(&fleet_client.read(streams).await?.map);
     }
     Ok((!found.ok).then_some(found.text))
 }
 
 /// Checks whether each bucket has an owner that is alive.
-fn owned(map: &ShardMapSpec) -> Finding {
+fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
     let buckets = usize::from(map.buckets);
     let lives = |grant: &Grant| map.state(&grant.owner).is_some_and(MemberState::lives);
     let owned = map.grants.values().filter(|grant| lives(grant)).count();
@@ -324,7 +325,7 @@ fn owned(map: &ShardMapSpec) -> Finding {
 }
 
 /// Checks the `ShardMap` and the cores' Leases.
-fn fleet(fleet: &Fleet) -> Vec<Finding> {
+fn check_members(fleet: &Fleet) -> Vec<Finding> {
     let map = &fleet.map;
     let away: Vec<String> = map
         .members
@@ -341,7 +342,7 @@ fn fleet(fleet: &Fleet) -> Vec<Finding> {
         .filter(|member| member.state == MemberState::Active)
         .count();
     vec![
-        owned(map),
+        check_bucket_owners(map),
         finding(
             map.moves.is_empty(),
             "no bucket is moving",

@@ -15,41 +15,41 @@ use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster::escaped, connection::in_reach};
+use command::{Environment, Exit, Failure, Streams, cluster::escape_query, connection};
 use engine::retention::due::window_is_open;
-use ops::kube::failure::Failure as Refused;
+use ops::kube::failure::Failure as ApiFailure;
 use resources::observations::{Aging, Observations, Page};
 
 /// Number of Observations on one page of a list.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// Pause between two deletions: at most 100 a second leave the API server time for others.
-const PAUSE: Duration = Duration::from_millis(10);
+const DELETE_PAUSE: Duration = Duration::from_millis(10);
 
 /// Interval at which the command reports how many Observations it has removed.
-const PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Maximum number of Observations that are listed by name for each namespace.
-const NAMES: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// The arguments of `zen-fabric clean`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(subcommand)]
-    what: What,
+    what: Command,
 }
 
 #[derive(clap::Subcommand, Debug)]
-enum What {
+enum Command {
     /// Remove Observations that are older than an age
-    Observations(Selected),
+    Observations(Selection),
 }
 
 /// Selection of the Observations that are removed.
 #[derive(clap::Args, Debug)]
-struct Selected {
+struct Selection {
     /// Remove only Observations that are older than this, such as 30d or 12h
-    #[arg(long, value_name = "AGE", value_parser = age)]
+    #[arg(long, value_name = "AGE", value_parser = parse_age)]
     older_than: Duration,
     /// Only Observations in this namespace [default: all]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = NonEmpty::new())]
@@ -73,7 +73,7 @@ struct Selected {
 }
 
 /// Reads an age from the command line: a duration that may also have days, such as `1d12h`.
-fn age(text: &str) -> Result<Duration, String> {
+fn parse_age(text: &str) -> Result<Duration, String> {
     let (days, rest) = text.split_once('d').unwrap_or(("0", text));
     let days: Option<u64> = days.parse().ok().filter(|days| *days <= 36_500);
     let rest = if rest.is_empty() && text.contains('d') {
@@ -94,7 +94,7 @@ fn severity(text: &str) -> Result<Severity, String> {
 
 /// Number of Observations in a namespace that the command would remove, and the names of the first few.
 #[derive(Debug, Default)]
-struct Found {
+struct NamespaceMatches {
     count: u64,
     first: Vec<String>,
 }
@@ -104,14 +104,14 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let What::Observations(selected) = &args.what;
-    let client = in_reach(selected.kubeconfig.as_deref(), environment).await?;
+    let Command::Observations(selected) = &args.what;
+    let client = connection::connect(selected.kubeconfig.as_deref(), environment).await?;
     let observations = Observations::new(client);
     if !selected.yes {
         let found = selected.count(&observations).await?;
         let count: u64 = found.values().map(|found| found.count).sum();
         for (namespace, found) in &found {
-            let more = if found.count > NAMES as u64 {
+            let more = if found.count > MAX_LISTED as u64 {
                 ", …"
             } else {
                 ""
@@ -140,12 +140,16 @@ pub async fn run(
     Ok(Exit::Success)
 }
 
-impl Selected {
-    async fn page(&self, observations: &Observations, next: Option<&str>) -> Result<Page, Refused> {
+impl Selection {
+    async fn list_page(
+        &self,
+        observations: &Observations,
+        next: Option<&str>,
+    ) -> Result<Page, ApiFailure> {
         let mut query = String::new();
         if let Some(labels) = &self.selector {
             query.push_str("&labelSelector=");
-            query.push_str(&escaped(labels));
+            query.push_str(&escape_query(labels));
         }
         // A field selector knows no "or", so it names what is to stay.
         let all = ["critical", "high", "medium", "low", "info"];
@@ -158,34 +162,39 @@ impl Selected {
             .collect();
         if !others.is_empty() {
             query.push_str("&fieldSelector=");
-            query.push_str(&escaped(&others.join(",")));
+            query.push_str(&escape_query(&others.join(",")));
         }
         let namespace = self.namespace.as_deref();
-        observations.selected(namespace, &query, PAGE, next).await
+        observations
+            .selected(namespace, &query, PAGE_SIZE, next)
+            .await
     }
 
     /// Returns whether the command removes an Observation. One that still counts repetitions of its event stays:
     /// otherwise the next repetition would create it anew.
-    fn takes(&self, object: &Aging, now: Millis) -> bool {
+    fn selects(&self, object: &Aging, now: Millis) -> bool {
         let created = object.metadata.creation_timestamp.as_ref();
         let age = created.map_or(0, |at| now.0.saturating_sub(at.0.as_millisecond()));
         u128::try_from(age).is_ok_and(|age| age >= self.older_than.as_millis())
             && !window_is_open(object, now)
     }
 
-    async fn count(&self, observations: &Observations) -> Result<BTreeMap<String, Found>, Failure> {
-        let mut all: BTreeMap<String, Found> = BTreeMap::new();
+    async fn count(
+        &self,
+        observations: &Observations,
+    ) -> Result<BTreeMap<String, NamespaceMatches>, Failure> {
+        let mut all: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
         let mut next = None;
         loop {
-            let page = self.page(observations, next.as_deref()).await?;
+            let page = self.list_page(observations, next.as_deref()).await?;
             let now = page.date().unwrap_or_else(|| SystemClock.now());
             next = page.next().map(str::to_owned);
-            for object in page.items.iter().filter(|object| self.takes(object, now)) {
+            for object in page.items.iter().filter(|object| self.selects(object, now)) {
                 let meta = &object.metadata;
                 let found = all.entry(meta.namespace.clone().unwrap_or_default());
                 let found = found.or_default();
                 found.count += 1;
-                if found.first.len() < NAMES {
+                if found.first.len() < MAX_LISTED {
                     found.first.extend(meta.name.clone());
                 }
             }
@@ -200,11 +209,11 @@ impl Selected {
         observations: &Observations,
         streams: &mut Streams<'_>,
     ) -> Result<u64, Failure> {
-        let mut pace = tokio::time::interval(PAUSE);
+        let mut pace = tokio::time::interval(DELETE_PAUSE);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut removed, mut told, mut next) = (0, SystemClock.instant(), None);
+        let (mut removed, mut reported_at, mut next) = (0, SystemClock.instant(), None);
         loop {
-            let page = match self.page(observations, next.as_deref()).await {
+            let page = match self.list_page(observations, next.as_deref()).await {
                 Ok(page) => page,
                 // The API server forgets a list after some minutes. The rest is in a new list.
                 Err(failure) if next.is_some() && failure.cause.code() == Some(410) => {
@@ -215,11 +224,11 @@ impl Selected {
             };
             let now = page.date().unwrap_or_else(|| SystemClock.now());
             next = page.next().map(str::to_owned);
-            for object in page.items.iter().filter(|object| self.takes(object, now)) {
+            for object in page.items.iter().filter(|object| self.selects(object, now)) {
                 removed += u64::from(remove_one(observations, object, &mut pace).await?);
                 let now = SystemClock.instant();
-                if now.saturating_duration_since(told) >= PROGRESS {
-                    told = now;
+                if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL {
+                    reported_at = now;
                     writeln!(streams.err, "removed {removed} Observations so far")?;
                 }
             }
@@ -255,9 +264,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unset_variable_selects_nothing() {
+    fn empty_selectors_are_refused() {
         let parses = |option: &str, value: &str| {
-            let command = Selected::augment_args(clap::Command::new("observations"));
+            let command = Selection::augment_args(clap::Command::new("observations"));
             let args = ["observations", "--older-than", "1h", option, value];
             command.try_get_matches_from(args).is_ok()
         };
@@ -269,12 +278,12 @@ mod tests {
 
     #[test]
     fn an_age_may_have_days() {
-        let hours = |text: &str| age(text).map(|age| age.as_secs() / 3_600);
+        let hours = |text: &str| parse_age(text).map(|age| age.as_secs() / 3_600);
         assert_eq!(hours("30d"), Ok(720));
         assert_eq!(hours("1d12h"), Ok(36));
         assert_eq!(hours("12h"), Ok(12));
         for text in ["", "d", "30", "-1d", "12h1d", "30 d"] {
-            assert!(age(text).is_err(), "{text}");
+            assert!(parse_age(text).is_err(), "{text}");
         }
     }
 }

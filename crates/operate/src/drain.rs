@@ -7,7 +7,7 @@ use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::fleet::Status;
 
 /// Interval at which `drain` asks the core how many buckets it still owns.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The arguments of `zen-fabric drain` and `zen-fabric undrain`.
 #[derive(clap::Args, Debug)]
@@ -15,7 +15,7 @@ pub struct Args {
     /// Name of the core's Pod
     pod: String,
     #[command(flatten)]
-    place: replicas::ReplicaFlags,
+    replica_flags: replicas::ReplicaFlags,
     /// How long `drain` waits until the core has given all its buckets away
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = replicas::duration)]
     timeout: Duration,
@@ -26,12 +26,15 @@ pub struct Args {
 
 /// Request of an operator to a replica: to drain, or to take that back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum Action {
     /// Give all buckets to other cores, and take no new ones.
     Drain,
     /// Take buckets again.
     Undrain,
 }
+
+#[doc(hidden)]
+pub use Action as What;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -49,27 +52,27 @@ enum Error {
 
 pub async fn run(
     args: &Args,
-    what: What,
+    action: Action,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let dirs: Vec<PathBuf> = args.place.dirs(environment)?;
-    let (replica, status) = find(args, &dirs).await?;
-    let path = match what {
-        What::Drain => "/fleet/drain",
-        What::Undrain => "/fleet/undrain",
+    let dirs: Vec<PathBuf> = args.replica_flags.dirs(environment)?;
+    let (replica, status) = find_replica(args, &dirs).await?;
+    let path = match action {
+        Action::Drain => "/fleet/drain",
+        Action::Undrain => "/fleet/undrain",
     };
-    let before = owned(&status, &args.pod);
+    let before = owned_buckets(&status, &args.pod);
     replica.post(path).await?;
-    if what == What::Drain {
-        wait(args, &replica).await?;
+    if action == Action::Drain {
+        wait_until_drained(args, &replica).await?;
     }
     if args.output == Format::Json {
         let status = replica.status().await?;
         streams.print_json(&status)?;
         return Ok(Exit::Success);
     }
-    if what == What::Undrain {
+    if action == Action::Undrain {
         writeln!(streams.out, "{} may get work again", args.pod)?;
         return Ok(Exit::Success);
     }
@@ -82,9 +85,9 @@ pub async fn run(
 }
 
 /// Returns the core that runs in the Pod `args.pod`, if it answers.
-async fn find(args: &Args, dirs: &[PathBuf]) -> Result<(Replica, Status), Failure> {
+async fn find_replica(args: &Args, dirs: &[PathBuf]) -> Result<(Replica, Status), Failure> {
     let mut others = Vec::new();
-    for answer in replicas::all(&args.place, dirs).await? {
+    for answer in replicas::answering(&args.replica_flags, dirs).await? {
         if answer.1.pod == args.pod {
             return Ok(answer);
         }
@@ -94,15 +97,15 @@ async fn find(args: &Args, dirs: &[PathBuf]) -> Result<(Replica, Status), Failur
     Err(Error::Unknown { pod, others }.into())
 }
 
-async fn wait(args: &Args, replica: &Replica) -> Result<(), Failure> {
+async fn wait_until_drained(args: &Args, replica: &Replica) -> Result<(), Failure> {
     let mut left = 0;
     let waiting = async {
         loop {
-            left = owned(&replica.status().await?, &args.pod);
+            left = owned_buckets(&replica.status().await?, &args.pod);
             if left == 0 {
                 return Ok(());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     match tokio::time::timeout(args.timeout, waiting).await {
@@ -117,7 +120,7 @@ async fn wait(args: &Args, replica: &Replica) -> Result<(), Failure> {
 }
 
 /// Returns the number of buckets that the Pod owns, also under earlier identities from before a restart.
-fn owned(status: &Status, pod: &str) -> usize {
+fn owned_buckets(status: &Status, pod: &str) -> usize {
     let members = status.members.iter();
     members
         .filter(|member| member.pod == pod)

@@ -21,10 +21,10 @@ use secrecy::SecretString;
 use uuid::Uuid;
 
 use self::{
-    fixture::Stage,
+    fixture::Fixture,
     judge::{Limits, Verdict, millis},
     pods::{Kind, Pods},
-    region::Names,
+    region::RegionNames,
     report::Report,
 };
 use super::{
@@ -37,18 +37,18 @@ use command::{Environment, Exit, Failure, Streams};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Longest time for removing the objects that `zen-fabric drill` has created for its test events: an Ingestor, a
 /// Secret and Observations.
-const CLEAN_WITHIN: Duration = Duration::from_mins(1);
+const CLEANUP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The arguments of `zen-fabric drill`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     /// Disturbance of the fleet: evict a Pod of this kind, or drain the region
     #[arg(long, value_enum)]
-    kind: What,
+    kind: Disturbance,
     /// Only say what the drill would do, and whether that is safe; change nothing
     #[arg(long)]
     dry_run: bool,
@@ -75,7 +75,7 @@ pub struct Args {
         required_if_eq("kind", "region"),
         help_heading = "Region"
     )]
-    regions: Option<Names>,
+    regions: Option<RegionNames>,
     /// Kubeconfig of the region that takes over
     #[arg(
         long,
@@ -100,11 +100,11 @@ pub struct Args {
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=100), help_heading = "Events")]
     rate: u32,
     /// How long to measure before the fleet is disturbed, and again when it has recovered; 10m at most
-    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = calm, help_heading = "Events")]
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = parse_calm, help_heading = "Events")]
     calm: Duration,
 
     /// How long the fleet may take to recover; 30m at most
-    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = recovery, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_timeout, help_heading = "Limits")]
     timeout: Duration,
     /// How many requests may be refused or get no answer before the drill fails [default: 0]
     #[arg(long, value_name = "NUMBER", help_heading = "Limits")]
@@ -126,7 +126,7 @@ pub struct Args {
 
 /// Disturbance of the fleet from which it must recover in a drill.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum Disturbance {
     /// The core that leads the others is evicted
     Leader,
     /// A core that doesn't lead is evicted: the one with the most work
@@ -146,7 +146,7 @@ enum Output {
     Json,
 }
 
-impl What {
+impl Disturbance {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Leader => Kind::Leader.as_str(),
@@ -183,17 +183,17 @@ enum Error {
     },
 }
 
-fn calm(text: &str) -> Result<Duration, String> {
-    between(text, Duration::from_secs(1), Duration::from_mins(10))
+fn parse_calm(text: &str) -> Result<Duration, String> {
+    duration_between(text, Duration::from_secs(1), Duration::from_mins(10))
 }
 
-fn recovery(text: &str) -> Result<Duration, String> {
-    between(text, Duration::from_secs(1), Duration::from_mins(30))
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    duration_between(text, Duration::from_secs(1), Duration::from_mins(30))
 }
 
 /// Reads a duration from the command line, which must be from `least` to `most`. A drill is limited, because its
 /// events are kept in memory.
-fn between(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
+fn duration_between(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
     let found = duration(text)?;
     if (least..=most).contains(&found) {
         Ok(found)
@@ -209,8 +209,8 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let held = drill(args, environment, streams).await;
-    held.map_err(|failure| failure.exiting(Exit::Usage))
+    let outcome = drill(args, environment, streams).await;
+    outcome.map_err(|failure| failure.exiting(Exit::Usage))
 }
 
 async fn drill(
@@ -218,38 +218,40 @@ async fn drill(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let http = Http::each_anew(args.ca.as_deref())?;
+    let http = Http::without_pooling(args.ca.as_deref())?;
     print::prepare(args)?;
-    if args.kind != What::Region && (args.regions.is_some() || args.other_kubeconfig.is_some()) {
+    if args.kind != Disturbance::Region
+        && (args.regions.is_some() || args.other_kubeconfig.is_some())
+    {
         return Err(Error::NoRegion(args.kind.as_str()).into());
     }
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
     let fleet_client =
         FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
-    let place = &fleet_client.place;
+    let names = &fleet_client.names;
     let drill = Drill {
         args,
         run: format!("drill-{}", Uuid::new_v4().simple()),
         secret: SecretString::from(Uuid::new_v4().to_string()),
-        events: args.events_namespace.as_deref().unwrap_or(&place.namespace),
-        fleet: format!("{}/{}", place.namespace, place.release),
+        events: args.events_namespace.as_deref().unwrap_or(&names.namespace),
+        fleet: format!("{}/{}", names.namespace, names.release),
     };
     let pods = Pods {
         client: &fleet_client.client,
-        namespace: &place.namespace,
+        namespace: &names.namespace,
         fleet_client: &fleet_client,
     };
-    let ills = pods.ills(streams).await?;
-    if !ills.is_empty() {
-        return Err(pods::Error::Sick(ills).into());
+    let problems = pods.health_problems(streams).await?;
+    if !problems.is_empty() {
+        return Err(pods::Error::Unhealthy(problems).into());
     }
-    let held = match args.kind {
-        What::Leader => eviction::hold(&drill, &pods, Kind::Leader, http, streams).await,
-        What::Core => eviction::hold(&drill, &pods, Kind::Core, http, streams).await,
-        What::Gateway => eviction::hold(&drill, &pods, Kind::Gateway, http, streams).await,
-        What::Region => region::hold(&drill, &fleet_client, http, streams).await,
+    let outcome = match args.kind {
+        Disturbance::Leader => eviction::run(&drill, &pods, Kind::Leader, http, streams).await,
+        Disturbance::Core => eviction::run(&drill, &pods, Kind::Core, http, streams).await,
+        Disturbance::Gateway => eviction::run(&drill, &pods, Kind::Gateway, http, streams).await,
+        Disturbance::Region => region::run(&drill, &fleet_client, http, streams).await,
     };
-    let Some(report) = held? else {
+    let Some(report) = outcome? else {
         return Ok(Exit::Success);
     };
     print::report(args, &report, streams)?;
@@ -257,7 +259,7 @@ async fn drill(
 }
 
 /// Prints the drill's progress on standard error: standard output is the report's.
-fn tell(streams: &mut Streams<'_>, text: &str) -> Result<(), Failure> {
+fn progress(streams: &mut Streams<'_>, text: &str) -> Result<(), Failure> {
     writeln!(streams.err, "{text}")?;
     Ok(())
 }
@@ -277,15 +279,18 @@ struct Drill<'a> {
 impl Drill<'_> {
     /// Creates the handle for the objects that the drill's test events need in a cluster: an Ingestor, a Secret and
     /// Observations. `regions` are the regions that may store these events.
-    fn fixture(&self, client: Client, regions: &[&str]) -> Stage {
+    fn fixture(&self, client: Client, regions: &[&str]) -> Fixture {
         let regions = regions.iter().map(|&region| region.to_owned()).collect();
-        Stage::new(client, self.events, &self.run, self.secret.clone(), regions)
+        Fixture::new(client, self.events, &self.run, self.secret.clone(), regions)
     }
 
     /// Returns the URL to which the drill sends events, and prints it.
     fn address(&self, endpoint: &str, streams: &mut Streams<'_>) -> Result<Uri, Failure> {
-        let (url, rate) = (address(self.args.url.as_ref(), endpoint)?, self.args.rate);
-        tell(streams, &format!("sending {rate} events a second to {url}"))?;
+        let (url, rate) = (
+            endpoint_url(self.args.url.as_ref(), endpoint)?,
+            self.args.rate,
+        );
+        progress(streams, &format!("sending {rate} events a second to {url}"))?;
         Ok(url)
     }
 
@@ -342,50 +347,51 @@ impl Drill<'_> {
 }
 
 /// Returns the URL to which the drill sends its test events: `endpoint`, which is the one in the Ingestor's status.
-/// If the user gives the gateways' public URL (`told`), it replaces the part before the path.
-fn address(told: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure> {
+/// If the user gives the gateways' public URL (`public_url`), it replaces the part before the path.
+fn endpoint_url(public_url: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure> {
     let endpoint: Uri = endpoint.parse()?;
-    let Some(told) = told else {
+    let Some(public_url) = public_url else {
         return Ok(endpoint);
     };
-    let is_http = matches!(told.scheme_str(), Some("http" | "https"));
-    if !is_http || told.authority().is_none() || told.query().is_some() {
-        return Err(Error::Url(told.to_string()).into());
+    let is_http = matches!(public_url.scheme_str(), Some("http" | "https"));
+    if !is_http || public_url.authority().is_none() || public_url.query().is_some() {
+        return Err(Error::Url(public_url.to_string()).into());
     }
-    let before = told.to_string();
+    let before = public_url.to_string();
     Ok(format!("{}{}", before.trim_end_matches('/'), endpoint.path()).parse()?)
 }
 
 /// Removes the objects that the drill has created for its test events, also after an error or a signal. If some
 /// can't be removed, the user is told, but the drill doesn't fail for that.
 async fn clean(
-    fixture: &Stage,
+    fixture: &Fixture,
     signals: &mut Signals,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let removed = tokio::select! {
-        removed = tokio::time::timeout(CLEAN_WITHIN, fixture.remove()) => removed,
-        _ = signals.next() => return tell(streams, LEFT),
+        removed = tokio::time::timeout(CLEANUP_TIMEOUT, fixture.remove()) => removed,
+        _ = signals.next() => return progress(streams, CLEANUP_FAILED),
     };
     match removed {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(failure)) => tell(streams, &format!("{LEFT}: {failure}")),
-        Err(_elapsed) => tell(streams, LEFT),
+        Ok(Err(failure)) => progress(streams, &format!("{CLEANUP_FAILED}: {failure}")),
+        Err(_elapsed) => progress(streams, CLEANUP_FAILED),
     }
 }
 
-const LEFT: &str = "the drill couldn't remove all of its objects; the next drill removes them";
+const CLEANUP_FAILED: &str =
+    "the drill couldn't remove all of its objects; the next drill removes them";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn events_go_where_the_status_says_or_to_another_address() {
+    fn url_flag_replaces_base_of_endpoint() {
         let endpoint = "https://hooks.example.com/hooks/zen-system/zen-fabric-drill";
-        let to = |told: &str| {
-            let told = (!told.is_empty()).then(|| told.parse().unwrap());
-            address(told.as_ref(), endpoint).map(|url| url.to_string())
+        let to = |public_url: &str| {
+            let public_url = (!public_url.is_empty()).then(|| public_url.parse().unwrap());
+            endpoint_url(public_url.as_ref(), endpoint).map(|url| url.to_string())
         };
         assert_eq!(to("").unwrap(), endpoint);
         assert_eq!(

@@ -15,8 +15,8 @@ use api::{Ingestor, ShardMap};
 use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
-    cluster::{find, get, list, text_at},
-    connection::{self, in_reach, named},
+    cluster::{get, get_optional, list, text_at},
+    connection::{self, non_empty_variable},
 };
 use config::Config;
 use coordination::{
@@ -90,12 +90,12 @@ pub(crate) struct Fleet {
     pub(super) loads: Option<BTreeMap<Bucket, u32>>,
 }
 
-/// Comparison of two assignments of buckets to replicas. `weighed` is true if the number of Ingestors in each
+/// Comparison of two assignments of buckets to replicas. `has_loads` is true if the number of Ingestors in each
 /// bucket is known.
 #[derive(Debug)]
-pub(super) struct Judged {
+pub(super) struct WeighedDiff {
     pub(super) diff: Diff,
-    pub(super) weighed: bool,
+    pub(super) has_loads: bool,
 }
 
 impl Fleet {
@@ -114,19 +114,19 @@ impl Fleet {
         &self,
         before: &BTreeMap<Bucket, Holder>,
         after: &BTreeMap<Bucket, Holder>,
-    ) -> Judged {
+    ) -> WeighedDiff {
         let none = BTreeMap::new();
         let loads = self.loads.as_ref().unwrap_or(&none);
-        self.judged(preview::diff(before, after, loads))
+        self.weigh(preview::diff(before, after, loads))
     }
 
-    pub(super) const fn judged(&self, diff: Diff) -> Judged {
-        let weighed = self.loads.is_some();
-        Judged { diff, weighed }
+    pub(super) const fn weigh(&self, diff: Diff) -> WeighedDiff {
+        let has_loads = self.loads.is_some();
+        WeighedDiff { diff, has_loads }
     }
 
     /// Returns the current owner of each bucket.
-    pub(super) fn current(&self) -> BTreeMap<Bucket, Holder> {
+    pub(super) fn current_owners(&self) -> BTreeMap<Bucket, Holder> {
         let grants = self.map.grants.iter();
         grants
             .map(|(bucket, grant)| (*bucket, grant.owner.clone()))
@@ -137,7 +137,7 @@ impl Fleet {
 /// The bucket that `ring explain` explains. The user has named it by its number, or by an Ingestor whose events
 /// belong to it.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct BucketLookup {
     pub(super) key: String,
     pub(super) uid: Option<String>,
     pub(super) bucket: Bucket,
@@ -146,7 +146,7 @@ pub(super) struct Found {
 /// Reads the objects of one fleet from its cluster.
 pub(crate) struct FleetClient {
     pub(crate) client: Client,
-    pub(crate) place: Place,
+    pub(crate) names: Place,
 }
 
 impl FleetClient {
@@ -158,26 +158,26 @@ impl FleetClient {
         release: Option<&str>,
         environment: &Environment,
     ) -> Result<Self, Error> {
-        let client = in_reach(kubeconfig, environment).await?;
+        let client = connection::connect(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
         let setting = |flag: Option<&str>, variable, default: &str| {
-            name(
-                flag.or_else(|| named(environment, variable))
+            checked_name(
+                flag.or_else(|| non_empty_variable(environment, variable))
                     .unwrap_or(default),
             )
         };
-        let place = Place {
+        let names = Place {
             namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
             release: setting(release, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
             owned: false,
         };
-        Ok(Self { client, place })
+        Ok(Self { client, names })
     }
 
     /// Reads the ShardMap, and if they may be read also the cores' Leases and the Ingestors.
     pub(crate) async fn read(&self, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
-        let Self { client, place } = self;
-        let (namespace, name) = (&*place.namespace, &*place.release);
+        let Self { client, names } = self;
+        let (namespace, name) = (&*names.namespace, &*names.release);
         let uri = format!("{}/{name}", ShardMap::url_path(&(), Some(namespace)));
         let object = format!("shardmap {namespace}/{name}");
         let stored = get(client, object, uri).await.map_err(|source| {
@@ -198,9 +198,9 @@ impl FleetClient {
         let mut note = |what, failure: &Failure| {
             drop(writeln!(streams.err, "note: can't read {what}: {failure}"));
         };
-        let leases = leases(client, place).await;
+        let leases = member_leases(client, names).await;
         let leases = leases.inspect_err(|failure| note("the cores' Leases", failure));
-        let uids = ingestors(client).await;
+        let uids = ingestor_uids(client).await;
         let uids = uids.inspect_err(|failure| note("Ingestors", failure));
         Ok(Fleet {
             map,
@@ -212,11 +212,11 @@ impl FleetClient {
     /// Returns the replica that holds the leader Lease, and the version of the Lease, which changes with each
     /// renewal. `None`: there is no Lease, or nobody holds it.
     pub(crate) async fn leader(&self) -> Result<Option<(Holder, String)>, Failure> {
-        let Self { client, place } = self;
-        let lease = place.name(&Object::Leader);
-        let uri = format!("{}/{lease}", Lease::url_path(&(), Some(&place.namespace)));
-        let object = format!("lease {}/{lease}", place.namespace);
-        let Some(object) = find(client, object, uri).await? else {
+        let Self { client, names } = self;
+        let lease = names.name(&Object::Leader);
+        let uri = format!("{}/{lease}", Lease::url_path(&(), Some(&names.namespace)));
+        let object = format!("lease {}/{lease}", names.namespace);
+        let Some(object) = get_optional(client, object, uri).await? else {
             return Ok(None);
         };
         let version = text_at(&object, "/metadata/resourceVersion");
@@ -245,8 +245,11 @@ impl FleetClient {
 
 /// Returns the bucket that `key` means: that of an Ingestor, given by `NAMESPACE/NAME` or UID, or the one with
 /// this number.
-pub(super) async fn find_bucket(key: &str, cluster: Option<&FleetClient>) -> Result<Found, Error> {
-    let found = |uid: Option<String>, bucket| Found {
+pub(super) async fn find_bucket(
+    key: &str,
+    cluster: Option<&FleetClient>,
+) -> Result<BucketLookup, Error> {
+    let found = |uid: Option<String>, bucket| BucketLookup {
         key: key.to_owned(),
         uid,
         bucket,
@@ -277,14 +280,14 @@ async fn ingestor_uid(
             key: key.to_owned(),
         });
     };
-    let (namespace, ingestor) = (name(namespace)?, name(ingestor)?);
+    let (namespace, ingestor) = (checked_name(namespace)?, checked_name(ingestor)?);
     let uri = format!("{}/{ingestor}", Ingestor::url_path(&(), Some(&namespace)));
     let object = get(client, format!("ingestor {key}"), uri).await?;
     Ok(uid_of(&object).unwrap_or_default().to_owned())
 }
 
 /// Reads a ShardMap from a file, or from standard input for `-`.
-pub(super) fn file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
+pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
     let unread = |source| Error::File {
         path: path.to_owned(),
         source,
@@ -316,7 +319,7 @@ pub(super) fn file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Erro
 }
 
 /// Checks that `text` is safe as a name in a URL's path.
-fn name(text: &str) -> Result<String, Error> {
+fn checked_name(text: &str) -> Result<String, Error> {
     let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
     if !text.is_empty() && text.len() <= 253 && text.bytes().all(plain) {
         Ok(text.to_owned())
@@ -326,18 +329,18 @@ fn name(text: &str) -> Result<String, Error> {
 }
 
 /// Returns the UIDs of all Ingestors.
-async fn ingestors(client: &Client) -> Result<Vec<IngestorUid>, Failure> {
+async fn ingestor_uids(client: &Client) -> Result<Vec<IngestorUid>, Failure> {
     let path = Ingestor::url_path(&(), None);
     let uid = |object: &Value| Some(IngestorUid(uid_of(object)?.into()));
     list(client, "ingestors of all namespaces", &path, uid).await
 }
 
 /// Returns the contents of a fleet's member Leases. A Lease that can't be read is left out: its own Pod repairs it.
-async fn leases(client: &Client, place: &Place) -> Result<Vec<MemberRecord>, Failure> {
-    let path = Lease::url_path(&(), Some(&place.namespace));
-    let object = format!("leases {}/{}-member-*", place.namespace, place.release);
+async fn member_leases(client: &Client, names: &Place) -> Result<Vec<MemberRecord>, Failure> {
+    let path = Lease::url_path(&(), Some(&names.namespace));
+    let object = format!("leases {}/{}-member-*", names.namespace, names.release);
     let member = |object: &Value| {
-        let of = place.lease(object.pointer("/metadata/name")?.as_str()?)?;
+        let of = names.lease(object.pointer("/metadata/name")?.as_str()?)?;
         match wire::decode(&of, object).record {
             Record::Member(record) if matches!(of, Object::Member(_)) => Some(record),
             Record::Member(_) | Record::Leader(_) | Record::Map(_) | Record::Malformed(_) => None,

@@ -90,25 +90,25 @@ pub(crate) struct Client(Pool<HttpsConnector<HttpConnector>, Full<Bytes>>);
 impl Client {
     /// Creates a client that trusts the CA certificates of this machine, or only those of `ca_file`.
     pub(crate) fn new(ca_file: Option<&Path>) -> Result<Self, TrustError> {
-        Self::keeping(usize::MAX, None, ca_file)
+        Self::build_pool(usize::MAX, None, ca_file)
     }
 
     /// Creates a client that opens a new connection for each request, as most senders of webhooks do.
-    pub(crate) fn each_anew(ca_file: Option<&Path>) -> Result<Self, TrustError> {
-        Self::keeping(0, None, ca_file)
+    pub(crate) fn without_pooling(ca_file: Option<&Path>) -> Result<Self, TrustError> {
+        Self::build_pool(0, None, ca_file)
     }
 
     /// Creates a client that authenticates with a certificate of its own (mTLS); the PEM text has the certificate
     /// with its private key.
-    pub(crate) fn showing(
+    pub(crate) fn with_identity(
         identity: Option<&SecretString>,
         ca_file: Option<&Path>,
     ) -> Result<Self, TrustError> {
-        Self::keeping(usize::MAX, identity, ca_file)
+        Self::build_pool(usize::MAX, identity, ca_file)
     }
 
     /// Creates a client that keeps at most `idle` unused connections to each host.
-    fn keeping(
+    fn build_pool(
         idle: usize,
         identity: Option<&SecretString>,
         ca_file: Option<&Path>,
@@ -118,7 +118,7 @@ impl Client {
             ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let tls = match ca_file {
             None => builder.with_platform_verifier()?,
-            Some(path) => builder.with_root_certificates(roots(path)?),
+            Some(path) => builder.with_root_certificates(read_roots(path)?),
         };
         let tls = match identity {
             None => tls.with_no_client_auth(),
@@ -178,7 +178,7 @@ impl Client {
     }
 }
 
-fn roots(path: &Path) -> Result<RootCertStore, TrustError> {
+fn read_roots(path: &Path) -> Result<RootCertStore, TrustError> {
     let pem = fs::read(path).map_err(|source| TrustError::File {
         path: path.to_owned(),
         source,

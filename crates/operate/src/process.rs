@@ -58,42 +58,44 @@ impl Client {
 
     /// Asks how many events each Ingestor has had, and what became of them.
     pub async fn tallies(&self) -> Result<Tallies, Error> {
-        self.ask(Method::GET, "/tallies", None).await
+        self.request(Method::GET, "/tallies", None).await
     }
 
     pub async fn list(&self, after: Option<&str>, limit: usize) -> Result<Page, Error> {
         let after = after.map(|after| format!("&after={after}"));
         let path = format!("/events?limit={limit}{}", after.unwrap_or_default());
-        self.ask(Method::GET, &path, None).await
+        self.request(Method::GET, &path, None).await
     }
 
     pub async fn show(&self, id: &str) -> Result<Detail, Error> {
-        self.ask(Method::GET, &format!("/events/{id}"), None).await
+        self.request(Method::GET, &format!("/events/{id}"), None)
+            .await
     }
 
     pub async fn replay(&self, id: &str, force: bool) -> Result<Replayed, Error> {
         let path = format!("/events/{id}/replay");
-        self.ask(Method::POST, &path, Some(Replay { force })).await
+        self.request(Method::POST, &path, Some(Replay { force }))
+            .await
     }
 
     /// Returns how far a gateway has retired: whether it still accepts events, and how many wait in it.
     pub async fn retirement(&self) -> Result<Retirement, Error> {
-        self.ask(Method::GET, "/retire", None).await
+        self.request(Method::GET, "/retire", None).await
     }
 
     /// Asks a gateway to retire, so that it accepts no more events; with `end`, also to end when its journal is
     /// empty.
     pub async fn retire(&self, end: bool) -> Result<Retirement, Error> {
         let path = format!("/retire?end={end}");
-        self.ask(Method::POST, &path, None).await
+        self.request(Method::POST, &path, None).await
     }
 
     /// Takes a gateway's retirement back, so that it accepts events again, and returns its state before.
     pub async fn undo_retirement(&self) -> Result<Retirement, Error> {
-        self.ask(Method::POST, "/retire?undo=true", None).await
+        self.request(Method::POST, "/retire?undo=true", None).await
     }
 
-    async fn ask<T: DeserializeOwned>(
+    async fn request<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,

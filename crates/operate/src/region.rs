@@ -13,18 +13,18 @@ use serde_json::json;
 
 use super::fleet::FleetClient;
 use command::{Environment, Exit, Failure, Streams, cluster};
-use ops::kube::failure::Failure as Refused;
+use ops::kube::failure::Failure as ApiFailure;
 use region::mark;
 
 /// The arguments of `zen-fabric region`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(subcommand)]
-    what: What,
+    what: Command,
 }
 
 #[derive(clap::Subcommand, Debug)]
-enum What {
+enum Command {
     /// Show which regions accept events, as the gateways of this region know
     Status(gateways::Args),
     /// Let other regions take the events of this one, and wait until none is left here
@@ -56,15 +56,15 @@ impl FleetFlags {
 }
 
 /// The `ConfigMap` that drains a region for as long as it exists.
-pub(super) struct Mark {
+pub(super) struct DrainMarker {
     client: Client,
     namespace: String,
     name: String,
 }
 
-impl Mark {
-    pub(super) fn for_fleet(FleetClient { client, place }: &FleetClient) -> Self {
-        Self::new(client.clone(), &place.namespace, &place.release)
+impl DrainMarker {
+    pub(super) fn for_fleet(FleetClient { client, names }: &FleetClient) -> Self {
+        Self::new(client.clone(), &names.namespace, &names.release)
     }
 
     /// Creates the handle for the `ConfigMap` that drains a region: while it exists, the region's gateways hand
@@ -77,7 +77,7 @@ impl Mark {
         }
     }
 
-    fn all(&self) -> String {
+    fn collection_path(&self) -> String {
         format!("/api/v1/namespaces/{}/configmaps", self.namespace)
     }
 
@@ -87,7 +87,7 @@ impl Mark {
 
     /// Drains the region: creates the `ConfigMap` that makes its gateways forward events to other regions.
     /// Returns false if the region was already drained.
-    pub(super) async fn put(&self) -> Result<bool, Refused> {
+    pub(super) async fn create(&self) -> Result<bool, ApiFailure> {
         let body = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": { "name": self.name },
@@ -95,7 +95,7 @@ impl Mark {
                 "about": "While this object is here, the region is drained: its gateways forward events to other regions. `zen-fabric region undrain` removes it.",
             },
         });
-        match cluster::create(&self.client, self.object(), self.all(), &body).await {
+        match cluster::create(&self.client, self.object(), self.collection_path(), &body).await {
             Ok(_) => Ok(true),
             Err(failure) if failure.cause.code() == Some(409) => Ok(false),
             Err(failure) => Err(failure),
@@ -104,15 +104,15 @@ impl Mark {
 
     /// Returns whether the `ConfigMap` exists that makes the region's gateways forward events to other regions.
     /// Older events may still wait in the region.
-    pub(super) async fn stands(&self) -> Result<bool, Refused> {
-        let uri = format!("{}/{}", self.all(), self.name);
-        let found = cluster::find(&self.client, self.object(), uri).await?;
+    pub(super) async fn exists(&self) -> Result<bool, ApiFailure> {
+        let uri = format!("{}/{}", self.collection_path(), self.name);
+        let found = cluster::get_optional(&self.client, self.object(), uri).await?;
         Ok(found.is_some())
     }
 
     /// Ends the drain of the region, and returns a sentence about what that has changed.
-    async fn end(&self) -> Result<String, Refused> {
-        if matches!(self.stands().await, Ok(false)) {
+    async fn undrain(&self) -> Result<String, ApiFailure> {
+        if matches!(self.exists().await, Ok(false)) {
             return Ok(format!(
                 "the region isn't drained: there is no {}. --namespace and --fleet name another fleet",
                 self.object()
@@ -123,8 +123,8 @@ impl Mark {
     }
 
     /// Deletes the `ConfigMap` that drains the region, if it is there.
-    pub(super) async fn remove(&self) -> Result<(), Refused> {
-        let uri = format!("{}/{}", self.all(), self.name);
+    pub(super) async fn remove(&self) -> Result<(), ApiFailure> {
+        let uri = format!("{}/{}", self.collection_path(), self.name);
         cluster::delete(&self.client, self.object(), uri).await
     }
 }
@@ -135,12 +135,12 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     match &args.what {
-        What::Status(args) => gateways::status(args, environment, streams).await,
-        What::Drain(args) => drain::run(args, environment, streams).await,
-        What::Undrain(place) => {
-            let mark = Mark::for_fleet(&place.connect(environment).await?);
-            let told = mark.end().await?;
-            writeln!(streams.out, "{told}")?;
+        Command::Status(args) => gateways::status(args, environment, streams).await,
+        Command::Drain(args) => drain::run(args, environment, streams).await,
+        Command::Undrain(flags) => {
+            let mark = DrainMarker::for_fleet(&flags.connect(environment).await?);
+            let message = mark.undrain().await?;
+            writeln!(streams.out, "{message}")?;
             Ok(Exit::Success)
         }
     }
@@ -154,21 +154,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn undrain_says_where_nothing_was_drained() {
-        let told = async |found: u16| {
+    async fn undrain_reports_missing_marker() {
+        let message = async |found: u16| {
             let service = tower::service_fn(move |request: Request<Body>| {
                 let is_read = request.method() == Method::GET;
                 let response = Response::builder().status(if is_read { found } else { 200 });
                 let response = response.body(Body::from(b"{}".to_vec()));
                 std::future::ready(Ok::<_, std::io::Error>(response.unwrap()))
             });
-            let mark = Mark::new(Client::new(service, "default"), "zen", "other");
-            mark.end().await.unwrap()
+            let mark = DrainMarker::new(Client::new(service, "default"), "zen", "other");
+            mark.undrain().await.unwrap()
         };
-        assert_eq!(told(200).await, "the region accepts events again");
+        assert_eq!(message(200).await, "the region accepts events again");
         // A user who may remove it need not be allowed to read it.
-        assert_eq!(told(403).await, "the region accepts events again");
-        let nothing = told(404).await;
+        assert_eq!(message(403).await, "the region accepts events again");
+        let nothing = message(404).await;
         assert!(
             nothing.contains("configmap zen/other-region-drained"),
             "{nothing}"

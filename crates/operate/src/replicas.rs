@@ -21,7 +21,7 @@ use ops::admin::{
 };
 
 /// Longest time for a core's answer to a question about its state, which it has in memory.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Flags that say how the command reaches the running gateways and cores: by the files in their data
 /// directory, or by the URLs of their admin ports.
@@ -45,13 +45,13 @@ pub(super) enum Error {
     )]
     None(PathBuf),
     #[error("no core answers; the last one asked was {url}")]
-    Silent {
+    Unreachable {
         url: String,
         #[source]
         source: Box<client::Error>,
     },
-    #[error("the core at {url} does not answer within {PATIENCE:?}")]
-    Mute { url: String },
+    #[error("the core at {url} does not answer within {STATUS_TIMEOUT:?}")]
+    Timeout { url: String },
     #[error("the core at {url} answered {status}: {text}")]
     Refused {
         url: String,
@@ -122,12 +122,12 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Asks all cores for their status, and returns those that answer: at least one.
-pub(super) async fn all(
-    place: &ReplicaFlags,
+pub(super) async fn answering(
+    flags: &ReplicaFlags,
     dirs: &[PathBuf],
 ) -> Result<Vec<(Replica, Status)>, Failure> {
     let mut asked = Vec::new();
-    if place.admin_url.is_empty() {
+    if flags.admin_url.is_empty() {
         for dir in dirs {
             if let Ok(url) = fs::read_to_string(dir.join(URL_FILE)) {
                 asked.push(Replica::new(url.trim(), dir)?);
@@ -135,15 +135,15 @@ pub(super) async fn all(
         }
     } else {
         let dir = dirs.first().cloned().unwrap_or_default();
-        for url in &place.admin_url {
+        for url in &flags.admin_url {
             asked.push(Replica::new(url, &dir)?);
         }
     }
     // All are asked at once, so that a stopped replica holds up no other.
     let asking = asked.into_iter().map(|replica| async {
-        let status = tokio::time::timeout(PATIENCE, replica.status()).await;
+        let status = tokio::time::timeout(STATUS_TIMEOUT, replica.status()).await;
         let url = replica.url.clone();
-        let status = status.unwrap_or_else(|_elapsed| Err(Error::Mute { url }));
+        let status = status.unwrap_or_else(|_elapsed| Err(Error::Timeout { url }));
         (replica, status)
     });
     let mut answers = Vec::new();
@@ -163,20 +163,20 @@ pub(super) async fn all(
 
 /// Returns the status of the first gateway that answers; `None`: none does. The URLs come from the flag
 /// `--admin-url` or, without it, from the data directories `dirs`, where running cores store them.
-pub(super) async fn gateway(place: &ReplicaFlags, dirs: &[PathBuf]) -> Option<gateway::Status> {
+pub(super) async fn gateway(flags: &ReplicaFlags, dirs: &[PathBuf]) -> Option<gateway::Status> {
     let found = dirs.iter().filter_map(|dir| {
         let url = fs::read_to_string(dir.join(URL_FILE)).ok()?;
         Some(url.trim().to_owned())
     });
-    let urls: Vec<String> = if place.admin_url.is_empty() {
+    let urls: Vec<String> = if flags.admin_url.is_empty() {
         found.collect()
     } else {
-        place.admin_url.clone()
+        flags.admin_url.clone()
     };
     for url in urls {
         let replica = Replica::new(&url, Path::new("")).ok()?;
-        let asked = replica.ask(Method::GET, "/gateway", None);
-        if let Ok(Ok(body)) = tokio::time::timeout(PATIENCE, asked).await
+        let asked = replica.request(Method::GET, "/gateway", None);
+        if let Ok(Ok(body)) = tokio::time::timeout(STATUS_TIMEOUT, asked).await
             && let Ok(status) = serde_json::from_slice(&body)
         {
             return Some(status);
@@ -201,7 +201,7 @@ impl Replica {
         let token = Token::read(&self.dir).ok();
         let token = token.filter(|(_, url)| *url == self.url);
         let bearer = token.map(|(token, _)| token.bearer());
-        let body = self.ask(Method::GET, "/fleet", bearer).await?;
+        let body = self.request(Method::GET, "/fleet", bearer).await?;
         serde_json::from_slice(&body).map_err(|_no_json| Error::NoReplica {
             url: self.url.clone(),
         })
@@ -210,11 +210,12 @@ impl Replica {
     /// Sends a `POST` request for `path` to the core, with its admin token.
     pub(super) async fn post(&self, path: &str) -> Result<(), Error> {
         let (token, _) = Token::read(&self.dir)?;
-        self.ask(Method::POST, path, Some(token.bearer())).await?;
+        self.request(Method::POST, path, Some(token.bearer()))
+            .await?;
         Ok(())
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -232,7 +233,7 @@ impl Replica {
                 source,
             })?;
         let sent = self.http.send(request).await;
-        let answer = sent.map_err(|source| Error::Silent {
+        let answer = sent.map_err(|source| Error::Unreachable {
             url: url.clone(),
             source: Box::new(source),
         })?;

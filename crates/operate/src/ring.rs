@@ -92,14 +92,14 @@ pub async fn run(
         new: Some(new),
     } = &args.command
     {
-        let before = fleet::file(old, streams)?;
-        let after = fleet::file(new, streams)?;
-        let diff = after.diff(&before.current(), &after.current());
+        let before = fleet::read_file(old, streams)?;
+        let after = fleet::read_file(new, streams)?;
+        let diff = after.diff(&before.current_owners(), &after.current_owners());
         print::diff(&diff, args.output, streams)?;
         return Ok(Exit::Success);
     }
     let (fleet, cluster) = if let Some(path) = &args.file {
-        (fleet::file(path, streams)?, None)
+        (fleet::read_file(path, streams)?, None)
     } else {
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
         let cluster =
@@ -125,18 +125,18 @@ pub async fn run(
             add,
             zone_down,
         } => {
-            let change = change(without.as_deref(), *add, zone_down.as_deref());
+            let change = previewed_change(without.as_deref(), *add, zone_down.as_deref());
             let diff = preview::preview(&fleet.wanted(), &change)?;
-            print::diff(&fleet.judged(diff), args.output, streams)?;
+            print::diff(&fleet.weigh(diff), args.output, streams)?;
         }
         Command::Diff { old: Some(old), .. } => {
-            let before = fleet::file(old, streams)?;
-            let diff = fleet.diff(&before.current(), &fleet.current());
+            let before = fleet::read_file(old, streams)?;
+            let diff = fleet.diff(&before.current_owners(), &fleet.current_owners());
             print::diff(&diff, args.output, streams)?;
         }
         Command::Diff { old: None, .. } => {
             let next = preview::owners(&assign(&fleet.wanted()));
-            let diff = fleet.diff(&fleet.current(), &next);
+            let diff = fleet.diff(&fleet.current_owners(), &next);
             print::diff(&diff, args.output, streams)?;
         }
     }
@@ -144,7 +144,7 @@ pub async fn run(
 }
 
 /// Returns the change to the fleet that the flags ask to preview; `clap` has made sure that one of them is set.
-fn change(without: Option<&str>, add: Option<u16>, zone_down: Option<&str>) -> Change {
+fn previewed_change(without: Option<&str>, add: Option<u16>, zone_down: Option<&str>) -> Change {
     match (without, zone_down) {
         (Some(pod), _) => Change::Without(PodName(pod.into())),
         (None, Some(zone)) => Change::ZoneDown(zone.into()),

@@ -12,7 +12,7 @@ use super::http::Client;
 use base::time::SystemClock;
 use command::{
     Environment, Exit, Failure, Streams,
-    request::{body, header, read},
+    request::{parse_header, read_body, read_file},
 };
 use verify::Descriptor;
 
@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, default_value = "application/json")]
     content_type: HeaderValue,
     /// One more header of the request; may be given several times
-    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = header)]
+    #[arg(long = "header", value_name = "NAME: VALUE", value_parser = parse_header)]
     headers: Vec<(HeaderName, HeaderValue)>,
     /// The event's type, where the scheme has a header for it, such as github
     #[arg(long)]
@@ -74,7 +74,7 @@ pub struct Args {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..), help_heading = "Repetition")]
     repeat: u64,
     /// Events per second; default: as fast as they are answered
-    #[arg(long, value_parser = rate, help_heading = "Repetition")]
+    #[arg(long, value_parser = parse_rate, help_heading = "Repetition")]
     rate: Option<f64>,
     /// Print only the counts at the end
     #[arg(long, help_heading = "Repetition")]
@@ -83,7 +83,7 @@ pub struct Args {
 
 /// Reads the number of events per second from the command line, from about one event a day to one a microsecond: no
 /// schedule makes sense beyond.
-fn rate(text: &str) -> Result<f64, String> {
+fn parse_rate(text: &str) -> Result<f64, String> {
     let rate: f64 = text.parse().map_err(|error| format!("{error}"))?;
     if (0.000_01..=1_000_000.0).contains(&rate) {
         Ok(rate)
@@ -97,7 +97,7 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let body = body(&args.data, streams)?;
+    let body = read_body(&args.data, streams)?;
     let secret = secret(args, environment)?;
     let scheme = args
         .options
@@ -105,7 +105,7 @@ pub async fn run(
         .map_err(Failure::usage)?;
     let template = deliver::Template {
         method: args.method.clone(),
-        uri: uri(&args.url)?,
+        uri: checked_url(&args.url)?,
         content_type: args.content_type.clone(),
         headers: args.headers.clone(),
         event: args.event.clone(),
@@ -121,11 +121,11 @@ pub async fn run(
     };
     // The certificate is shown in the handshake, and not in a request.
     let identity = secret.as_ref().filter(|_| args.scheme.about.name == "mtls");
-    let client = Client::showing(identity, args.ca_file.as_deref())?;
-    deliver::all(&client, &template, &plan, &SystemClock, streams).await
+    let client = Client::with_identity(identity, args.ca_file.as_deref())?;
+    deliver::send_all(&client, &template, &plan, &SystemClock, streams).await
 }
 
-fn uri(url: &Uri) -> Result<Uri, Failure> {
+fn checked_url(url: &Uri) -> Result<Uri, Failure> {
     let scheme = url.scheme_str().unwrap_or_default();
     if !["http", "https"].contains(&scheme) || url.authority().is_none() {
         return Err(Failure::usage(format!(
@@ -137,7 +137,7 @@ fn uri(url: &Uri) -> Result<Uri, Failure> {
 
 fn secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>, Failure> {
     if let Some(path) = &args.secret_file {
-        let text = String::from_utf8(read(path)?)
+        let text = String::from_utf8(read_file(path)?)
             .map_err(|_not_text| Failure::from(format!("{} is not UTF-8", path.display())))?;
         let line = text.strip_suffix('\n').unwrap_or(&text);
         return Ok(Some(line.strip_suffix('\r').unwrap_or(line).into()));

@@ -17,7 +17,7 @@ use ops::admin::{
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(flatten)]
-    place: replicas::ReplicaFlags,
+    replica_flags: replicas::ReplicaFlags,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -25,19 +25,19 @@ pub struct Args {
 
 #[derive(Debug, thiserror::Error)]
 #[error("no core answers")]
-struct Nobody;
+struct NoCoreAnswers;
 
 pub async fn run(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let dirs = args.place.dirs(environment)?;
-    let answers = match replicas::all(&args.place, &dirs).await {
+    let dirs = args.replica_flags.dirs(environment)?;
+    let answers = match replicas::answering(&args.replica_flags, &dirs).await {
         Ok(answers) => answers,
         // A gateway knows nothing of the fleet, and something of itself.
         Err(failure) => {
-            let Some(gateway) = replicas::gateway(&args.place, &dirs).await else {
+            let Some(gateway) = replicas::gateway(&args.replica_flags, &dirs).await else {
                 return Err(failure);
             };
             match args.output {
@@ -48,10 +48,10 @@ pub async fn run(
         }
     };
     let answers = answers.into_iter().map(|(_, status)| status).collect();
-    let status = Status::merged(answers).ok_or(Nobody)?;
+    let status = Status::merged(answers).ok_or(NoCoreAnswers)?;
     match args.output {
         Format::Json => streams.print_json(&status)?,
-        Format::Text => print(&status, streams.out)?,
+        Format::Text => print_fleet(&status, streams.out)?,
     }
     Ok(Exit::Success)
 }
@@ -79,7 +79,7 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
     )
 }
 
-fn print(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
+fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     let Status {
         fleet,
         region,
@@ -136,11 +136,15 @@ fn print(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     let head = [
         "REPLICA", "STATE", "ZONE", "BUILD", "BUCKETS", "EPOCHS", "GATE", "LINK", "BACKLOG", "",
     ];
-    write!(out, "{}", table(head, members.iter().map(row)))?;
+    write!(out, "{}", table(head, members.iter().map(member_row)))?;
     if !sources.first.is_empty() {
         writeln!(out)?;
         let head = ["SOURCE", "SEEN", "BEHIND SINCE", "MAY HAVE MISSED"];
-        write!(out, "{}", table(head, sources.first.iter().map(follower)))?;
+        write!(
+            out,
+            "{}",
+            table(head, sources.first.iter().map(follower_row))
+        )?;
     }
     let others = sources.count.saturating_sub(sources.first.len());
     if others > 0 {
@@ -159,31 +163,29 @@ fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]
     output::table(&head.chain(rows).collect::<Vec<_>>())
 }
 
-fn unknown() -> String {
+fn dash() -> String {
     "-".to_owned()
 }
 
 /// Returns the table row of an Ingestor that follows objects or logs of the cluster.
-fn follower(one: &Follower) -> [String; 4] {
+fn follower_row(one: &Follower) -> [String; 4] {
     let missed = one.last_gap.as_ref();
     [
         format!("{}/{}", one.namespace, one.ingestor),
         one.seen.to_string(),
-        one.behind_since.clone().unwrap_or_else(unknown),
-        missed.map_or_else(unknown, |gap| {
-            format!("{:?} until {}", gap.missed, gap.until)
-        }),
+        one.behind_since.clone().unwrap_or_else(dash),
+        missed.map_or_else(dash, |gap| format!("{:?} until {}", gap.missed, gap.until)),
     ]
 }
 
-fn row(member: &Member) -> [String; 10] {
+fn member_row(member: &Member) -> [String; 10] {
     let epochs = match (
         member.epochs.first_key_value(),
         member.epochs.last_key_value(),
     ) {
         (Some((first, _)), Some((last, _))) if first != last => format!("{first}…{last}"),
         (Some((only, _)), _) => only.to_string(),
-        (None, _) => unknown(),
+        (None, _) => dash(),
     };
     [
         member.holder.clone(),
@@ -192,11 +194,9 @@ fn row(member: &Member) -> [String; 10] {
         member.build.clone(),
         member.buckets.to_string(),
         epochs,
-        member.gate.clone().unwrap_or_else(unknown),
-        member.link.clone().unwrap_or_else(unknown),
-        member
-            .backlog
-            .map_or_else(unknown, |count| count.to_string()),
+        member.gate.clone().unwrap_or_else(dash),
+        member.link.clone().unwrap_or_else(dash),
+        member.backlog.map_or_else(dash, |count| count.to_string()),
         if member.leads { "leader" } else { "" }.to_owned(),
     ]
 }
@@ -209,7 +209,7 @@ mod tests {
     use api::ingestor::{Gap, Missed};
 
     #[test]
-    fn a_gateway_says_what_it_knows() {
+    fn prints_gateway_status() {
         let gateway = gateway::Status {
             gateway: "https://hooks.example.com".to_owned(),
             waits: vec!["journal: it is full".to_owned()],
@@ -221,21 +221,21 @@ mod tests {
         };
         let mut out = Vec::new();
         print_gateway(&gateway, &mut out).unwrap();
-        let told = String::from_utf8(out).unwrap();
+        let text = String::from_utf8(out).unwrap();
         assert!(
-            told.starts_with(
+            text.starts_with(
                 "\
 gateway   https://hooks.example.com
 not ready journal: it is full
 journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
 "
             ),
-            "{told}"
+            "{text}"
         );
     }
 
     #[test]
-    fn what_people_see() {
+    fn prints_fleet_status() {
         let member = |pod: &str, leads, backlog| Member {
             pod: pod.to_owned(),
             holder: format!("{pod}#1"),
@@ -296,7 +296,7 @@ journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
             ..Status::default()
         };
         let mut out = Vec::new();
-        print(&status, &mut out).unwrap();
+        print_fleet(&status, &mut out).unwrap();
         assert_eq!(
             String::from_utf8(out).unwrap(),
             "\

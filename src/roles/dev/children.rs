@@ -40,7 +40,7 @@ use coordination::names::PodName;
 const AWAY: Duration = Duration::from_secs(2);
 
 /// Interval at which `dev` looks for the ready file of a core that it has started.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of messages about ended and restarted cores that may wait to be printed; further ones are
 /// dropped.
@@ -285,7 +285,7 @@ impl Pod {
             tokio::select! {
                 ended = child.wait() => return ended.ok(),
                 () = stop.cancelled() => break,
-                () = tokio::time::sleep(LOOK_EVERY), if looking => {
+                () = tokio::time::sleep(POLL_INTERVAL), if looking => {
                     if let Some(holder) = self.holder(pid) {
                         looking = false;
                         self.works(holder, pid);

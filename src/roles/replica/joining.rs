@@ -13,7 +13,7 @@ use ops::ready::Gate;
 
 /// Interval at which this replica checks whether it is in the `ShardMap` yet. It is short because the first leader
 /// of a new fleet needs only some 100 ms to add the replica.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Message of the readiness gate that is shut until this replica is in the `ShardMap`.
 pub(super) const JOINING: &str = "waiting to become a member of the fleet";
@@ -44,7 +44,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
             } else {
                 gate.shut(JOINING);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     tokio::join!(preparing, telling);

@@ -2,12 +2,12 @@
 
 use serde_json::{Map, Value};
 
-use super::Left;
+use super::UnmappedField;
 
 /// Fields of Zen Watcher's objects that have no counterpart in Zen Fabric, each with a text that says what takes
 /// its place. Zen Watcher is the program from whose objects `zen-fabric migrate` converts. If a field contains
 /// others, only the outer one is reported.
-const KNOWN: [(&str, &str); 21] = [
+const REPLACEMENTS: [(&str, &str); 21] = [
     (
         "informer.resyncPeriod",
         "each change is an event, once; nothing is repeated",
@@ -70,12 +70,12 @@ pub(super) fn set(object: &mut Map<String, Value>, name: &str, value: impl Into<
 }
 
 /// Returns whether a value is null, an empty text, or made of such values.
-pub(super) fn is_nothing(value: &Value) -> bool {
+pub(super) fn is_empty_value(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.is_empty(),
-        Value::Array(items) => items.iter().all(is_nothing),
-        Value::Object(fields) => fields.values().all(is_nothing),
+        Value::Array(items) => items.iter().all(is_empty_value),
+        Value::Object(fields) => fields.values().all(is_empty_value),
         Value::Bool(_) | Value::Number(_) => false,
     }
 }
@@ -91,7 +91,7 @@ impl Fields {
 
     /// Returns the text at a path of the Zen Watcher object that is converted, and leaves the field in the object.
     /// At the end, the user is told of every field that is left, because it has no counterpart in Zen Fabric.
-    pub(super) fn see(&self, path: &str) -> Option<&str> {
+    pub(super) fn peek_text(&self, path: &str) -> Option<&str> {
         let value = self.0.pointer(&format!("/{}", path.replace('.', "/")))?;
         value.as_str()
     }
@@ -100,7 +100,7 @@ impl Fields {
     /// `informer.gvr.group`. Empty values don't count.
     pub(super) fn has(&self, path: &str) -> bool {
         let value = self.0.pointer(&format!("/{}", path.replace('.', "/")));
-        value.is_some_and(|value| !is_nothing(value))
+        value.is_some_and(|value| !is_empty_value(value))
     }
 
     /// Adds a field to the object that is converted, one of the older program Zen Watcher, or replaces it there.
@@ -114,7 +114,7 @@ impl Fields {
     /// returns its value.
     pub(super) fn take(&mut self, path: &str) -> Option<Value> {
         let value = self.find(path)?.take();
-        (!is_nothing(&value)).then_some(value)
+        (!is_empty_value(&value)).then_some(value)
     }
 
     /// Converts the value at a path of the old object, which comes from the program Zen Watcher, by the function
@@ -156,18 +156,18 @@ impl Fields {
 
     /// Returns the fields that the conversion has left in the object of the older program Zen Watcher, because they
     /// have no counterpart in Zen Fabric.
-    pub(super) fn left(&self) -> Vec<Left> {
-        let mut left = Vec::new();
-        walk(&self.0, "", &mut left);
-        left
+    pub(super) fn unmapped(&self) -> Vec<UnmappedField> {
+        let mut unmapped = Vec::new();
+        collect_unmapped(&self.0, "", &mut unmapped);
+        unmapped
     }
 }
 
-fn walk(value: &Value, path: &str, left: &mut Vec<Left>) {
-    if is_nothing(value) {
+fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>) {
+    if is_empty_value(value) {
         return;
     }
-    let known = KNOWN.iter().find(|(known, _)| *known == path);
+    let known = REPLACEMENTS.iter().find(|(known, _)| *known == path);
     let below = |name: &str| {
         if path.is_empty() {
             name.to_owned()
@@ -178,15 +178,15 @@ fn walk(value: &Value, path: &str, left: &mut Vec<Left>) {
     match (known, value) {
         (None, Value::Object(fields)) => {
             for (name, value) in fields {
-                walk(value, &below(name), left);
+                collect_unmapped(value, &below(name), unmapped);
             }
         }
         (None, Value::Array(items)) if items.iter().any(Value::is_object) => {
             for (index, value) in items.iter().enumerate() {
-                walk(value, &format!("{path}[{index}]"), left);
+                collect_unmapped(value, &format!("{path}[{index}]"), unmapped);
             }
         }
-        _ => left.push(Left {
+        _ => unmapped.push(UnmappedField {
             field: format!("spec.{path}"),
             why: known.map_or("nothing does the same", |(_, why)| why),
         }),

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    Left, Moved,
+    Converted, UnmappedField,
     fields::{Fields, set},
     logs, mapping, metadata,
 };
@@ -13,16 +13,16 @@ use super::{
 const SOURCES: [&str; 3] = ["informer", "webhook", "logs"];
 
 /// Name and namespace of an Ingestor that was converted from an object of Zen Watcher.
-struct Home {
+struct IngestorName {
     name: String,
     /// Namespace of the Ingestor; `None`: the one that `kubectl apply` is given.
     namespace: Option<String>,
 }
 
-pub(super) fn moved(object: &Value) -> Result<Vec<Moved>, &'static str> {
+pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let mut old = Fields::new(object.get("spec").cloned().unwrap_or_default());
     let Some(Value::Array(sources)) = old.take("sources") else {
-        return Ok(vec![one(object, None, old)?]);
+        return Ok(vec![convert_source(object, None, old)?]);
     };
     let each = sources.into_iter().map(|source| {
         let (mut old, mut source) = (old.clone(), Fields::new(source));
@@ -31,14 +31,18 @@ pub(super) fn moved(object: &Value) -> Result<Vec<Moved>, &'static str> {
             old.put(kind, source.take(kind).unwrap_or_default());
         }
         old.put("ingester", source.take("type").unwrap_or_default());
-        one(object, name, old)
+        convert_source(object, name, old)
     });
     each.collect()
 }
 
 /// Makes an Ingestor of one event source in an object of the older program Zen Watcher. `part` is the name of the
 /// source if the object has several.
-fn one(object: &Value, part: Option<String>, mut old: Fields) -> Result<Moved, &'static str> {
+fn convert_source(
+    object: &Value,
+    part: Option<String>,
+    mut old: Fields,
+) -> Result<Converted, &'static str> {
     let mut metadata = metadata(object);
     let text = |name: &str| {
         metadata
@@ -47,7 +51,7 @@ fn one(object: &Value, part: Option<String>, mut old: Fields) -> Result<Moved, &
             .map(str::to_owned)
     };
     let name = text("name").unwrap_or_default();
-    let mut home = Home {
+    let mut target = IngestorName {
         name: part.map_or_else(|| name.clone(), |part| format!("{name}-{part}")),
         namespace: text("namespace"),
     };
@@ -56,37 +60,41 @@ fn one(object: &Value, part: Option<String>, mut old: Fields) -> Result<Moved, &
         let there = SOURCES.iter().find(|kind| old.has(kind));
         there.map(|kind| (*kind).to_owned())
     });
-    let mut left = Vec::new();
+    let mut unmapped = Vec::new();
     let source = match kind.as_deref() {
-        Some("informer") => informer(&mut old, &mut home, &mut left),
+        Some("informer") => informer(&mut old, &mut target, &mut unmapped),
         Some("k8s-events") => {
             json!({ "informer": { "version": "v1", "resource": "events", "allNamespaces": true } })
         }
-        Some("webhook") => webhook(&mut old, &home, &mut left),
+        Some("webhook") => webhook(&mut old, &target, &mut unmapped),
         Some("logs") => logs::source(&mut old),
         _ => return Err("has no source; put its filters into the Ingestors that they are for"),
     };
     let is_informer = source.get("informer").is_some();
-    let mut spec = mapping::spec(&mut old, &home.name, is_informer, &mut left);
+    let mut spec = mapping::spec(&mut old, &target.name, is_informer, &mut unmapped);
     if source.get("logs").is_some() {
-        logs::put(&mut old, &mut spec);
+        logs::add_mapping(&mut old, &mut spec);
     }
     set(&mut spec, "source", source);
-    set(&mut metadata, "name", home.name);
-    if let Some(namespace) = home.namespace {
+    set(&mut metadata, "name", target.name);
+    if let Some(namespace) = target.namespace {
         set(&mut metadata, "namespace", namespace);
     }
-    left.extend(old.left());
+    unmapped.extend(old.unmapped());
     let object = json!({
         "apiVersion": "zen.watcher.io/v1",
         "kind": "Ingestor",
         "metadata": metadata,
         "spec": spec,
     });
-    Ok(Moved { object, left })
+    Ok(Converted { object, unmapped })
 }
 
-fn informer(old: &mut Fields, home: &mut Home, left: &mut Vec<Left>) -> Value {
+fn informer(
+    old: &mut Fields,
+    target: &mut IngestorName,
+    unmapped: &mut Vec<UnmappedField>,
+) -> Value {
     let mut new = Map::new();
     set(&mut new, "version", "v1");
     set(&mut new, "initial", "Emit");
@@ -103,10 +111,10 @@ fn informer(old: &mut Fields, home: &mut Home, left: &mut Vec<Left>) -> Value {
     }
     match old.text("informer.namespace") {
         None => set(&mut new, "allNamespaces", true),
-        Some(namespace) if home.namespace.as_ref() == Some(&namespace) => {}
+        Some(namespace) if target.namespace.as_ref() == Some(&namespace) => {}
         Some(namespace) => {
-            home.namespace = Some(namespace);
-            left.push(Left {
+            target.namespace = Some(namespace);
+            unmapped.push(UnmappedField {
                 field: "metadata.namespace".to_owned(),
                 why: "an Ingestor follows its own namespace, and has its Observations there",
             });
@@ -118,7 +126,7 @@ fn informer(old: &mut Fields, home: &mut Home, left: &mut Vec<Left>) -> Value {
 /// Converts the authentication in a Zen Watcher object to an entry of `auth`. Returns `None` if it isn't
 /// understood: the API server refuses an Ingestor without `auth`, and so nobody opens an endpoint to everybody by
 /// mistake.
-fn auth(old: &mut Fields, left: &mut Vec<Left>) -> Option<Value> {
+fn auth(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Option<Value> {
     let kind = old.take("webhook.auth.type");
     let mut secret = || json!({ "name": old.text("webhook.auth.secretName").unwrap_or_default() });
     match kind.as_ref().map(Value::as_str) {
@@ -130,7 +138,7 @@ fn auth(old: &mut Fields, left: &mut Vec<Left>) -> Option<Value> {
         None if !old.has("webhook.auth") => Some(json!({ "none": {} })),
         _ => {
             let kind = kind.map_or_else(String::new, |kind| format!(".type {kind}"));
-            left.push(Left {
+            unmapped.push(UnmappedField {
                 field: format!("spec.webhook.auth{kind}"),
                 why: "isn't known, so that `auth` is missing and the API server refuses the Ingestor: choose a scheme that the sender knows, as docs/schemes.md has them",
             });
@@ -139,16 +147,16 @@ fn auth(old: &mut Fields, left: &mut Vec<Left>) -> Option<Value> {
     }
 }
 
-fn webhook(old: &mut Fields, home: &Home, left: &mut Vec<Left>) -> Value {
+fn webhook(old: &mut Fields, target: &IngestorName, unmapped: &mut Vec<UnmappedField>) -> Value {
     let mut new = Map::new();
-    if let Some(auth) = auth(old, left) {
+    if let Some(auth) = auth(old, unmapped) {
         set(&mut new, "auth", vec![auth]);
     }
     // The gateway chooses what comes before the last part of the URL.
     let path = old.text("webhook.path").unwrap_or_default();
     let path = path.rsplit('/').find(|part| !part.is_empty());
     let path = path.map(|part| part.to_lowercase().replace(['_', '.'], "-"));
-    if let Some(path) = path.filter(|path| *path != home.name) {
+    if let Some(path) = path.filter(|path| *path != target.name) {
         set(&mut new, "path", path);
     }
     let mut methods = old.texts("webhook.methods");
@@ -162,7 +170,7 @@ fn webhook(old: &mut Fields, home: &Home, left: &mut Vec<Left>) -> Value {
         let own = old.number(&format!("webhook.rateLimit.{field}"));
         let all = old.number(&format!("rateLimit.{field}"));
         if let Some(number) = own.or_else(|| all.filter(|_| all_limited)) {
-            set(&mut limit, field, mapping::whole(number));
+            set(&mut limit, field, mapping::round_to_count(number));
         }
     }
     if !limit.is_empty() {

@@ -29,7 +29,7 @@ pub(super) fn source(old: &mut Fields) -> Value {
 /// Completes an Ingestor that reads Pod logs, and that is converted from an object of the older program Zen
 /// Watcher. Sets how the Ingestor makes Observations of log lines, and adds a filter that keeps only the lines that
 /// match one of the old object's patterns.
-pub(super) fn put(old: &mut Fields, spec: &mut Map<String, Value>) {
+pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
     let patterns = patterns(old);
     let Some(Value::Object(normalize)) = spec.get_mut("normalize") else {
         return;
@@ -37,10 +37,18 @@ pub(super) fn put(old: &mut Fields, spec: &mut Map<String, Value>) {
     let kinds = patterns.iter().any(|pattern| pattern.kind.is_some());
     if kinds {
         let kind = |pattern: &Pattern| pattern.kind.clone().unwrap_or_default();
-        set(normalize, "eventType", choice(&patterns, kind, "log_line"));
+        set(
+            normalize,
+            "eventType",
+            first_match(&patterns, kind, "log_line"),
+        );
     }
     let severity = |pattern: &Pattern| pattern.severity.to_owned();
-    set(normalize, "severity", choice(&patterns, severity, "medium"));
+    set(
+        normalize,
+        "severity",
+        first_match(&patterns, severity, "medium"),
+    );
     let pod = json!({ "kind": { "value": "Pod" }, "name": { "expression": "headers.pod" } });
     set(normalize, "resource", pod);
     let details = json!({
@@ -61,13 +69,13 @@ pub(super) fn put(old: &mut Fields, spec: &mut Map<String, Value>) {
 
 fn patterns(old: &mut Fields) -> Vec<Pattern> {
     let mut all = Vec::new();
-    for index in 0..mapping::FIELDS {
+    for index in 0..mapping::MAX_LIST_ITEMS {
         let at = |field: &str| format!("logs.patterns.{index}.{field}");
         if let Some(regex) = old.text(&at("regex")) {
             all.push(Pattern {
                 matches: format!("body.matches({})", mapping::literal(regex)),
                 kind: old.text(&at("type")),
-                severity: mapping::severity_of(old.number(&at("priority")).unwrap_or(0.5)),
+                severity: mapping::severity_by_priority(old.number(&at("priority")).unwrap_or(0.5)),
             });
         }
     }
@@ -77,12 +85,16 @@ fn patterns(old: &mut Fields) -> Vec<Pattern> {
 /// Returns the rule by which an Ingestor sets one field, such as the severity, in its Observations of log lines.
 /// `patterns` are the regular expressions of the Zen Watcher object from which the Ingestor is converted. The first
 /// one that the line matches determines the value; if there is none, it is `otherwise`.
-fn choice(patterns: &[Pattern], says: impl Fn(&Pattern) -> String, otherwise: &str) -> Value {
+fn first_match(
+    patterns: &[Pattern],
+    value_of: impl Fn(&Pattern) -> String,
+    otherwise: &str,
+) -> Value {
     if patterns.is_empty() {
         return json!({ "value": otherwise });
     }
     let each = patterns.iter();
-    let each = each.map(|one| format!("{} ? {} : ", one.matches, mapping::literal(says(one))));
+    let each = each.map(|one| format!("{} ? {} : ", one.matches, mapping::literal(value_of(one))));
     let expression = each.collect::<String>() + &mapping::literal(otherwise);
     json!({ "expression": expression })
 }

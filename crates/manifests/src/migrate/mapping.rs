@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 use serde_json::{Map, Value, json};
 
 use super::{
-    Left,
+    UnmappedField,
     fields::{Fields, set},
 };
 use api::duration;
@@ -23,11 +23,11 @@ const SEVERITIES: [(&str, f64); 5] = [
 
 /// Maximum number of items that are read from a list in an object of the older program Zen Watcher, such as the
 /// fields that it copies from events. An Observation has room for so many copied fields (`details`).
-pub(super) const FIELDS: usize = 64;
+pub(super) const MAX_LIST_ITEMS: usize = 64;
 
 /// Fields that the older program Zen Watcher always compares when it looks for duplicates of an event, whatever the
 /// object's `dedup.fields` says.
-const TELLING: [&str; 6] = [
+const IDENTIFYING_FIELDS: [&str; 6] = [
     "vulnerabilityID",
     "rule",
     "policy",
@@ -37,10 +37,10 @@ const TELLING: [&str; 6] = [
 ];
 
 /// Longest time within which an Ingestor can drop duplicates of an event.
-const LONGEST: Duration = Duration::from_hours(24);
+const MAX_DEDUP_WINDOW: Duration = Duration::from_hours(24);
 
 /// Rounds a number to an integer that is at least 1.
-pub(super) fn whole(number: f64) -> u64 {
+pub(super) fn round_to_count(number: f64) -> u64 {
     // Rates of files: far below where an f64 skips integers, and a cast of anything else saturates.
     #[expect(
         clippy::cast_possible_truncation,
@@ -51,12 +51,12 @@ pub(super) fn whole(number: f64) -> u64 {
     whole.max(1)
 }
 
-pub(super) fn severity_of(priority: f64) -> &'static str {
+pub(super) fn severity_by_priority(priority: f64) -> &'static str {
     let found = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
     found.map_or("info", |(name, _)| name)
 }
 
-pub(super) fn severity_named(name: &str) -> String {
+pub(super) fn severity_by_name(name: &str) -> String {
     let name = name.to_lowercase();
     if name == "unknown" {
         "info".to_owned()
@@ -97,14 +97,14 @@ pub(super) fn spec(
     old: &mut Fields,
     name: &str,
     is_informer: bool,
-    left: &mut Vec<Left>,
+    unmapped: &mut Vec<UnmappedField>,
 ) -> Map<String, Value> {
     let mut normalize = vec!["normalization".to_owned()];
-    for index in 0..FIELDS {
+    for index in 0..MAX_LIST_ITEMS {
         let at = |field: &str| format!("destinations.{index}.{field}");
         let resource = old
-            .see(&at("gvr.resource"))
-            .or_else(|| old.see(&at("value")));
+            .peek_text(&at("gvr.resource"))
+            .or_else(|| old.peek_text(&at("value")));
         if resource == Some("observations") {
             for field in ["type", "name", "value", "gvr"] {
                 old.take(&at(field));
@@ -116,13 +116,13 @@ pub(super) fn spec(
     if old.flag("enabled") == Some(false) {
         set(&mut spec, "enabled", false);
     }
-    let (normalize, details) = normalized(old, &normalize, name, is_informer);
+    let (normalize, details) = convert_normalize(old, &normalize, name, is_informer);
     set(&mut spec, "normalize", normalize);
     let filters = filters(old);
     if !filters.is_empty() {
         set(&mut spec, "filters", filters);
     }
-    if let Some(dedup) = dedup(old, &details, is_informer, left) {
+    if let Some(dedup) = dedup(old, &details, is_informer, unmapped) {
         set(&mut spec, "dedup", dedup);
     }
     let output = output(old);
@@ -134,7 +134,11 @@ pub(super) fn spec(
 
 /// Removes the field `field` from several places in the object of the older program Zen Watcher that is converted
 /// to an Ingestor, and returns the first value found.
-fn first<T>(places: &[String], field: &str, mut take: impl FnMut(&str) -> Option<T>) -> Option<T> {
+fn take_first<T>(
+    places: &[String],
+    field: &str,
+    mut take: impl FnMut(&str) -> Option<T>,
+) -> Option<T> {
     let all: Vec<T> = places
         .iter()
         .filter_map(|place| take(&format!("{place}.{field}")))
@@ -145,13 +149,13 @@ fn first<T>(places: &[String], field: &str, mut take: impl FnMut(&str) -> Option
 /// Returns the new Ingestor's field `normalize`, which says how it makes Observations of events. Also returns the
 /// fields that it copies from each event into the Observation's `details`: their names, and the CEL expressions
 /// that read them.
-fn normalized(
+fn convert_normalize(
     old: &mut Fields,
     places: &[String],
     name: &str,
     is_informer: bool,
 ) -> (Value, BTreeMap<String, String>) {
-    let category = first(places, "domain", |path| old.text(path));
+    let category = take_first(places, "domain", |path| old.text(path));
     let category = category.map(|domain| {
         if domain == "custom" {
             "operations".to_owned()
@@ -159,7 +163,7 @@ fn normalized(
             domain
         }
     });
-    let event = first(places, "type", |path| old.text(path));
+    let event = take_first(places, "type", |path| old.text(path));
     let event = event.map(|event| event.replace('-', "_"));
     let constant = |value: Option<String>, default: &str| json!({ "value": value.unwrap_or_else(|| default.to_owned()) });
     let mut new = Map::new();
@@ -178,7 +182,7 @@ fn normalized(
         });
         set(&mut new, "resource", resource);
     }
-    let mapped = mapped(old, places);
+    let mapped = field_mappings(old, places);
     let mut details = Map::new();
     for (name, expression) in &mapped {
         set(&mut details, name, json!({ "expression": expression }));
@@ -191,15 +195,15 @@ fn normalized(
 
 /// Returns the fields that an object of the program Zen Watcher copies from each event into the Observation. Each
 /// has its name in the Observation, and a CEL expression that reads it from the event.
-fn mapped(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
+fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
     let mut mapped = BTreeMap::new();
     for place in places {
-        for index in 0..FIELDS {
+        for index in 0..MAX_LIST_ITEMS {
             let at = |field: &str| format!("{place}.fieldMapping.{index}.{field}");
-            let Some(path) = old.see(&at("from")).and_then(path) else {
+            let Some(path) = old.peek_text(&at("from")).and_then(path) else {
                 continue;
             };
-            let value = transformed(old, &at("transform"), path);
+            let value = with_transform(old, &at("transform"), path);
             old.take(&at("from"));
             if let Some(name) = old.text(&at("to")) {
                 mapped.entry(name).or_insert(value);
@@ -209,7 +213,7 @@ fn mapped(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
     mapped
 }
 
-fn transformed(old: &mut Fields, at: &str, path: String) -> String {
+fn with_transform(old: &mut Fields, at: &str, path: String) -> String {
     let change = |value: &Value| match value.as_str()? {
         "lower" => Some("lowerAscii"),
         "upper" => Some("upperAscii"),
@@ -224,13 +228,13 @@ fn transformed(old: &mut Fields, at: &str, path: String) -> String {
 fn severity(old: &mut Fields, places: &[String]) -> Value {
     let mut map = BTreeMap::new();
     let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, priority) in first(places, "priority", take).unwrap_or_default() {
+    for (text, priority) in take_first(places, "priority", take).unwrap_or_default() {
         let priority = priority.as_f64().unwrap_or(0.5);
-        map.insert(text, severity_of(priority).to_owned());
+        map.insert(text, severity_by_priority(priority).to_owned());
     }
     let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, name) in first(places, "severityMap", take).unwrap_or_default() {
-        map.insert(text, severity_named(name.as_str().unwrap_or_default()));
+    for (text, name) in take_first(places, "severityMap", take).unwrap_or_default() {
+        map.insert(text, severity_by_name(name.as_str().unwrap_or_default()));
     }
     if map.is_empty() {
         return json!({ "expression": "body.?severity.or(body.?priority)", "default": "medium" });
@@ -244,7 +248,7 @@ fn severity(old: &mut Fields, places: &[String]) -> Value {
 
 fn filters(old: &mut Fields) -> Vec<Value> {
     let places = ["processing.filter", "filters", "filter"].map(str::to_owned);
-    if first(&places, "enabled", |path| old.flag(path)) == Some(false) {
+    if take_first(&places, "enabled", |path| old.flag(path)) == Some(false) {
         for place in &places {
             old.take(place);
         }
@@ -252,10 +256,10 @@ fn filters(old: &mut Fields) -> Vec<Value> {
     }
     let mut new = Vec::new();
     let mut add = |name: &str, keep: String| new.push(json!({ "name": name, "keepIf": keep }));
-    let lowest = first(&places, "minPriority", |path| old.number(path));
-    let lowest = lowest.map(severity_of).map(str::to_owned);
-    let named = first(&places, "minSeverity", |path| old.text(path));
-    if let Some(lowest) = named.map(|name| severity_named(&name)).or(lowest) {
+    let lowest = take_first(&places, "minPriority", |path| old.number(path));
+    let lowest = lowest.map(severity_by_priority).map(str::to_owned);
+    let named = take_first(&places, "minSeverity", |path| old.text(path));
+    if let Some(lowest) = named.map(|name| severity_by_name(&name)).or(lowest) {
         let names = SEVERITIES.iter().map(|(name, _)| *name);
         let last = SEVERITIES.iter().position(|(name, _)| *name == lowest);
         let kept: Vec<&str> = names
@@ -282,7 +286,7 @@ fn filters(old: &mut Fields) -> Vec<Value> {
             let texts = texts.into_iter();
             let texts = texts.map(|text| {
                 if name == "severities" {
-                    severity_named(&text)
+                    severity_by_name(&text)
                 } else {
                     text
                 }
@@ -309,14 +313,14 @@ fn dedup(
     old: &mut Fields,
     details: &BTreeMap<String, String>,
     is_informer: bool,
-    left: &mut Vec<Left>,
+    unmapped: &mut Vec<UnmappedField>,
 ) -> Option<Value> {
     let places = ["processing.dedup", "deduplication", "dedup"].map(str::to_owned);
-    let off = first(&places, "enabled", |path| old.flag(path)) == Some(false);
-    let strategy = first(&places, "strategy", |path| old.text(path));
-    let window = first(&places, "window", |path| old.text(path));
-    let seconds = first(&places, "windowSeconds", |path| old.number(path));
-    let named = first(&places, "fields", |path| {
+    let off = take_first(&places, "enabled", |path| old.flag(path)) == Some(false);
+    let strategy = take_first(&places, "strategy", |path| old.text(path));
+    let window = take_first(&places, "window", |path| old.text(path));
+    let seconds = take_first(&places, "windowSeconds", |path| old.number(path));
+    let named = take_first(&places, "fields", |path| {
         Some(old.texts(path)).filter(|all| !all.is_empty())
     });
     if off || (strategy.is_none() && window.is_none() && seconds.is_none() && named.is_none()) {
@@ -324,42 +328,48 @@ fn dedup(
     }
     let named = named.unwrap_or_default();
     let fields = if strategy.as_deref() == Some("key") && !named.is_empty() {
-        let fields = named.iter().map(|name| equal(name, details, left));
+        let fields = named
+            .iter()
+            .map(|name| dedup_field(name, details, unmapped));
         fields.collect()
     } else {
         if !named.is_empty() {
-            left.push(Left {
+            unmapped.push(UnmappedField {
                 field: "spec.dedup.fields".to_owned(),
                 why: "with this strategy Zen Watcher compares whole events, whatever stands here",
             });
         }
-        whole_event(details, is_informer)
+        whole_event_fields(details, is_informer)
     };
-    let window = window.and_then(|window| long(&window));
-    let window = window.or_else(|| Some(Duration::from_secs(whole(seconds?))));
+    let window = window.and_then(|window| parse_duration(&window));
+    let window = window.or_else(|| Some(Duration::from_secs(round_to_count(seconds?))));
     let window = window.unwrap_or(Duration::from_hours(1));
-    let window = duration::format(window.clamp(Duration::from_secs(10), LONGEST));
+    let window = duration::format(window.clamp(Duration::from_secs(10), MAX_DEDUP_WINDOW));
     Some(json!({ "strategy": "fingerprint", "fields": fields, "window": window }))
 }
 
 /// Returns the fields that an Ingestor must compare to find duplicates, if it is converted from a Zen Watcher
 /// object that compared whole events. Usually this is the whole `body`. For changes of Kubernetes objects, these
 /// are the fields in which their Observations differ, such as the severity and the resource.
-fn whole_event(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
+fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
     if !is_informer {
         return vec!["body".to_owned()];
     }
     let own = ["eventType", "severity", "resource"].map(str::to_owned);
-    let telling = TELLING
+    let identifying = IDENTIFYING_FIELDS
         .iter()
         .filter_map(|name| details.get(*name).cloned());
-    own.into_iter().chain(telling).collect()
+    own.into_iter().chain(identifying).collect()
 }
 
 /// Converts the name of a field by which the older program Zen Watcher finds duplicates into the name or CEL
 /// expression that an Ingestor needs. The name may be that of an Observation's field, such as `severity`, or of an
 /// entry in `details`, which has its CEL expression. Any other is taken for a field of the event's body.
-fn equal(name: &str, details: &BTreeMap<String, String>, left: &mut Vec<Left>) -> String {
+fn dedup_field(
+    name: &str,
+    details: &BTreeMap<String, String>,
+    unmapped: &mut Vec<UnmappedField>,
+) -> String {
     let name = name.strip_prefix("spec.").unwrap_or(name);
     let known = ["source", "category", "severity", "eventType", "resource"];
     if known.contains(&name) || name.starts_with("resource.") {
@@ -368,7 +378,7 @@ fn equal(name: &str, details: &BTreeMap<String, String>, left: &mut Vec<Left>) -
     if let Some(mapped) = details.get(name) {
         return mapped.clone();
     }
-    left.push(Left {
+    unmapped.push(UnmappedField {
         field: format!("spec.dedup.fields: {name}"),
         why: "is read from the event itself. Events without it are all equal, so remove it if they have none",
     });
@@ -376,7 +386,7 @@ fn equal(name: &str, details: &BTreeMap<String, String>, left: &mut Vec<Left>) -
 }
 
 /// Reads a duration that may have days, such as `7d`.
-fn long(text: &str) -> Option<Duration> {
+fn parse_duration(text: &str) -> Option<Duration> {
     match text.strip_suffix('d') {
         Some(days) => Some(Duration::from_hours(
             days.parse::<u64>().ok()?.checked_mul(24)?,
@@ -387,7 +397,7 @@ fn long(text: &str) -> Option<Duration> {
 
 fn output(old: &mut Fields) -> Map<String, Value> {
     let mut new = Map::new();
-    let ttl = old.read("ttl.default", |value| long(value.as_str()?));
+    let ttl = old.read("ttl.default", |value| parse_duration(value.as_str()?));
     if let Some(ttl) = ttl {
         set(&mut new, "ttlSecondsAfterCreation", ttl.as_secs().max(60));
     }
@@ -397,7 +407,7 @@ fn output(old: &mut Fields) -> Map<String, Value> {
         .map(|rate| rate * 60.0);
     let minute = old.number("rateLimit.observationsPerMinute");
     if limited && let Some(rate) = minute.or(second) {
-        set(&mut new, "maxPerMinute", whole(rate));
+        set(&mut new, "maxPerMinute", round_to_count(rate));
         old.take("rateLimit.burst");
     }
     new

@@ -2,11 +2,11 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Moved, fields::Fields, mapping, metadata};
+use super::{Converted, fields::Fields, mapping, metadata};
 
 /// Converts an Observation of the older program Zen Watcher to one of Zen Fabric. The old one may have either of
 /// two API versions: fields that the second version has renamed are looked for under both names.
-pub(super) fn moved(object: &Value) -> Moved {
+pub(super) fn convert(object: &Value) -> Converted {
     let mut old = Fields::new(object.get("spec").cloned().unwrap_or_default());
     let mut spec = Map::new();
     let mut put = |name: &str, value: Option<Value>| {
@@ -24,10 +24,10 @@ pub(super) fn moved(object: &Value) -> Moved {
         }
     });
     put("category", category.map(Value::from));
-    let priority = old.number("priority").map(mapping::severity_of);
+    let priority = old.number("priority").map(mapping::severity_by_priority);
     let severity = old
         .text("severity")
-        .map(|name| mapping::severity_named(&name));
+        .map(|name| mapping::severity_by_name(&name));
     let severity = severity.or_else(|| priority.map(str::to_owned));
     put("severity", severity.map(Value::from));
     let kind = old.text("type");
@@ -75,8 +75,8 @@ pub(super) fn moved(object: &Value) -> Moved {
         "metadata": metadata,
         "spec": spec,
     });
-    Moved {
+    Converted {
         object,
-        left: old.left(),
+        unmapped: old.unmapped(),
     }
 }

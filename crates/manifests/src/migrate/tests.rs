@@ -53,7 +53,7 @@ spec:
 "#;
 
 #[test]
-fn an_informer_keeps_what_it_follows_and_what_it_makes_of_it() {
+fn informer_keeps_source_and_mapping() {
     let [new] = &objects(INFORMER)[..] else {
         panic!("one object");
     };
@@ -90,7 +90,7 @@ fn an_informer_keeps_what_it_follows_and_what_it_makes_of_it() {
 }
 
 #[test]
-fn what_has_no_counterpart_is_named_once() {
+fn unmapped_fields_are_named_once() {
     let text = migrated(INFORMER).text;
     let comments = text.lines().take_while(|line| line.starts_with('#'));
     let named: Vec<&str> = comments
@@ -109,7 +109,7 @@ fn what_has_no_counterpart_is_named_once() {
 }
 
 #[test]
-fn different_objects_stay_different_whatever_fields_are_named() {
+fn dedup_keeps_objects_apart() {
     let kyverno = |strategy: &str| {
         let text = r"
 apiVersion: zen.kube-zen.io/v1
@@ -135,19 +135,19 @@ spec:
         let text = kyverno(strategy);
         let whole = json!(["eventType", "severity", "resource", "body.?policy"]);
         assert_eq!(fields(&text), whole);
-        let told = "#   spec.dedup.fields: with this strategy Zen Watcher compares whole events";
-        assert!(text.contains(told), "{text}");
+        let note = "#   spec.dedup.fields: with this strategy Zen Watcher compares whole events";
+        assert!(text.contains(note), "{text}");
     }
     let text = kyverno("key");
     let named = json!(["source", r#"body[?"policy-name"]"#, "body.?rule"]);
     assert_eq!(fields(&text), named);
-    let told = text.matches("spec.dedup.fields: ").count();
-    assert_eq!(told, 1, "only what the event may lack: {text}");
+    let note = text.matches("spec.dedup.fields: ").count();
+    assert_eq!(note, 1, "only what the event may lack: {text}");
     assert!(text.contains("spec.dedup.fields: policy-name: is read from the event itself"));
 }
 
 #[test]
-fn a_webhook_keeps_its_secret_and_the_end_of_its_path() {
+fn webhook_keeps_secret_and_path() {
     let all = objects(
         r"
 apiVersion: zen.kube-zen.io/v1
@@ -187,7 +187,7 @@ spec:
 }
 
 #[test]
-fn a_webhook_whose_auth_is_not_known_is_refused_and_not_opened() {
+fn unknown_auth_opens_no_endpoint() {
     let webhook = |auth: &str| {
         let text = "
 apiVersion: zen.kube-zen.io/v1
@@ -218,7 +218,7 @@ spec: { source: a, ingester: webhook, webhook: { path: a, AUTH } }";
 }
 
 #[test]
-fn patterns_say_which_lines_count_and_what_they_are() {
+fn log_patterns_become_filter_and_mapping() {
     let text = r#"
 apiVersion: zen.kube-zen.io/v1alpha1
 kind: Ingester
@@ -329,7 +329,7 @@ spec:
 }
 
 #[test]
-fn what_can_not_be_converted_is_a_problem() {
+fn unconvertible_object_is_a_problem() {
     let migrated = migrated(
         r"
 apiVersion: v1
@@ -359,7 +359,7 @@ spec: { source: a }
 }
 
 #[test]
-fn names_of_users_stay_in_their_comment() {
+fn names_cannot_leave_their_comment() {
     let text = migrated(
         r#"
 apiVersion: zen.kube-zen.io/v1
@@ -381,7 +381,7 @@ spec: { ingester: webhook, webhook: { path: a }, "x\nkind: Secret": 1 }
 
 /// Control characters, which a terminal obeys, are printed escaped, and are read back as the same text.
 #[test]
-fn text_that_is_escaped_stays_what_it_is() {
+fn escaped_text_survives() {
     let label = "a \u{202e}b";
     let text = migrated(&format!(
         r#"
@@ -426,7 +426,7 @@ fn files_as_people_have_them() {
 }
 
 #[test]
-fn a_version_that_is_not_known_and_an_input_without_objects_are_told() {
+fn unknown_version_and_empty_input_are_reported() {
     let later = INFORMER.replace("v1alpha1\nkind", "v3\nkind");
     let text = migrated(&later).text;
     let comment = text.lines().nth(1).unwrap();

@@ -66,7 +66,7 @@ fn complaint(
 
 /// Returns the faults in one Ingestor that an API server doesn't notice. Only the Ingestor itself is checked here,
 /// and not whether it fits to other objects.
-pub(super) fn alone(ingestor: &Ingestor) -> Complaints {
+pub(super) fn lint_ingestor(ingestor: &Ingestor) -> Complaints {
     let mut found = Complaints::new();
     if let Err(errors) = Compiled::new(DecisionSpec::of(ingestor, "")) {
         let errors = errors.into_iter();
@@ -75,25 +75,25 @@ pub(super) fn alone(ingestor: &Ingestor) -> Complaints {
     }
     for (index, filter) in ingestor.spec.filters.iter().enumerate() {
         let at = format!("spec.filters[{index}].keepIf");
-        found.extend(pointless(filter, ingestor).map(|(level, message)| {
+        found.extend(constant_filter(filter, ingestor).map(|(level, message)| {
             complaint(level, at, format!("the filter {} {message}", filter.name))
         }));
     }
-    if ingestor.spec.explode.is_some() && !names_item(ingestor) {
+    if ingestor.spec.explode.is_some() && !uses_item(ingestor) {
         found.push(warning(
             "spec.explode",
             "no expression names `item`: every item of an event gives the same Observation",
         ));
     }
-    found.extend(unfollowable(ingestor));
-    found.extend(unservable(ingestor));
+    found.extend(invalid_source(ingestor));
+    found.extend(invalid_endpoint(ingestor));
     found.extend(auth_beside_none(ingestor));
-    found.extend(anyones_token(ingestor));
-    found.extend(kept_for_ever(ingestor));
+    found.extend(unrestricted_token(ingestor));
+    found.extend(missing_ttl(ingestor));
     found
 }
 
-fn kept_for_ever(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn missing_ttl(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     let ttl = ingestor.spec.output.observation.ttl_seconds_after_creation;
     ttl.is_none().then(|| {
         warning(
@@ -104,7 +104,7 @@ fn kept_for_ever(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
 }
 
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.
-fn unfollowable(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn invalid_source(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     let source = ingestor.spec.source.inside()?;
     let watched = source.watched();
     if watched.group == "core" {
@@ -118,7 +118,7 @@ fn unfollowable(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
 }
 
 /// Returns the faults in an Ingestor for which a gateway would refuse to serve its endpoint.
-fn unservable(ingestor: &Ingestor) -> Complaints {
+fn invalid_endpoint(ingestor: &Ingestor) -> Complaints {
     let (refused, lints): (Vec<_>, _) = match Endpoint::of(ingestor) {
         Ok(endpoint) => (
             endpoint.misconfigured().collect(),
@@ -154,7 +154,7 @@ fn auth_beside_none(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     })
 }
 
-fn anyones_token(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn unrestricted_token(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     let issuer = paths::accepts_strangers_of(ingestor)?;
     Some(warning(
         "spec.source.webhook.auth",
@@ -168,7 +168,7 @@ fn anyones_token(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
 
 /// Returns the fault in an Ingestor's filter that gives the same result for every event. `None`: no such fault is
 /// known.
-fn pointless(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static str)> {
+fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static str)> {
     let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
     let program = Program::compile(&filter.keep_if, scope).ok()?;
     let mut inputs = Inputs::default();
@@ -176,7 +176,7 @@ fn pointless(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static st
         if !only_named_fields(&filter.keep_if) {
             return None;
         }
-        inputs.set(Variable::Event, constants(ingestor));
+        inputs.set(Variable::Event, constant_fields(ingestor));
     }
     // An unknown value is an error, which `&&` and `||` absorb only where it can't change the
     // answer.
@@ -207,7 +207,7 @@ fn only_named_fields(expression: &str) -> bool {
 }
 
 /// Returns the fields of an Ingestor's Observations that are the same for every event.
-fn constants(ingestor: &Ingestor) -> Value {
+fn constant_fields(ingestor: &Ingestor) -> Value {
     let normalize = &ingestor.spec.normalize;
     let constant = |field: &Field| field.value.clone();
     let name = |json: Option<Json>| json.and_then(|j| j.as_str().map(str::to_owned));
@@ -252,7 +252,7 @@ fn constants(ingestor: &Ingestor) -> Value {
 
 // === item ===
 
-fn names_item(ingestor: &Ingestor) -> bool {
+fn uses_item(ingestor: &Ingestor) -> bool {
     let normalize = &ingestor.spec.normalize;
     let resource = normalize.resource.iter().flat_map(|resource| {
         [
@@ -286,15 +286,15 @@ fn names_item(ingestor: &Ingestor) -> bool {
 
 /// Returns faults that show only between several documents: paths that two Ingestors want, and Secrets that lack a
 /// key that an Ingestor asks for.
-pub(super) fn together<'a>(
+pub(super) fn lint_across_documents<'a>(
     accepted: &[Accepted<'a>],
     secrets: &[&'a Document],
 ) -> Vec<(&'a Document, Level, Complaint)> {
     let conflicts = path_conflicts(accepted);
-    let held = held(secrets);
+    let secret_values = secret_values(secrets);
     let secrets = accepted.iter().flat_map(|one| {
         let document = one.document;
-        let found = secret_faults(&one.ingestor, &held).into_iter();
+        let found = secret_faults(&one.ingestor, &secret_values).into_iter();
         found.map(move |(level, complaint)| (document, level, complaint))
     });
     conflicts.into_iter().chain(secrets).collect()
@@ -330,17 +330,17 @@ fn path_conflicts<'a>(accepted: &[Accepted<'a>]) -> Vec<(&'a Document, Level, Co
 }
 
 /// Values of the Secrets in the validated files, by namespace and name.
-type Held = BTreeMap<(String, String), BTreeMap<String, SecretBytes>>;
+type SecretValues = BTreeMap<(String, String), BTreeMap<String, SecretBytes>>;
 
-fn held(secrets: &[&Document]) -> Held {
-    let held = secrets.iter().filter_map(|document| {
+fn secret_values(secrets: &[&Document]) -> SecretValues {
+    let secret_values = secrets.iter().filter_map(|document| {
         let object = &document.object;
         let text = |pointer| object.pointer(pointer).and_then(Json::as_str);
         let namespace = text("/metadata/namespace").unwrap_or(DEFAULT_NAMESPACE);
         let name = text("/metadata/name")?;
         Some(((namespace.to_owned(), name.to_owned()), values(object)))
     });
-    held.collect()
+    secret_values.collect()
 }
 
 /// Returns the reference to a Secret in an entry of `auth`, and the path of the field that has it.
@@ -361,7 +361,7 @@ fn secret_ref(auth: &Auth) -> Option<(String, &SecretRef)> {
 
 /// Returns faults in an Ingestor's references to Secrets that stand in the same files; of other Secrets nothing is
 /// known.
-fn secret_faults(ingestor: &Ingestor, held: &Held) -> Complaints {
+fn secret_faults(ingestor: &Ingestor, secret_values: &SecretValues) -> Complaints {
     let namespace = ingestor
         .metadata
         .namespace
@@ -377,10 +377,12 @@ fn secret_faults(ingestor: &Ingestor, held: &Held) -> Complaints {
         .filter_map(|(index, entry)| {
             let (field, wanted) = secret_ref(entry)?;
             let at = format!("spec.source.webhook.auth[{index}].{field}");
-            if let Some(found) = held.get(&(namespace.to_owned(), wanted.name.clone())) {
+            if let Some(found) = secret_values.get(&(namespace.to_owned(), wanted.name.clone())) {
                 return secret_fault(entry, &at, wanted, found);
             }
-            let (elsewhere, _) = held.keys().find(|(_, name)| *name == wanted.name)?;
+            let (elsewhere, _) = secret_values
+                .keys()
+                .find(|(_, name)| *name == wanted.name)?;
             Some(warning(
                 format!("{at}.name"),
                 format!(

@@ -22,7 +22,7 @@ pub(super) struct Complaint {
 }
 
 /// Complaint about a field that the object's kind doesn't have.
-const UNKNOWN: &str = "is no field of this kind";
+const UNKNOWN_FIELD: &str = "is no field of this kind";
 
 /// Answer of the simulated API server to the creation of an object.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +67,7 @@ impl Server {
             requests: 0,
             namespaces: BTreeSet::new(),
         };
-        let at = server.at();
+        let at = server.next_request();
         server.store.prepare(&at);
         for crd in crds() {
             let target = Target {
@@ -86,15 +86,15 @@ impl Server {
     pub(super) fn judge(&mut self, object: &Value) -> Verdict {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let (Some(version), Some(kind)) = (text("/apiVersion"), text("/kind")) else {
-            return refused(
+            return rejection(
                 "",
                 "apiVersion and kind must be given: this is no Kubernetes object",
             );
         };
         let (group, version) = version.split_once('/').unwrap_or(("", version));
-        let Some((plural, scope)) = resource(group, version, kind) else {
+        let Some((plural, scope)) = plural_and_scope(group, version, kind) else {
             if group == GROUP {
-                return refused(
+                return rejection(
                     "",
                     &format!("no matches for kind {kind:?} in version \"{group}/{version}\""),
                 );
@@ -125,7 +125,7 @@ impl Server {
         let Verdict::Refused(mut complaints) = strict else {
             return strict;
         };
-        if complaints.iter().any(|one| one.message != UNKNOWN) {
+        if complaints.iter().any(|one| one.message != UNKNOWN_FIELD) {
             return Verdict::Refused(complaints);
         }
         // A server stops at unknown fields. Other mistakes are to be found at once, too.
@@ -157,7 +157,7 @@ impl Server {
     }
 
     fn create(&mut self, target: Target, object: Value, write: Write) -> Verdict {
-        let at = self.at();
+        let at = self.next_request();
         let request = Request {
             target,
             action: Action::Create(object, write),
@@ -183,7 +183,7 @@ impl Server {
         }
     }
 
-    fn at(&mut self) -> At {
+    fn next_request(&mut self) -> At {
         self.requests += 1;
         At {
             now: NOW,
@@ -192,7 +192,7 @@ impl Server {
     }
 }
 
-fn resource(group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
+fn plural_and_scope(group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
     if group.is_empty() && version == "v1" {
         let found = BUILT_IN.iter().find(|(known, ..)| *known == kind)?;
         return Some((found.1.to_owned(), found.2));
@@ -205,7 +205,7 @@ fn resource(group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
     Some((crd.spec.names.plural, Scope::Namespaced))
 }
 
-fn refused(field: &str, message: &str) -> Verdict {
+fn rejection(field: &str, message: &str) -> Verdict {
     Verdict::Refused(vec![Complaint {
         field: field.to_owned(),
         message: message.to_owned(),
@@ -235,7 +235,7 @@ fn complaints(status: &Value) -> Vec<Complaint> {
         .filter_map(|rest| rest.split_once('"'))
         .map(|(field, _)| Complaint {
             field: field.to_owned(),
-            message: UNKNOWN.to_owned(),
+            message: UNKNOWN_FIELD.to_owned(),
         })
         .collect();
     if unknown.is_empty() {

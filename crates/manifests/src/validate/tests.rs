@@ -29,7 +29,7 @@ fn check(text: &str) -> Report {
 }
 
 /// Validates YAML with Kubernetes objects, and returns the only error or warning about them.
-fn only(text: &str) -> Finding {
+fn only_finding(text: &str) -> Finding {
     let report = check(text);
     assert_eq!(report.unreadable, [], "{report}");
     assert_eq!(report.findings.len(), 1, "{report}");
@@ -41,32 +41,32 @@ fn with(more: &str) -> String {
 }
 
 #[test]
-fn a_valid_document_gives_no_finding() {
+fn valid_document_has_no_findings() {
     let report = check(VALID);
     assert_eq!(report.to_string(), "1 valid, 0 invalid\n");
     assert_eq!(report.exit(), Exit::Success);
 }
 
 #[test]
-fn observations_that_stay_for_ever_are_a_warning() {
+fn missing_ttl_warns() {
     let text = VALID.replace(
         "  output: { observation: { ttlSecondsAfterCreation: 60 } }\n",
         "",
     );
-    let finding = only(&text);
+    let finding = only_finding(&text);
     assert_eq!(finding.level, Level::Warning);
     assert!(finding.message.contains("fill etcd"), "{finding}");
 }
 
 #[test]
-fn a_rule_of_the_kind_is_told_with_file_document_line_and_field() {
+fn finding_names_file_document_line_and_field() {
     let text = format!(
         "{VALID}---\n{}",
         VALID
             .replace("name: github,", "name: b,")
             .replace("{ value: HIGH }", "{ value: a, expression: b }")
     );
-    let finding = only(&text);
+    let finding = only_finding(&text);
     assert_eq!(
         finding.to_string(),
         "f.yaml:26: document 2, Ingestor demo/b: spec.normalize.severity: Invalid value: exactly one of value and expression must be set"
@@ -74,8 +74,8 @@ fn a_rule_of_the_kind_is_told_with_file_document_line_and_field() {
 }
 
 #[test]
-fn an_unknown_field_is_refused_as_the_server_does() {
-    let finding = only(&VALID.replace("      auth:", "      greeting: slack\n      auth:"));
+fn unknown_field_is_refused() {
+    let finding = only_finding(&VALID.replace("      auth:", "      greeting: slack\n      auth:"));
     assert_eq!(finding.field, "spec.source.webhook.greeting");
     assert_eq!(finding.line, Some(8));
 }
@@ -97,7 +97,7 @@ fn an_unknown_field_hides_no_other_mistake() {
 }
 
 #[test]
-fn a_missing_field_is_told_at_the_nearest_that_is_there() {
+fn missing_field_has_line_of_its_parent() {
     let report = check(&VALID.replace("    category: { value: security }\n", ""));
     let finding = &report.findings[0];
     assert_eq!(finding.field, "spec.normalize.category");
@@ -105,22 +105,22 @@ fn a_missing_field_is_told_at_the_nearest_that_is_there() {
 }
 
 #[test]
-fn an_expression_that_does_not_compile_is_found_where_a_server_sees_a_text() {
-    let finding = only(&VALID.replace("'github_' + ", "'github_' ++ "));
+fn broken_expression_is_an_error() {
+    let finding = only_finding(&VALID.replace("'github_' + ", "'github_' ++ "));
     assert_eq!(finding.field, "spec.normalize.eventType.expression");
     assert_eq!(finding.level, Level::Error);
     assert_eq!(finding.line, Some(13));
 }
 
 #[test]
-fn a_constant_that_is_no_severity_is_found() {
-    let finding = only(&VALID.replace("HIGH", "purple"));
+fn unknown_severity_is_an_error() {
+    let finding = only_finding(&VALID.replace("HIGH", "purple"));
     assert_eq!(finding.field, "spec.normalize.severity.value");
 }
 
 #[test]
-fn names_that_kubectl_reads_as_something_else_are_a_warning() {
-    let told = |map: &str| {
+fn keys_that_kubectl_renames_warn() {
+    let renamed = |map: &str| {
         let severity = format!("{{ expression: body.state, map: {{ {map} }} }}");
         let report = check(&VALID.replace("{ value: HIGH }", &severity));
         assert_eq!(report.exit(), Exit::Success, "{report}");
@@ -149,8 +149,8 @@ fn names_that_kubectl_reads_as_something_else_are_a_warning() {
             .join(", ")
     };
     let expected = wrong.map(|(key, read)| (key.to_owned(), read.to_owned()));
-    assert_eq!(told(&map("")), expected);
-    assert_eq!(told(&map("\"")), []);
+    assert_eq!(renamed(&map("")), expected);
+    assert_eq!(renamed(&map("\"")), []);
     let right = [
         "true",
         "50",
@@ -163,7 +163,7 @@ fn names_that_kubectl_reads_as_something_else_are_a_warning() {
         "error",
     ];
     let right = right.map(|key| format!("{key}: high")).join(", ");
-    assert_eq!(told(&right), []);
+    assert_eq!(renamed(&right), []);
     // A value without quotes is no text then, and a server refuses it.
     let report = check(&VALID.replace("HIGH", "off")).to_string();
     assert!(
@@ -174,7 +174,7 @@ fn names_that_kubectl_reads_as_something_else_are_a_warning() {
 
 #[test]
 fn a_path_in_a_constant_is_a_warning() {
-    let found = only(&VALID.replace(
+    let found = only_finding(&VALID.replace(
         "{ expression: \"'github_' + headers['x-github-event']\" }",
         "{ value: body.action }",
     ));
@@ -187,7 +187,7 @@ fn a_path_in_a_constant_is_a_warning() {
 }
 
 #[test]
-fn objects_that_no_server_would_list_are_found() {
+fn invalid_source_is_an_error() {
     let webhook = "    webhook:\n      auth:\n        - github: { secretRef: { name: hook } }\n";
     let following = |source: &str| {
         let text = VALID.replace(webhook, &format!("    {source}\n"));
@@ -218,7 +218,7 @@ fn objects_that_no_server_would_list_are_found() {
 }
 
 #[test]
-fn filters_that_decide_nothing_are_found() {
+fn constant_filters_are_found() {
     let filter = |keep_if: &str| {
         with(&format!(
             "  filters:\n    - {{ name: f, keepIf: \"{keep_if}\" }}\n"
@@ -233,7 +233,7 @@ fn filters_that_decide_nothing_are_found() {
         "event.source == 'gitlab'",
         "event.severity.startsWith('c')",
     ] {
-        let finding = only(&filter(never));
+        let finding = only_finding(&filter(never));
         assert!(finding.message.contains("never true"), "{never}: {finding}");
         assert_eq!(
             (finding.level, finding.line),
@@ -245,7 +245,7 @@ fn filters_that_decide_nothing_are_found() {
         "true",
         "event.severity == 'high' || body.action == 'opened'",
     ] {
-        let finding = only(&filter(always));
+        let finding = only_finding(&filter(always));
         assert!(
             finding.message.contains("always true"),
             "{always}: {finding}"
@@ -253,14 +253,14 @@ fn filters_that_decide_nothing_are_found() {
         assert_eq!(finding.level, Level::Warning);
     }
     assert!(
-        only(&filter("'yes'"))
+        only_finding(&filter("'yes'"))
             .message
             .contains("neither true nor false")
     );
 }
 
 #[test]
-fn filters_that_may_decide_are_left_alone() {
+fn variable_filters_pass() {
     for may in [
         "body.action == 'opened'",
         "event.eventType == 'github_push'",
@@ -281,8 +281,8 @@ fn filters_that_may_decide_are_left_alone() {
 }
 
 #[test]
-fn an_explosion_that_nothing_looks_into_is_a_warning() {
-    let finding = only(&with("  explode: body.items\n"));
+fn explode_without_item_warns() {
+    let finding = only_finding(&with("  explode: body.items\n"));
     assert_eq!(
         (finding.field.as_str(), finding.level),
         ("spec.explode", Level::Warning)
@@ -318,7 +318,7 @@ fn two_ingestors_of_one_path_conflict_across_files() {
 
 #[test]
 fn one_object_twice_is_an_error() {
-    let finding = only(&format!("{VALID}---\n{VALID}"));
+    let finding = only_finding(&format!("{VALID}---\n{VALID}"));
     assert_eq!(
         (finding.document, finding.field.as_str()),
         (2, "metadata.name")
@@ -326,7 +326,7 @@ fn one_object_twice_is_an_error() {
 }
 
 #[test]
-fn secrets_of_the_same_files_are_looked_into() {
+fn secret_refs_are_checked() {
     let secret = |namespace: &str, key: &str| {
         format!(
             "---\napiVersion: v1\nkind: Secret\nmetadata: {{ name: hook, namespace: {namespace} }}\nstringData: {{ {key}: x }}\n"
@@ -337,23 +337,23 @@ fn secrets_of_the_same_files_are_looked_into() {
         check(&format!("{keyed}{}", secret("demo", "current"))).findings,
         []
     );
-    let wrong = only(&format!("{keyed}{}", secret("demo", "old")));
+    let wrong = only_finding(&format!("{keyed}{}", secret("demo", "old")));
     assert_eq!(
         wrong.field,
         "spec.source.webhook.auth[0].github.secretRef.key"
     );
     assert_eq!(wrong.level, Level::Error);
-    let elsewhere = only(&format!("{VALID}{}", secret("team", "a")));
+    let elsewhere = only_finding(&format!("{VALID}{}", secret("team", "a")));
     assert_eq!(elsewhere.level, Level::Warning);
 }
 
 #[test]
-fn values_of_a_secret_that_may_be_public_are_told() {
+fn short_secret_values_warn() {
     let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: { name: hook, namespace: demo }\nstringData: { hook: 5ff1a6c1f0a8d0c2b7b1f0d9a3a9c4e1d2f3b4a5, id: '48213377' }\n";
-    let finding = only(&format!("{VALID}{secret}"));
+    let finding = only_finding(&format!("{VALID}{secret}"));
     assert_eq!(finding.level, Level::Warning);
-    for told in ["its key is hook", "1 of its values", "name the keys"] {
-        assert!(finding.message.contains(told), "{finding}");
+    for part in ["its key is hook", "1 of its values", "name the keys"] {
+        assert!(finding.message.contains(part), "{finding}");
     }
     let keyed =
         |key: &str| VALID.replace("{ name: hook }", &format!("{{ name: hook, key: {key} }}"));
@@ -362,14 +362,15 @@ fn values_of_a_secret_that_may_be_public_are_told() {
         []
     );
     for wrong in ["[hook, old]", "{ a: b }", "[]", "'a b'"] {
-        let finding = only(&format!("{}{secret}", keyed(wrong)));
+        let finding = only_finding(&format!("{}{secret}", keyed(wrong)));
         assert_eq!(finding.level, Level::Error, "{finding}");
     }
 }
 
 #[test]
 fn none_beside_a_scheme_is_a_warning() {
-    let finding = only(&VALID.replace("        - github", "        - none: {}\n        - github"));
+    let finding =
+        only_finding(&VALID.replace("        - github", "        - none: {}\n        - github"));
     assert_eq!(finding.field, "spec.source.webhook.auth[0]");
     assert_eq!(finding.level, Level::Warning);
 }
@@ -377,7 +378,7 @@ fn none_beside_a_scheme_is_a_warning() {
 #[test]
 fn forms_that_the_endpoint_refuses_are_a_warning() {
     let twilio = VALID.replace("        - github", "        - twilio");
-    let finding = only(&twilio);
+    let finding = only_finding(&twilio);
     assert_eq!(finding.level, Level::Warning);
     assert_eq!(finding.field, "spec.source.webhook.contentTypes");
     let takes = "      contentTypes: [application/x-www-form-urlencoded]\n      auth:";
@@ -397,7 +398,7 @@ fn lists_and_json_are_read() {
             .trim_end()
             .replace('\n', "\n  ")
     );
-    let finding = only(&list);
+    let finding = only_finding(&list);
     assert_eq!((finding.document, finding.line), (1, Some(15)), "{finding}");
 
     let object: serde_json::Value = serde_saphyr::from_str(VALID).unwrap();
@@ -409,12 +410,12 @@ fn lists_and_json_are_read() {
     );
     let report = check(&json);
     assert_eq!((report.checked, report.findings.len()), (2, 0), "{report}");
-    let wrong = only(&object.to_string().replace("HIGH", "purple"));
+    let wrong = only_finding(&object.to_string().replace("HIGH", "purple"));
     assert_eq!(wrong.line, None);
 }
 
 #[test]
-fn kinds_of_others_are_said_not_to_be_checked() {
+fn foreign_kinds_are_listed_as_unchecked() {
     let report = check("apiVersion: apps/v1\nkind: Deployment\nmetadata: { name: a }\n");
     assert_eq!(report.foreign, ["Deployment a"]);
     assert_eq!(report.exit(), Exit::Success);
@@ -422,18 +423,18 @@ fn kinds_of_others_are_said_not_to_be_checked() {
 }
 
 #[test]
-fn a_kind_or_version_that_this_group_does_not_have_is_an_error() {
+fn unknown_kind_or_version_is_an_error() {
     for (from, to) in [
         ("kind: Ingestor", "kind: Ingester"),
         ("io/v1", "io/v1alpha1"),
     ] {
-        let finding = only(&VALID.replace(from, to));
+        let finding = only_finding(&VALID.replace(from, to));
         assert!(finding.message.contains("no matches for kind"), "{finding}");
     }
 }
 
 #[test]
-fn what_is_no_object_at_all_is_an_error() {
+fn non_object_is_an_error() {
     for text in ["[1, 2]\n", "just text\n", "a: b\n"] {
         assert_eq!(check(text).exit(), Exit::Failure, "{text}");
     }
@@ -442,7 +443,7 @@ fn what_is_no_object_at_all_is_an_error() {
 }
 
 #[test]
-fn what_cannot_be_read_is_exit_code_2() {
+fn unreadable_file_exits_with_2() {
     for text in ["a: [1\n", "a: 1\na: 2\n", "{\"a\": ", "a: &x [*x]\n"] {
         let report = check(text);
         assert_eq!(report.exit(), Exit::Usage, "{text}: {report}");
@@ -502,7 +503,7 @@ fn the_subcommand_reads_files_and_standard_input() {
 }
 
 #[test]
-fn what_a_gateway_refuses_to_serve_is_found_with_its_field() {
+fn invalid_endpoint_names_its_field() {
     let auth = |entry: &str| VALID.replace("github: { secretRef: { name: hook } }", entry);
     let hmac = |more: &str| {
         auth(&format!(
@@ -529,13 +530,13 @@ fn what_a_gateway_refuses_to_serve_is_found_with_its_field() {
 }
 
 #[test]
-fn what_a_namespace_is_allowed_must_be_readable() {
+fn namespace_limits_are_checked() {
     let namespace = |annotation: &str| {
         format!(
             "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: team\n  annotations: {{ {annotation} }}\n"
         )
     };
-    let finding = only(&namespace("zen.io/requests-per-second: 1k"));
+    let finding = only_finding(&namespace("zen.io/requests-per-second: 1k"));
     assert_eq!(finding.field, "metadata.annotations");
     assert!(
         finding.message.contains("\"1k\" is not a whole number"),
@@ -551,7 +552,7 @@ fn what_a_namespace_is_allowed_must_be_readable() {
 }
 
 #[test]
-fn what_a_remediation_does_is_checked_before_anybody_applies_it() {
+fn remediation_actions_are_checked() {
     let text = |kind: &str, more: &str, action: &str| {
         format!(
             "apiVersion: zen.watcher.io/v1\nkind: {kind}\nmetadata: {{ name: a }}\nspec:\n  \
@@ -561,17 +562,17 @@ fn what_a_remediation_does_is_checked_before_anybody_applies_it() {
     let one = |action: &str| text("ZenAgentRemediation", "b", action);
     let good = check(&one("patch: \"data: { a: b }\""));
     assert_eq!(good.to_string(), "1 valid, 0 invalid\n");
-    let finding = only(&one("patch: \"data: { a\""));
+    let finding = only_finding(&one("patch: \"data: { a\""));
     assert!(finding.message.contains("is no YAML"), "{finding}");
-    let finding = only(&one("patch: \"a: b\", delete: {}"));
+    let finding = only_finding(&one("patch: \"a: b\", delete: {}"));
     assert!(finding.message.contains("exactly one action"), "{finding}");
     let rule = text("RemediationRule", "{ expression: event. }", "delete: {}");
-    let finding = only(&format!("{rule}  match: {{ ingestor: c }}\n"));
+    let finding = only_finding(&format!("{rule}  match: {{ ingestor: c }}\n"));
     assert_eq!(finding.field, "spec.target.name.expression");
 }
 
 #[test]
-fn a_destination_does_not_sign_by_a_certificate() {
+fn destination_refuses_mtls() {
     let text = |sign: &str| {
         format!(
             "apiVersion: zen.watcher.io/v1\nkind: Destination\nmetadata: {{ name: siem }}\nspec:\n  \
@@ -580,7 +581,7 @@ fn a_destination_does_not_sign_by_a_certificate() {
     };
     let good = check(&text("zen: { secretRef: { name: key } }"));
     assert_eq!(good.to_string(), "1 valid, 0 invalid\n");
-    let finding = only(&text("mtls: { ca: { configMapRef: { name: ca } } }"));
+    let finding = only_finding(&text("mtls: { ca: { configMapRef: { name: ca } } }"));
     assert_eq!(finding.field, "spec.webhook.sign");
 }
 
@@ -617,10 +618,10 @@ fn tried_capture_needs_a_body() {
 #[test]
 fn question_mark_in_flow_style_needs_quotes() {
     let severity = |field: &str| VALID.replace(" { value: HIGH }", field);
-    let finding = only(&severity(" { expression: body.?a }"));
+    let finding = only_finding(&severity(" { expression: body.?a }"));
     assert_eq!((finding.level, finding.line), (Level::Error, Some(12)));
     assert_eq!(finding.field, "spec.normalize.severity.expression");
-    let finding = only(&with(
+    let finding = only_finding(&with(
         "  dedup: { strategy: fingerprint, fields: [body.?a] }\n",
     ));
     assert_eq!(finding.field, "spec.dedup.fields[0]");

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Document, Input, documents, kind};
 use crate::{
     migrate::one_line,
-    verify::{self, Captured},
+    verify::{self, CapturedRequest},
 };
 use ::verify::Request;
 use api::{DecisionSpec, Destination, Ingestor, RemediationRule, decision::Identity, paths};
@@ -26,7 +26,7 @@ use remedy::rules::Rule;
 
 /// Captured request or objects on which documents are tried.
 enum Sample {
-    Request(Captured),
+    Request(CapturedRequest),
     Objects {
         observations: Vec<Item>,
         others: Vec<Value>,
@@ -72,19 +72,19 @@ impl Sample {
 ///
 /// # Errors
 /// The file has neither objects nor a captured request.
-pub(super) fn attempt(documents: &[&Document], file: &Input) -> Result<String, String> {
+pub(super) fn run(documents: &[&Document], file: &Input) -> Result<String, String> {
     let sample = Sample::read(file)?;
     let texts = documents.iter().filter_map(|document| {
         let object = document.object.clone();
         match (kind(&document.object), &sample) {
-            ("Ingestor", _) => made(&serde_json::from_value(object).ok()?, &sample),
+            ("Ingestor", _) => try_ingestor(&serde_json::from_value(object).ok()?, &sample),
             ("Destination", Sample::Objects { observations, .. }) => {
                 let destination = serde_json::from_value(object).ok()?;
-                sent(document, &destination, observations)
+                try_destination(document, &destination, observations)
             }
             ("RemediationRule", Sample::Objects { observations, .. }) => {
                 let rule = serde_json::from_value(object).ok()?;
-                changed(document, &rule, observations)
+                try_rule(document, &rule, observations)
             }
             _ => None,
         }
@@ -95,10 +95,10 @@ pub(super) fn attempt(documents: &[&Document], file: &Input) -> Result<String, S
 // === Ingestors ===
 
 /// Returns the Observations that an Ingestor makes, and why it makes none. `None`: it gets no event.
-fn made(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
+fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let events = match sample {
-        Sample::Request(captured) => vec![received(ingestor, captured)?],
-        Sample::Objects { others, .. } => followed(ingestor, others)?,
+        Sample::Request(captured) => vec![request_event(ingestor, captured)?],
+        Sample::Objects { others, .. } => informer_events(ingestor, others)?,
     };
     let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
     let mut texts = Vec::new();
@@ -143,7 +143,7 @@ fn comment(text: &str) -> String {
 }
 
 /// Returns the event that an Ingestor's endpoint makes of the request. `None`: it was sent to another endpoint.
-fn received(ingestor: &Ingestor, captured: &Captured) -> Option<Result<Event, String>> {
+fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Result<Event, String>> {
     let endpoint = Endpoint::of(ingestor).ok()?;
     let target = captured.target();
     if let Some((namespace, path)) = verify::endpoint_of(target) {
@@ -177,7 +177,7 @@ fn received(ingestor: &Ingestor, captured: &Captured) -> Option<Result<Event, St
 }
 
 /// Returns the events that an Ingestor makes of those objects that it follows. `None`: it follows none.
-fn followed(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<Event, String>>> {
+fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<Event, String>>> {
     let informer = ingestor.spec.source.informer.as_ref()?;
     let is_followed = |object: &&Value| {
         let version = object.get("apiVersion").and_then(Value::as_str);
@@ -218,11 +218,15 @@ fn event(headers: Headers, body: Vec<u8>) -> Event {
 
 // === Destinations and rules ===
 
-fn sent(document: &Document, destination: &Destination, observations: &[Item]) -> Option<String> {
+fn try_destination(
+    document: &Document,
+    destination: &Destination,
+    observations: &[Item],
+) -> Option<String> {
     let rules = Rules::new(&destination.spec).ok()?;
     let home = destination.metadata.namespace.as_ref();
     let home = home.filter(|_| !destination.spec.all_namespaces);
-    Some(chosen(document, "sends", home, observations, |one| {
+    Some(list_matches(document, "sends", home, observations, |one| {
         let (choice, mistake) = rules.choose(one);
         match choice {
             Choice::Skip => None,
@@ -232,7 +236,7 @@ fn sent(document: &Document, destination: &Destination, observations: &[Item]) -
     }))
 }
 
-fn changed(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
+fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
         uid: String::new(),
@@ -248,7 +252,7 @@ fn changed(document: &Document, rule: &RemediationRule, observations: &[Item]) -
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
-    Some(chosen(document, "takes", home, observations, |one| {
+    Some(list_matches(document, "takes", home, observations, |one| {
         if names::beginning(&one.metadata.name) != names::beginning(&like) {
             return None;
         }
@@ -262,7 +266,7 @@ fn changed(document: &Document, rule: &RemediationRule, observations: &[Item]) -
 
 /// Returns how many Observations a Destination or a rule chooses, and a line for each with what `choose` says of it.
 /// `home` is the namespace of the Observations that count; `None`: those of all namespaces do.
-fn chosen(
+fn list_matches(
     by: &Document,
     verb: &str,
     home: Option<&String>,

@@ -55,15 +55,15 @@ const ESCAPES: [(Escapes, &str); 5] = [
 /// Finds the body that the sender signed, if it differs from the received `body` in a usual way. Returns a
 /// description of the difference, and the signed body.
 pub(super) fn explain(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
-    plain(body)
+    byte_variants(body)
         .into_iter()
         .find(|(_, other)| other != body && is_signed(other))
         .map(|(how, other)| (how.to_owned(), other))
-        .or_else(|| as_json(body, is_signed))
+        .or_else(|| find_json_variant(body, is_signed))
 }
 
 /// Returns variants of a body that often arise on its way from the sender, each with a description.
-fn plain(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
+fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     const MARK: &[u8] = b"\xef\xbb\xbf";
     let lines = |end: &[u8]| {
         let mut text: Vec<u8> = Vec::with_capacity(body.len());
@@ -103,21 +103,21 @@ fn plain(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
 
 /// Writes the JSON of the received body in all usual ways, with other white space and other escapes, until one is
 /// what the sender signed. Returns a description of this way, and the signed text. `None`: none fits the signature.
-fn as_json(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
+fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
     let text = std::str::from_utf8(body).ok()?.trim();
     serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
     for (escapes, escaped) in ESCAPES {
         for (space, spaced) in STYLES {
-            let json = written(text, space, escapes)?;
-            let wrapped = format!("payload={}", encoded(&json));
+            let json = reformat_json(text, space, escapes)?;
+            let wrapped = format!("payload={}", form_encode(&json));
             let how = format!("written {spaced}{escaped}");
-            let ways = [
+            let variants = [
                 (json.clone() + "\n", ", and with a line end behind it"),
                 (json, ""),
                 (wrapped, ", and sent as the field `payload` of a form"),
             ];
             let fits = |(text, _): &(String, _)| is_signed(text.as_bytes());
-            if let Some((text, more)) = ways.into_iter().find(fits) {
+            if let Some((text, more)) = variants.into_iter().find(fits) {
                 return Some((how + more, text.into_bytes()));
             }
         }
@@ -126,7 +126,7 @@ fn as_json(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Ve
 }
 
 /// Writes a JSON document with other white space and escapes; the order of members and the digits of numbers stay.
-fn written(text: &str, space: Space, escapes: Escapes) -> Option<String> {
+fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
     let mut out = String::with_capacity(text.len());
     let (mut rest, mut depth) = (text, 0_usize);
     let line = |out: &mut String, depth: usize| {
@@ -139,8 +139,8 @@ fn written(text: &str, space: Space, escapes: Escapes) -> Option<String> {
         let behind = rest.get(next.len_utf8()..)?;
         match next {
             '"' => {
-                let end = end_of_text(rest)?;
-                rewrite(rest.get(..end)?, escapes, &mut out)?;
+                let end = end_of_string(rest)?;
+                reescape_string(rest.get(..end)?, escapes, &mut out)?;
                 rest = rest.get(end..)?;
                 continue;
             }
@@ -177,7 +177,7 @@ fn written(text: &str, space: Space, escapes: Escapes) -> Option<String> {
 }
 
 /// Returns the end of the quoted text at the beginning of `text`, behind its closing quote.
-fn end_of_text(text: &str) -> Option<usize> {
+fn end_of_string(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
         let ends = byte == b'"' && !is_escaped;
@@ -187,7 +187,7 @@ fn end_of_text(text: &str) -> Option<usize> {
     end.map(|end| end + 2)
 }
 
-fn rewrite(quoted: &str, escapes: Escapes, out: &mut String) -> Option<()> {
+fn reescape_string(quoted: &str, escapes: Escapes, out: &mut String) -> Option<()> {
     if escapes == Escapes::Same {
         out.push_str(quoted);
         return Some(());
@@ -215,7 +215,7 @@ fn rewrite(quoted: &str, escapes: Escapes, out: &mut String) -> Option<()> {
 }
 
 /// Encodes a value of an HTML form, as browsers and Ruby do.
-fn encoded(text: &str) -> String {
+fn form_encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len() * 2);
     for byte in text.bytes() {
         match byte {
@@ -241,7 +241,7 @@ mod tests {
         let php = r#"{"b":"\u00e9\/<x>","a":[1.50,{}]}"#;
         let go = r#"{"b":"é/\u003cx\u003e","a":[1.50,{}]}"#;
         let mark = format!("\u{feff}{signed}");
-        for (signed, came, how) in [
+        for (signed, received, how) in [
             (signed, &*format!("{signed}\n"), "without the line end"),
             (signed, &*format!("{signed}\r\n"), "without the line end"),
             ("a\nb", "a\r\nb", "LF instead of CR LF"),
@@ -268,7 +268,7 @@ mod tests {
                 "`payload` of a form",
             ),
         ] {
-            let found = explain(came.as_bytes(), |body| body == signed.as_bytes());
+            let found = explain(received.as_bytes(), |body| body == signed.as_bytes());
             let (found, body) = found.unwrap_or_else(|| panic!("{how}"));
             assert!(found.contains(how), "{how}: {found}");
             assert_eq!(body, signed.as_bytes());

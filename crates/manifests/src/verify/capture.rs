@@ -10,7 +10,7 @@ use jiff::fmt::rfc2822;
 /// A webhook request that a tool such as `curl -v` has recorded, and that the user wants to check. What the
 /// recording doesn't have is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Captured {
+pub(crate) struct CapturedRequest {
     pub(crate) method: Option<Method>,
     /// URL to which the captured request was sent: a whole one, or path and query.
     pub(crate) url: Option<String>,
@@ -38,7 +38,7 @@ impl Unreadable {
     }
 }
 
-impl Captured {
+impl CapturedRequest {
     /// Reads a captured request in any of the supported forms.
     pub(super) fn read(text: &[u8]) -> Result<Self, Unreadable> {
         let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
@@ -51,20 +51,21 @@ impl Captured {
         if let Some(first) = lines.iter().rposition(sent) {
             let sent = lines.iter().skip(first);
             let sent = sent.map_while(|line| line.strip_prefix(b">").map(<[u8]>::trim_ascii));
-            let mut captured = Self::of_head(sent.take_while(|line| !line.is_empty()))?;
+            let mut captured = Self::from_head(sent.take_while(|line| !line.is_empty()))?;
             // The answer says when that was.
             let date = |line: &&[u8]| {
                 let (name, value) = line.split_at_checked(7)?;
-                name.eq_ignore_ascii_case(b"< date:").then(|| date(value))?
+                name.eq_ignore_ascii_case(b"< date:")
+                    .then(|| parse_date(value))?
             };
             captured.at = lines.iter().find_map(date);
             return Ok(captured);
         }
-        Self::of_message(text)
+        Self::from_message(text)
     }
 
     /// Reads a captured HTTP message, or headers without a request line as GitHub's page shows them.
-    fn of_message(text: &[u8]) -> Result<Self, Unreadable> {
+    fn from_message(text: &[u8]) -> Result<Self, Unreadable> {
         let text = text.trim_ascii_start();
         let mut head = Vec::new();
         let mut rest = text;
@@ -84,7 +85,7 @@ impl Captured {
             }
         }
         let whole = head.first().is_some_and(|line| is_request_line(line));
-        let mut captured = Self::of_head(head.into_iter())?;
+        let mut captured = Self::from_head(head.into_iter())?;
         let body = if whole {
             rest
         } else {
@@ -97,7 +98,7 @@ impl Captured {
         Ok(captured)
     }
 
-    fn of_head<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Result<Self, Unreadable> {
+    fn from_head<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Result<Self, Unreadable> {
         let mut captured = Self::default();
         for (number, line) in lines.enumerate() {
             if number == 0 && is_request_line(line) {
@@ -116,19 +117,19 @@ impl Captured {
                 )));
             };
             let value = value.get(1..).unwrap_or_default().trim_ascii();
-            captured.field(&String::from_utf8_lossy(name), value)?;
+            captured.add_header(&String::from_utf8_lossy(name), value)?;
         }
         if captured.headers.is_empty() {
             return Err(Unreadable::new("has no headers"));
         }
         let sent = captured.headers.get(http::header::DATE);
-        captured.at = sent.and_then(|value| date(value.as_bytes()));
+        captured.at = sent.and_then(|value| parse_date(value.as_bytes()));
         Ok(captured)
     }
 
     /// Adds a header to the recorded webhook request. Some records list the URL and the method among the headers,
     /// such as text that was copied from GitHub's page about a delivery: these are stored as URL and method.
-    fn field(&mut self, name: &str, value: &[u8]) -> Result<(), Unreadable> {
+    fn add_header(&mut self, name: &str, value: &[u8]) -> Result<(), Unreadable> {
         let text = || String::from_utf8_lossy(value).into_owned();
         match name {
             // HTTP/2 has fields instead of a request line.
@@ -164,7 +165,7 @@ impl Captured {
 }
 
 /// Returns the time of a header `Date`, in Unix seconds.
-fn date(value: &[u8]) -> Option<i64> {
+fn parse_date(value: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(value).ok()?.trim();
     let time = rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?;
     Some(time.as_second())

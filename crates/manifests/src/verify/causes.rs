@@ -6,7 +6,7 @@ use secrecy::ExposeSecret as _;
 
 use super::{
     body_changes,
-    lookup::{Held, secret},
+    lookup::{AuthKeys, secret},
     verifier,
 };
 use api::ingestor::Auth;
@@ -14,8 +14,8 @@ use judge::signed;
 use verify::{Bad, Place, Rejected, Request, SecretBytes, Verifier};
 
 /// Everything with which a request is verified, to find out why its signature doesn't fit.
-pub(super) struct Causes<'a> {
-    pub(super) entries: &'a [(&'a Auth, &'a Held)],
+pub(super) struct Diagnosis<'a> {
+    pub(super) entries: &'a [(&'a Auth, &'a AuthKeys)],
     pub(super) place: Place<'a>,
     /// Part before the path, such as `https://example.com`, of the URL to which the sender sent the request.
     /// `None`: the recorded request has only the path.
@@ -59,12 +59,12 @@ const MISTAKES: [Mistake; 4] = [
     }),
 ];
 
-impl Causes<'_> {
+impl Diagnosis<'_> {
     /// Returns the body that the sender signed, if the tool that captured the request has changed it, for example
     /// its white space. The text before it describes the change. `None`: the captured body fits the signature, or
     /// no usual change explains why it doesn't.
-    pub(super) fn original(&self, request: &Request<'_>) -> Option<(String, Vec<u8>)> {
-        let request = self.in_time(request);
+    pub(super) fn signed_body(&self, request: &Request<'_>) -> Option<(String, Vec<u8>)> {
+        let request = self.at_signing_time(request);
         let fits = |body: &[u8]| signed(self.verifiers, &Request { body, ..request }, &[]).is_ok();
         if fits(request.body) {
             return None;
@@ -73,7 +73,7 @@ impl Causes<'_> {
     }
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
-    fn in_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
+    fn at_signing_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
         let age = signed(self.verifiers, request, &[])
             .err()
             .and_then(|refused| refused.age);
@@ -85,19 +85,19 @@ impl Causes<'_> {
 
     /// Returns the first usual mistake whose correction makes the signature fit.
     pub(super) fn find(&self, request: &Request<'_>) -> Option<Cause> {
-        let fresh = self.in_time(request);
+        let fresh = self.at_signing_time(request);
         let Err(refused) = signed(self.verifiers, &fresh, &[]) else {
             return Some(Cause::Time(request.now.saturating_sub(fresh.now)));
         };
         if refused.why != Rejected::BadSignature {
             return None;
         }
-        self.body(&fresh)
-            .or_else(|| self.secret(&fresh))
-            .or_else(|| self.url(&fresh))
+        self.changed_body(&fresh)
+            .or_else(|| self.mistyped_secret(&fresh))
+            .or_else(|| self.other_signed_url(&fresh))
     }
 
-    fn body(&self, request: &Request<'_>) -> Option<Cause> {
+    fn changed_body(&self, request: &Request<'_>) -> Option<Cause> {
         let covers = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
         if !self.verifiers.iter().any(covers) {
             return None;
@@ -106,24 +106,26 @@ impl Causes<'_> {
         body_changes::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
     }
 
-    fn secret(&self, request: &Request<'_>) -> Option<Cause> {
+    fn mistyped_secret(&self, request: &Request<'_>) -> Option<Cause> {
         let explains = |(_, mistake): &&Mistake| {
-            let values = |held: &Held| -> Vec<SecretBytes> {
+            let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
                 let corrected = |value: &SecretBytes| mistake(value.expose_secret()).map(secret);
-                match held {
-                    Held::Object(values) => values.values().filter_map(corrected).collect(),
-                    Held::Values(values) => values.iter().filter_map(corrected).collect(),
-                    Held::Missing(_) => Vec::new(),
+                match keys {
+                    AuthKeys::Object(values) => values.values().filter_map(corrected).collect(),
+                    AuthKeys::Values(values) => values.iter().filter_map(corrected).collect(),
+                    AuthKeys::Missing(_) => Vec::new(),
                 }
             };
             let mut entries = self.entries.iter();
-            entries.any(|(auth, held)| fits(self.place, auth, &Held::Values(values(held)), request))
+            entries.any(|(auth, keys)| {
+                fits(self.place, auth, &AuthKeys::Values(values(keys)), request)
+            })
         };
         let found = MISTAKES.iter().find(explains);
         found.map(|(what, _)| Cause::Secret(what))
     }
 
-    fn url(&self, request: &Request<'_>) -> Option<Cause> {
+    fn other_signed_url(&self, request: &Request<'_>) -> Option<Cause> {
         let host = request.headers.get(http::header::HOST);
         let host = host.and_then(|host| host.to_str().ok());
         let hosts = host
@@ -136,12 +138,12 @@ impl Causes<'_> {
                 ..self.place
             };
             let mut entries = self.entries.iter();
-            entries.any(|(auth, held)| fits(place, auth, held, request))
+            entries.any(|(auth, keys)| fits(place, auth, keys, request))
         };
         bases.find(is_signed).map(Cause::Url)
     }
 }
 
-fn fits(place: Place<'_>, auth: &Auth, held: &Held, request: &Request<'_>) -> bool {
-    verifier(place, auth, held).is_ok_and(|made| signed(&[made], request, &[]).is_ok())
+fn fits(place: Place<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
+    verifier(place, auth, keys).is_ok_and(|made| signed(&[made], request, &[]).is_ok())
 }

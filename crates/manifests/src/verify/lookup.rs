@@ -12,25 +12,25 @@ use crate::validate::{Input, documents, kind};
 use api::{Ingestor, ingestor::Auth, paths};
 use command::{
     Failure,
-    cluster::{find, list},
+    cluster::{get_optional, list},
 };
-use ops::kube::failure::Failure as Call;
+use ops::kube::failure::Failure as ApiFailure;
 use verify::{Descriptor, Request, SecretBytes, Source, Verifier};
 
 /// Limits for the download of public keys (a JWKS) or a certificate, for which the user waits.
-const ANSWER: fetch::Bounds = fetch::Bounds {
+const FETCH_BOUNDS: fetch::Bounds = fetch::Bounds {
     bytes: 256 * 1_024,
     time: Duration::from_secs(10),
 };
 
 /// Place where the Ingestor and its Secrets are looked for: a file or a cluster.
-pub(super) enum Objects {
+pub(super) enum ObjectSource {
     File(Vec<Value>),
     Cluster(Client),
 }
 
 /// Keys with which an entry of an Ingestor's `auth` verifies requests.
-pub(super) enum Held {
+pub(super) enum AuthKeys {
     /// Values of the Secret or `ConfigMap` that the entry of the Ingestor's `auth` references.
     Object(BTreeMap<String, SecretBytes>),
     /// Secrets or public keys that the user has given, or that were downloaded.
@@ -48,11 +48,11 @@ enum Error {
     #[error("there is no Ingestor {0}")]
     NoIngestor(String),
     #[error("{0}: name the Ingestor with --ingestor NAMESPACE/NAME")]
-    Unclear(&'static str),
+    Ambiguous(&'static str),
     #[error("{0} can't be read: give its value with --secret-file, or in ZEN_VERIFY_SECRET")]
-    Unread(String, #[source] Option<Box<Call>>),
+    Unreadable(String, #[source] Option<Box<ApiFailure>>),
     #[error("{0} gives no keys: give them with --secret-file")]
-    Away(String, #[source] Box<fetch::Error>),
+    FetchFailed(String, #[source] Box<fetch::Error>),
     #[error("an Ingestor of the file can't be read")]
     Ingestor(#[source] serde_json::Error),
 }
@@ -61,7 +61,7 @@ pub(super) fn secret(bytes: impl Into<Vec<u8>>) -> SecretBytes {
     Arc::new(SecretSlice::from(bytes.into()))
 }
 
-impl Objects {
+impl ObjectSource {
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let text = fs::read_to_string(path)
@@ -86,15 +86,17 @@ impl Objects {
             }
             let found = self.object("ingestor", namespace, name).await?;
             let missing = || Failure::usage(Error::NoIngestor(format!("{namespace}/{name}")));
-            return Ok(Some(parsed(found.ok_or_else(missing)?)?));
+            return Ok(Some(parse_ingestor(found.ok_or_else(missing)?)?));
         }
         let all = match self {
             Self::File(objects) => {
                 let ours = objects.iter().filter(|object| kind(object) == "Ingestor");
-                ours.cloned().map(parsed).collect::<Result<Vec<_>, _>>()?
+                ours.cloned()
+                    .map(parse_ingestor)
+                    .collect::<Result<Vec<_>, _>>()?
             }
             Self::Cluster(client) => {
-                let no_path = || Error::Unclear("the request's path is not that of an endpoint");
+                let no_path = || Error::Ambiguous("the request's path is not that of an endpoint");
                 let (namespace, _) = path.ok_or_else(no_path).map_err(Failure::usage)?;
                 let uri = Ingestor::url_path(&(), Some(namespace));
                 let what = format!("ingestors of namespace {namespace}");
@@ -109,7 +111,7 @@ impl Objects {
             return Ok(Some(one.clone()));
         }
         let Some(path) = path else {
-            let unclear = Error::Unclear("the file has several Ingestors, or none");
+            let unclear = Error::Ambiguous("the file has several Ingestors, or none");
             return Err(Failure::usage(unclear));
         };
         // The oldest has the path.
@@ -143,41 +145,47 @@ impl Objects {
             kind => format!("/api/v1/namespaces/{namespace}/{kind}s"),
         };
         let what = format!("{kind} {namespace}/{name}");
-        let found = find(client, what.clone(), format!("{collection}/{name}")).await;
-        found.map_err(|failure| Failure::usage(Error::Unread(what, Some(Box::new(failure)))))
+        let found = get_optional(client, what.clone(), format!("{collection}/{name}")).await;
+        found.map_err(|failure| Failure::usage(Error::Unreadable(what, Some(Box::new(failure)))))
     }
 
     /// Returns the keys with which an entry of an Ingestor's `auth` verifies requests.
-    pub(super) async fn held(&self, ingestor: &Ingestor, auth: &Auth) -> Result<Held, Failure> {
+    pub(super) async fn auth_keys(
+        &self,
+        ingestor: &Ingestor,
+        auth: &Auth,
+    ) -> Result<AuthKeys, Failure> {
         let Some(source) = Descriptor::find(auth).and_then(|scheme| scheme.source(auth)) else {
-            return Ok(Held::Values(Vec::new()));
+            return Ok(AuthKeys::Values(Vec::new()));
         };
         let namespace = ingestor.namespace().unwrap_or_default();
         let (kind, name) = match source {
             Source::Secret(secret) => ("secret", &secret.name),
             Source::ConfigMap(map) => ("configmap", &map.name),
-            Source::Url(url) => return Ok(Held::Values(vec![secret(fetched(url).await?)])),
+            Source::Url(url) => return Ok(AuthKeys::Values(vec![secret(fetch_keys(url).await?)])),
         };
         let what = format!("{kind} {namespace}/{name}");
         match self.object(kind, &namespace, name).await? {
-            Some(object) => Ok(Held::Object(values(&object))),
+            Some(object) => Ok(AuthKeys::Object(values(&object))),
             // Nobody puts the secrets into a file beside it.
-            None if matches!(self, Self::File(_)) => Err(Failure::usage(Error::Unread(what, None))),
-            None => Ok(Held::Missing(what)),
+            None if matches!(self, Self::File(_)) => {
+                Err(Failure::usage(Error::Unreadable(what, None)))
+            }
+            None => Ok(AuthKeys::Missing(what)),
         }
     }
 }
 
-async fn fetched(url: &str) -> Result<Vec<u8>, Failure> {
+async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
     let guard = fetch::Guard::new(fetch::Options::default());
-    let answer = guard.get(url, ANSWER).await;
-    let away = |error| Failure::usage(Error::Away(url.to_owned(), Box::new(error)));
+    let answer = guard.get(url, FETCH_BOUNDS).await;
+    let away = |error| Failure::usage(Error::FetchFailed(url.to_owned(), Box::new(error)));
     Ok(answer.map_err(away)?.to_vec())
 }
 
 /// Gives the verifiers the public keys that they still need to check the request's signature. These are the keys
 /// that the user has given, or else those that are downloaded from the URL at which the sender publishes them.
-pub(super) async fn learn(
+pub(super) async fn learn_public_keys(
     verifiers: &[Verifier],
     request: &Request<'_>,
     given: &[SecretBytes],
@@ -189,7 +197,7 @@ pub(super) async fn learn(
         };
         let mut texts: Vec<_> = given.iter().map(|text| text.expose_secret()).collect();
         let found = if texts.is_empty() {
-            fetched(&url).await?
+            fetch_keys(&url).await?
         } else {
             Vec::new()
         };
@@ -200,7 +208,7 @@ pub(super) async fn learn(
     Ok(())
 }
 
-fn parsed(mut object: Value) -> Result<Ingestor, Failure> {
+fn parse_ingestor(mut object: Value) -> Result<Ingestor, Failure> {
     // As `kubectl apply` does with a file that names no namespace.
     if object.pointer("/metadata/namespace").is_none()
         && let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut)

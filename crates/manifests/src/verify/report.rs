@@ -79,7 +79,7 @@ impl Check {
         }
     }
 
-    pub(super) fn of(step: Step) -> Self {
+    pub(super) fn for_step(step: Step) -> Self {
         let verdict = step.verdict.map_err(|problem| {
             let (reason, detail) = problem.explained();
             (problem.kind, reason, detail.to_owned())
@@ -101,7 +101,7 @@ impl Check {
 
     /// Adds advice on what would make the request's signature fit. `is_dated` tells whether the time of the request
     /// is known.
-    pub(super) fn add(&mut self, cause: Option<Cause>, is_dated: bool) {
+    pub(super) fn add_advice(&mut self, cause: Option<Cause>, is_dated: bool) {
         let advice = match cause {
             None => return,
             Some(Cause::Time(_)) if !is_dated => {

@@ -10,17 +10,20 @@ const ACCOUNTS: [&str; 2] = ["zen-source", "zen-remediator"];
 
 /// Returns what to do about each binding that gives a namespace's account rights elsewhere, and nothing if bindings may
 /// not be listed. `home` is the namespace of the cores.
-pub(super) async fn elsewhere(client: &kube::Client, home: &str) -> Vec<String> {
+pub(super) async fn cross_namespace_notes(client: &kube::Client, home: &str) -> Vec<String> {
     let mut notes = Vec::new();
     for plural in ["clusterrolebindings", "rolebindings"] {
         let path = format!("/apis/rbac.authorization.k8s.io/v1/{plural}");
-        let found = list(client, plural, &path, |binding| Some(judge(binding, home))).await;
+        let found = list(client, plural, &path, |binding| {
+            Some(binding_notes(binding, home))
+        })
+        .await;
         notes.extend(found.unwrap_or_default().into_iter().flatten());
     }
     notes
 }
 
-fn judge(binding: &Value, home: &str) -> Vec<String> {
+fn binding_notes(binding: &Value, home: &str) -> Vec<String> {
     let within = text_at(binding, "/metadata/namespace");
     let subjects = binding.pointer("/subjects").and_then(Value::as_array);
     let subjects = subjects.into_iter().flatten().filter_map(|subject| {
@@ -45,13 +48,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_rights_in_other_namespaces_are_named() {
+    fn only_cross_namespace_bindings_get_notes() {
         let notes = |within: Option<&str>, account: &str, namespace: &str| {
             let binding = json!({
                 "metadata": { "name": "b", "namespace": within },
                 "subjects": [{ "kind": "ServiceAccount", "name": account, "namespace": namespace }],
             });
-            judge(&binding, "zen-system")
+            binding_notes(&binding, "zen-system")
         };
         let everywhere = notes(None, "zen-remediator", "shop");
         assert!(everywhere[0].contains("give them to zen-remediator.shop of namespace zen-system"));

@@ -4,7 +4,7 @@
 use kube::{Client, Resource as _};
 use serde_json::Value;
 
-use super::{Finding, finding, release::ours};
+use super::{Finding, finding, release::list_chart_objects};
 use crate::fleet::FleetClient;
 use api::{
     Ingestor,
@@ -14,16 +14,16 @@ use command::cluster::{list, text_at};
 use ops::kube::failure::Failure;
 
 /// Name of the port for senders of webhooks in the Services that the Helm chart makes.
-const HOOKS: &str = "hooks";
+const HOOKS_PORT: &str = "hooks";
 
 /// Maximum number of closed webhook endpoints, which accept no events, that `zen-fabric check` lists with their
 /// names and reasons. It only says how many more there are.
-const TOLD: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// Checks whether the Services that the Helm chart has made for senders of webhooks lead to ready gateways.
 pub(super) async fn services(fleet_client: &FleetClient) -> Vec<Finding> {
-    match read(fleet_client).await {
-        Ok((services, slices)) => lead(services, &slices),
+    match list_services_and_slices(fleet_client).await {
+        Ok((services, slices)) => judge_services(services, &slices),
         // The API of `dev` has no Services.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         Err(failure) => {
@@ -33,16 +33,27 @@ pub(super) async fn services(fleet_client: &FleetClient) -> Vec<Finding> {
     }
 }
 
-type Slice = (String, usize);
+type ReadyEndpoints = (String, usize);
 
-async fn read(fleet_client: &FleetClient) -> Result<(Vec<String>, Vec<Slice>), Failure> {
-    let services = ours(fleet_client, "/api/v1/services", "gateway", for_senders).await?;
+async fn list_services_and_slices(
+    fleet_client: &FleetClient,
+) -> Result<(Vec<String>, Vec<ReadyEndpoints>), Failure> {
+    let services = list_chart_objects(
+        fleet_client,
+        "/api/v1/services",
+        "gateway",
+        webhook_service_name,
+    )
+    .await?;
     let slices = "/apis/discovery.k8s.io/v1/endpointslices";
-    let slices = ours(fleet_client, slices, "gateway", |slice| Some(ready(slice))).await?;
+    let slices = list_chart_objects(fleet_client, slices, "gateway", |slice| {
+        Some(ready_endpoints(slice))
+    })
+    .await?;
     Ok((services, slices))
 }
 
-fn lead(services: Vec<String>, slices: &[Slice]) -> Vec<Finding> {
+fn judge_services(services: Vec<String>, slices: &[ReadyEndpoints]) -> Vec<Finding> {
     let judge = |service: String| {
         // There is a slice for each family of addresses, and one for each hundred.
         let of_it = slices.iter().filter(|(name, _)| *name == service);
@@ -60,16 +71,16 @@ fn lead(services: Vec<String>, slices: &[Slice]) -> Vec<Finding> {
 }
 
 /// Returns the name of a Service, if it has a port for senders of webhooks.
-fn for_senders(service: &Value) -> Option<String> {
+fn webhook_service_name(service: &Value) -> Option<String> {
     let mut ports = service.pointer("/spec/ports")?.as_array()?.iter();
-    ports.find(|port| port.get("name").and_then(Value::as_str) == Some(HOOKS))?;
+    ports.find(|port| port.get("name").and_then(Value::as_str) == Some(HOOKS_PORT))?;
     let name = service.pointer("/metadata/name")?.as_str()?;
     Some(name.to_owned())
 }
 
 /// Returns the name of the Service to which an `EndpointSlice` belongs, and how many of the Pods in the slice are
 /// ready.
-fn ready(slice: &Value) -> Slice {
+fn ready_endpoints(slice: &Value) -> ReadyEndpoints {
     let service = text_at(slice, "/metadata/labels/kubernetes.io~1service-name");
     let endpoints = slice.get("endpoints").and_then(Value::as_array);
     // Absent means ready.
@@ -87,29 +98,33 @@ pub(super) async fn endpoints(client: &Client) -> Result<Vec<Finding>, Failure> 
         Endpoint::of(&ingestor)
     };
     let all = list(client, "ingestors of all namespaces", &path, read).await?;
-    Ok(judge(all))
+    Ok(judge_endpoints(all))
 }
 
-fn judge(all: Vec<Endpoint>) -> Vec<Finding> {
+fn judge_endpoints(all: Vec<Endpoint>) -> Vec<Finding> {
     let open = all.iter().filter(|one| one.state == State::Open).count();
-    let told = match all.len() {
+    let summary = match all.len() {
         0 => "there is no endpoint for senders yet".to_owned(),
         count => format!("{open} of {count} endpoints are open"),
     };
     let closed = shut_out(all);
-    let more = closed.len().saturating_sub(TOLD);
-    let mut findings: Vec<_> = closed.into_iter().take(TOLD).map(refuses).collect();
+    let more = closed.len().saturating_sub(MAX_LISTED);
+    let mut findings: Vec<_> = closed
+        .into_iter()
+        .take(MAX_LISTED)
+        .map(closed_endpoint_finding)
+        .collect();
     if more > 0 {
         let more = format!("{more} more endpoints are closed: kubectl get ingestors -A lists them");
         findings.push(Finding::failed(more));
     }
     if findings.is_empty() {
-        findings.push(Finding::passed(told));
+        findings.push(Finding::passed(summary));
     }
     findings
 }
 
-fn refuses(one: Endpoint) -> Finding {
+fn closed_endpoint_finding(one: Endpoint) -> Finding {
     let why = match one.state {
         State::Closed { reason, message } => format!("{reason}: {message}"),
         State::Open | State::Pending => String::new(),
@@ -131,18 +146,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pods_that_are_ready_are_counted() {
+    fn counts_ready_endpoints() {
         let slice = json!({
             "metadata": { "labels": { "kubernetes.io/service-name": "hooks" } },
             "endpoints": [{ "conditions": { "ready": true } }, {}, { "conditions": { "ready": false } }],
         });
-        assert_eq!(ready(&slice), ("hooks".to_owned(), 2));
+        assert_eq!(ready_endpoints(&slice), ("hooks".to_owned(), 2));
         let none = json!({ "metadata": {}, "endpoints": null });
-        assert_eq!(ready(&none).1, 0);
+        assert_eq!(ready_endpoints(&none).1, 0);
     }
 
     #[test]
-    fn many_closed_endpoints_are_summed_up_and_the_first_ones_have_their_cause() {
+    fn lists_first_closed_endpoints_and_counts_the_rest() {
         let closed = |number| Endpoint {
             namespace: "team".into(),
             ingestor: format!("in-{number}"),
@@ -153,16 +168,18 @@ mod tests {
             },
         };
         let mut all: Vec<_> = (0..12).map(closed).collect();
-        let findings = judge(all.clone());
-        assert_eq!(findings.len(), TOLD + 1);
+        let findings = judge_endpoints(all.clone());
+        assert_eq!(findings.len(), MAX_LISTED + 1);
         assert!(findings.iter().all(|one| !one.ok));
         assert_eq!(
             findings[0].text,
             "the endpoint of Ingestor team/in-0 accepts no events: SecretForbidden: the gateway may not read it"
         );
-        assert!(findings[TOLD].text.starts_with("2 more endpoints"));
+        assert!(findings[MAX_LISTED].text.starts_with("2 more endpoints"));
         all[3].state = State::Open;
-        let [only] = &judge(all)[..] else { panic!() };
+        let [only] = &judge_endpoints(all)[..] else {
+            panic!()
+        };
         assert_eq!((only.ok, &*only.text), (true, "1 of 12 endpoints are open"));
     }
 }

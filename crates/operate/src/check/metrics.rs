@@ -8,26 +8,30 @@ use super::{Finding, finding};
 use base::time::{Clock as _, SystemClock};
 
 /// Share of a journal's size from which on it is reported as too full: at 1 the gateway refuses events.
-const FULL: f64 = 0.7;
+const FULL_RATIO: f64 = 0.7;
 
 /// Largest tolerated error of a machine's clock, in seconds. Beyond it, processes use the API server's time.
-const CLOCK: f64 = 5.0;
+const MAX_CLOCK_OFFSET: f64 = 5.0;
 
-/// Checks the metrics of one gateway or core. Its certificates must be valid for `least`.
-pub(super) fn metrics(name: &str, told: Result<Bytes, String>, least: Duration) -> Vec<Finding> {
-    match told {
-        Ok(text) => judge(
+/// Checks the metrics of one gateway or core. Its certificates must be valid for `min_validity`.
+pub(super) fn check(
+    name: &str,
+    answer: Result<Bytes, String>,
+    min_validity: Duration,
+) -> Vec<Finding> {
+    match answer {
+        Ok(text) => judge_metrics(
             name,
             &String::from_utf8_lossy(&text),
             SystemClock.now().0 / 1_000,
-            least,
+            min_validity,
         ),
         Err(why) => vec![Finding::failed(why)],
     }
 }
 
 /// Returns the value of a metric without labels from the text of `/metrics`.
-fn value(text: &str, name: &str) -> Option<f64> {
+fn metric_value(text: &str, name: &str) -> Option<f64> {
     let line = text.lines().find_map(|line| {
         let rest = line.strip_prefix("zen_fabric_")?.strip_prefix(name)?;
         rest.strip_prefix(' ')
@@ -35,7 +39,7 @@ fn value(text: &str, name: &str) -> Option<f64> {
     line?.trim().parse().ok()
 }
 
-fn judge(name: &str, text: &str, now: i64, least: Duration) -> Vec<Finding> {
+fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Vec<Finding> {
     let mut findings = Vec::new();
     let days = |seconds: f64| seconds / 86_400.0;
     #[expect(clippy::cast_precision_loss, reason = "a time in seconds has 34 bits")]
@@ -50,17 +54,17 @@ fn judge(name: &str, text: &str, now: i64, least: Duration) -> Vec<Finding> {
             "for senders",
         ),
     ] {
-        if let Some(ends) = value(text, metric).filter(|ends| *ends > 0.0) {
+        if let Some(ends) = metric_value(text, metric).filter(|ends| *ends > 0.0) {
             let left = ends - now;
-            let told = format!(
+            let summary = format!(
                 "{name}: the certificate {what} expires in {:.1} days",
                 days(left)
             );
-            let renew = format!("{told}: renew it");
-            findings.push(finding(left >= least.as_secs_f64(), told, renew));
+            let renew = format!("{summary}: renew it");
+            findings.push(finding(left >= min_validity.as_secs_f64(), summary, renew));
         }
     }
-    if let Some(works) = value(text, "journal_available") {
+    if let Some(works) = metric_value(text, "journal_available") {
         findings.push(finding(
             works > 0.0,
             format!("{name}: the journal accepts events"),
@@ -68,36 +72,36 @@ fn judge(name: &str, text: &str, now: i64, least: Duration) -> Vec<Finding> {
         ));
     }
     let sizes = (
-        value(text, "journal_live_bytes"),
-        value(text, "journal_limit_bytes"),
+        metric_value(text, "journal_live_bytes"),
+        metric_value(text, "journal_limit_bytes"),
     );
     if let (Some(used), Some(limit)) = sizes {
         let part = if limit > 0.0 { used / limit } else { 0.0 };
-        let told = format!("{name}: the journal is {:.0} % full", part * 100.0);
-        let why = format!("{told}: cores don't keep up, or Ingestors are paused or held");
-        findings.push(finding(part < FULL, told, why));
+        let summary = format!("{name}: the journal is {:.0} % full", part * 100.0);
+        let why = format!("{summary}: cores don't keep up, or Ingestors are paused or held");
+        findings.push(finding(part < FULL_RATIO, summary, why));
     }
     let observations = (
-        value(text, "engine_observations"),
-        value(text, "engine_observations_limit"),
+        metric_value(text, "engine_observations"),
+        metric_value(text, "engine_observations_limit"),
     );
     if let (Some(stored), Some(limit)) = observations {
-        let told = format!("{name}: the cluster has {stored} of at most {limit} Observations");
+        let summary = format!("{name}: the cluster has {stored} of at most {limit} Observations");
         let why = format!(
-            "{told}: events wait; `kubectl get ingestors -A` shows whose, and their conditions what to do"
+            "{summary}: events wait; `kubectl get ingestors -A` shows whose, and their conditions what to do"
         );
-        findings.push(finding(stored < limit, told, why));
+        findings.push(finding(stored < limit, summary, why));
     }
-    if let Some(ahead) = value(text, "clock_offset_seconds") {
+    if let Some(ahead) = metric_value(text, "clock_offset_seconds") {
         findings.push(finding(
-            ahead.abs() <= CLOCK,
+            ahead.abs() <= MAX_CLOCK_OFFSET,
             format!("{name}: its clock is right"),
             format!(
                 "{name}: its clock differs by {ahead:+} s from the API server's: synchronise the machine's time"
             ),
         ));
     }
-    if let Some(open) = value(text, "fleet_gate_open") {
+    if let Some(open) = metric_value(text, "fleet_gate_open") {
         findings.push(finding(
             open > 0.0,
             format!("{name}: it owns its buckets"),
@@ -117,15 +121,15 @@ mod tests {
             zen_fabric_journal_live_bytes 80\nzen_fabric_journal_limit_bytes 100\n\
             zen_fabric_peer_certificate_expires_timestamp_seconds 1000000\n\
             zen_fabric_engine_observations 70\nzen_fabric_engine_observations_limit 50\n";
-        let all = judge(
+        let all = judge_metrics(
             "http://a",
             text,
             1_000_000 - 86_400,
             Duration::from_hours(48),
         );
-        let told: Vec<(bool, &str)> = all.iter().map(|one| (one.ok, &*one.text)).collect();
+        let summary: Vec<(bool, &str)> = all.iter().map(|one| (one.ok, &*one.text)).collect();
         assert_eq!(
-            told,
+            summary,
             [
                 (
                     false,

@@ -5,42 +5,42 @@ use serde_json::Value;
 
 use super::{Finding, finding};
 use crate::{admin_pods::selector, fleet::FleetClient};
-use command::cluster::{escaped, list};
+use command::cluster::{escape_query, list};
 use ops::kube::failure::Failure;
 
 /// Lists objects in the fleet's namespace that the Helm chart has made for these components, such as `gateway`.
-pub(super) async fn ours<T>(
+pub(super) async fn list_chart_objects<T>(
     fleet_client: &FleetClient,
     collection: &str,
     components: &str,
     read: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
-    let FleetClient { client, place } = fleet_client;
+    let FleetClient { client, names } = fleet_client;
     let (group, plural) = collection.rsplit_once('/').unwrap_or(("", collection));
-    let namespace = &place.namespace;
-    let selector = escaped(&selector(components));
+    let namespace = &names.namespace;
+    let selector = escape_query(&selector(components));
     let path = format!("{group}/namespaces/{namespace}/{plural}?labelSelector={selector}");
     list(client, plural, &path, read).await
 }
 
 /// Checks whether each Pod of cores and gateways runs, and by the current template.
-pub(super) async fn rolled_out(fleet_client: &FleetClient) -> Vec<Finding> {
-    let cores = ours(
+pub(super) async fn check_rollouts(fleet_client: &FleetClient) -> Vec<Finding> {
+    let cores = list_chart_objects(
         fleet_client,
         "/apis/apps/v1/deployments",
         "core",
-        |object| Some(judge("deployment", object, true)),
+        |object| Some(judge_workload("deployment", object, true)),
     );
     // Who may not read these objects still learns the rest.
     let mut findings = cores.await.unwrap_or_default();
-    let gateways = ours(
+    let gateways = list_chart_objects(
         fleet_client,
         "/apis/apps/v1/statefulsets",
         "gateway",
         |object| {
             let revision = |name: &str| object.pointer(&format!("/status/{name}Revision"));
             let is_new = revision("current") == revision("update");
-            Some(judge("statefulset", object, is_new))
+            Some(judge_workload("statefulset", object, is_new))
         },
     );
     findings.extend(gateways.await.unwrap_or_default());
@@ -49,7 +49,7 @@ pub(super) async fn rolled_out(fleet_client: &FleetClient) -> Vec<Finding> {
 
 /// Checks whether the Pods of a workload run. `is_new` says for a `StatefulSet` whether all Pods have the current
 /// template.
-fn judge(kind: &str, object: &Value, is_new: bool) -> Finding {
+fn judge_workload(kind: &str, object: &Value, is_new: bool) -> Finding {
     let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or("?");
     let count = |path: &str| object.pointer(path).and_then(Value::as_u64);
     let status = |name: &str| count(&format!("/status/{name}")).unwrap_or_default();
@@ -63,7 +63,8 @@ fn judge(kind: &str, object: &Value, is_new: bool) -> Finding {
         let why = format!("{kind} {name} has no Pods: kubectl scale {kind} {name} --replicas=1");
         return Finding::failed(why);
     }
-    let seen = status("observedGeneration") >= count("/metadata/generation").unwrap_or_default();
+    let is_observed =
+        status("observedGeneration") >= count("/metadata/generation").unwrap_or_default();
     // A Deployment counts those of its template, and all that are still there.
     let updated = match kind {
         "deployment" => status("updatedReplicas") == wanted && status("replicas") == wanted,
@@ -71,11 +72,11 @@ fn judge(kind: &str, object: &Value, is_new: bool) -> Finding {
     };
     let ready = status("readyReplicas");
     finding(
-        seen && updated && ready == wanted,
+        is_observed && updated && ready == wanted,
         format!("{kind} {name}: {ready} Pods run {image}"),
         format!(
             "{kind} {name}: {ready} of {wanted} Pods are ready with {image}{}: kubectl describe pods shows the cause",
-            if seen && updated {
+            if is_observed && updated {
                 ""
             } else {
                 ", some of them still with the old template"
@@ -91,32 +92,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rollout_that_stands_still_is_named_with_its_image() {
-        let of = |updated: u64, ready: u64, all: u64| {
+    fn stuck_rollout_names_its_image() {
+        let workload = |updated: u64, ready: u64, all: u64| {
             json!({
                 "metadata": { "name": "core", "generation": 2 },
                 "spec": { "replicas": 3, "template": { "spec": { "containers": [{ "image": "a:2" }] } } },
                 "status": { "observedGeneration": 2, "updatedReplicas": updated, "readyReplicas": ready, "replicas": all },
             })
         };
-        let done = judge("deployment", &of(3, 3, 3), true);
+        let done = judge_workload("deployment", &workload(3, 3, 3), true);
         assert_eq!(done.text, "deployment core: 3 Pods run a:2");
         assert!(done.ok);
-        let crashing = judge("deployment", &of(1, 3, 4), true);
+        let crashing = judge_workload("deployment", &workload(1, 3, 4), true);
         assert!(
             !crashing.ok && crashing.text.contains("are ready with a:2"),
             "{crashing:?}"
         );
-        assert!(!judge("deployment", &of(3, 2, 3), true).ok);
-        assert!(judge("statefulset", &of(0, 3, 3), true).ok);
-        assert!(!judge("statefulset", &of(0, 3, 3), false).ok);
-        let mut none = of(0, 0, 0);
+        assert!(!judge_workload("deployment", &workload(3, 2, 3), true).ok);
+        assert!(judge_workload("statefulset", &workload(0, 3, 3), true).ok);
+        assert!(!judge_workload("statefulset", &workload(0, 3, 3), false).ok);
+        let mut none = workload(0, 0, 0);
         none["spec"]["replicas"] = 0.into();
-        assert!(!judge("statefulset", &none, true).ok);
-        let mut unseen = of(3, 3, 3);
+        assert!(!judge_workload("statefulset", &none, true).ok);
+        let mut unseen = workload(3, 3, 3);
         unseen["metadata"]["generation"] = 3.into();
         assert!(
-            !judge("deployment", &unseen, true).ok,
+            !judge_workload("deployment", &unseen, true).ok,
             "the controller hasn't looked yet"
         );
     }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{
-    Drill, Error, LOOK_EVERY,
-    fixture::Stage,
-    judge::{Marks, judge, millis, time},
+    Drill, Error, POLL_INTERVAL,
+    fixture::Fixture,
+    judge::{Timeline, format_millis, judge, millis},
     pods::{Kind, Pods, Target},
+    progress,
     report::Report,
-    tell,
-    traffic::Course,
+    traffic::Traffic,
 };
 use crate::{
     check::{Finding, finding},
@@ -24,10 +24,12 @@ use ops::shutdown::Signals;
 
 /// Maximum number of Ingestors that the drill creates until one is processed by the core that is evicted. Even in
 /// the largest fleet, with 25 cores, so many attempts fail only once in 3,000 drills.
-const TRIES: usize = 200;
+const MAX_ATTEMPTS: usize = 200;
 
 #[derive(Debug, thiserror::Error)]
-#[error("after {TRIES} tries no Ingestor is the work of {0}: the fleet moves its work around")]
+#[error(
+    "after {MAX_ATTEMPTS} tries no Ingestor is the work of {0}: the fleet moves its work around"
+)]
 struct NoBucket(String);
 
 /// A drill that evicts the Pod `target`, with the objects that it needs.
@@ -35,23 +37,23 @@ struct Eviction<'a> {
     drill: &'a Drill<'a>,
     pods: &'a Pods<'a>,
     target: &'a Target,
-    fixture: Stage,
+    fixture: Fixture,
 }
 
 /// Runs a drill that evicts a Pod, or with `--dry-run` only says what it would do.
-pub(super) async fn hold(
+pub(super) async fn run(
     drill: &Drill<'_>,
     pods: &Pods<'_>,
     kind: Kind,
     http: Http,
     streams: &mut Streams<'_>,
 ) -> Result<Option<Report>, Failure> {
-    let target = &safe(drill, pods, kind, streams).await?;
+    let target = &safe_target(drill, pods, kind, streams).await?;
     if drill.args.dry_run {
-        writeln!(streams.out, "{}. It would be evicted.", about(target))?;
+        writeln!(streams.out, "{}. It would be evicted.", describe(target))?;
         return Ok(None);
     }
-    tell(streams, &about(target))?;
+    progress(streams, &describe(target))?;
     let eviction = Eviction {
         drill,
         pods,
@@ -60,7 +62,7 @@ pub(super) async fn hold(
     };
     let mut signals = Signals::of_process()?;
     let outcome = tokio::select! {
-        outcome = eviction.hold(http, streams) => outcome,
+        outcome = eviction.run(http, streams) => outcome,
         _ = signals.next() => Err(Error::Stopped.into()),
     };
     super::clean(&eviction.fixture, &mut signals, streams).await?;
@@ -68,14 +70,14 @@ pub(super) async fn hold(
 }
 
 /// Returns the Pod that the drill evicts, if the fleet can do without it.
-async fn safe(
+async fn safe_target(
     drill: &Drill<'_>,
     pods: &Pods<'_>,
     kind: Kind,
     streams: &mut Streams<'_>,
 ) -> Result<Target, Failure> {
     let target = pods.choose(kind, streams).await?;
-    pods.may_go(&target).await?;
+    pods.check_evictable(&target).await?;
     if target.others == 0 && !drill.args.accept_outage {
         let (what, then) = match kind {
             Kind::Gateway => ("gateway", "senders are refused"),
@@ -87,7 +89,7 @@ async fn safe(
     Ok(target)
 }
 
-fn about(target: &Target) -> String {
+fn describe(target: &Target) -> String {
     let (what, others) = match target.kind {
         Kind::Leader => ("leads the cores", "cores"),
         Kind::Core => ("is a core that doesn't lead", "cores"),
@@ -100,27 +102,27 @@ fn about(target: &Target) -> String {
 }
 
 impl Eviction<'_> {
-    async fn hold(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
+    async fn run(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let at = SystemClock.now();
-        self.claim(streams).await?;
+        self.create_ingestor_on_target(streams).await?;
         tokio::select! {
             report = self.measure(http, at.0, streams) => report,
-            () = self.fixture.beat() => Err(Error::Removed.into()),
+            () = self.fixture.heartbeat() => Err(Error::Removed.into()),
         }
     }
 
     /// Creates an Ingestor for the drill's test events, and replaces it until it belongs to the core that will be
     /// evicted. Otherwise the eviction wouldn't affect these events.
-    async fn claim(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
-        let mut say = |text: &str| drop(writeln!(streams.err, "{text}"));
-        for _ in 0..TRIES {
-            let uid = self.fixture.claim(&mut say).await?;
+    async fn create_ingestor_on_target(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
+        let mut report = |text: &str| drop(writeln!(streams.err, "{text}"));
+        for _ in 0..MAX_ATTEMPTS {
+            let uid = self.fixture.create_ingestor(&mut report).await?;
             let bucket = Bucket::of(&IngestorUid(uid.into()));
             let wanted = &self.target.buckets;
             if wanted.is_empty() || wanted.contains(&bucket) {
                 return Ok(());
             }
-            self.fixture.withdraw().await?;
+            self.fixture.delete_ingestor().await?;
         }
         Err(NoBucket(self.target.name.clone()).into())
     }
@@ -133,21 +135,21 @@ impl Eviction<'_> {
     ) -> Result<Report, Failure> {
         let (drill, pods, target) = (self.drill, self.pods, self.target);
         let args = drill.args;
-        let endpoint = drill.address(&self.fixture.open().await?, streams)?;
-        let traffic = Course::new(http, drill.template(&endpoint), &drill.run);
+        let endpoint = drill.address(&self.fixture.await_endpoint().await?, streams)?;
+        let traffic = Traffic::new(http, drill.template(&endpoint), &drill.run);
         let clients = [pods.client.clone()];
         traffic.begin(&clients, drill.events, args.rate).await?;
         let calm = traffic.now();
         tokio::time::sleep(args.calm).await;
 
         let disturbed = traffic.now();
-        pods.let_go(target).await?;
-        tell(streams, &format!("{} is evicted", target.name))?;
-        let (whole, missing) = self.recovery(&traffic, disturbed, streams).await;
+        pods.evict(target).await?;
+        progress(streams, &format!("{} is evicted", target.name))?;
+        let (whole, missing) = self.await_recovery(&traffic, disturbed, streams).await;
         let after = whole.map(|whole| whole.saturating_sub(disturbed));
         if let Some(after) = after {
-            let took = time(millis(after));
-            tell(streams, &format!("the fleet is whole again after {took}"))?;
+            let took = format_millis(millis(after));
+            progress(streams, &format!("the fleet is whole again after {took}"))?;
             tokio::time::sleep(args.calm).await;
         }
 
@@ -155,23 +157,25 @@ impl Eviction<'_> {
         let over = traffic.now();
         let most = limits.wait.unwrap_or(args.timeout);
         traffic.finish(most).await;
-        traffic.listed(&self.fixture.observations().await?);
-        let marks = Marks {
+        traffic.record_listed(&self.fixture.observations().await?);
+        let timeline = Timeline {
             calm,
             disturbed,
             whole,
             over,
         };
-        let mut verdict = judge(&traffic.ledger(), &marks, &limits);
-        verdict.checks.push(self.in_time(after, &missing));
+        let mut verdict = judge(&traffic.ledger(), &timeline, &limits);
+        verdict.checks.push(self.recovery_finding(after, &missing));
         let what = format!("The {} {} was evicted.", target.kind.as_str(), target.name);
         drill.report(what, &endpoint, at, after, verdict)
     }
 
     /// Returns the result of the check whether the fleet has recovered in time. If not, `missing` says what it
     /// lacked.
-    fn in_time(&self, after: Option<Duration>, missing: &[String]) -> Finding {
-        let took = after.map(|after| time(millis(after))).unwrap_or_default();
+    fn recovery_finding(&self, after: Option<Duration>, missing: &[String]) -> Finding {
+        let took = after
+            .map(|after| format_millis(millis(after)))
+            .unwrap_or_default();
         let most = self.drill.args.timeout;
         finding(
             after.is_some(),
@@ -185,9 +189,9 @@ impl Eviction<'_> {
 
     /// Waits until the fleet has recovered from the eviction. Returns when that was, or what the fleet still lacked
     /// when time was over.
-    async fn recovery(
+    async fn await_recovery(
         &self,
-        traffic: &Course,
+        traffic: &Traffic,
         since: Duration,
         streams: &mut Streams<'_>,
     ) -> (Option<Duration>, Vec<String>) {
@@ -203,7 +207,7 @@ impl Eviction<'_> {
             if traffic.now().saturating_sub(since) >= self.drill.args.timeout {
                 return (None, missing);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

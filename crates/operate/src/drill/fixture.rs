@@ -12,7 +12,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
 use api::{Ingestor, Observation, annotations::SOURCE_LABEL};
-use command::cluster::{self, escaped, text_at};
+use command::cluster::{self, escape_query, text_at};
 use ops::kube::failure::Failure;
 
 /// Name of the Ingestor and of the Secret that a drill creates.
@@ -28,15 +28,15 @@ const BEAT: &str = "zen.io/drill-beat";
 const BEAT_EVERY: Duration = Duration::from_secs(3);
 /// Time without a change of `zen.io/drill-beat` after which another drill takes this one for killed, and removes
 /// its Ingestor. Two changes may fail.
-const SILENT: Duration = Duration::from_secs(10);
+const STALE_AFTER: Duration = Duration::from_secs(10);
 
 /// Seconds after which an Observation of a drill's event expires, should nobody remove it.
-const LIVES: u32 = 3_600;
+const OBSERVATION_TTL: u32 = 3_600;
 
 /// Longest wait until the gateways accept events for the Ingestor that `zen-fabric drill` creates, so that its test
 /// events have an endpoint of their own. Gateways know of the Ingestor at once, and of its Secret within 2 s.
 const SERVED_WITHIN: Duration = Duration::from_secs(30);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of attempts to remove the drill's Observations, in case more come.
 const SWEEPS: u32 = 20;
@@ -59,7 +59,7 @@ pub(super) enum Error {
 }
 
 /// The objects that one drill creates in a cluster: an Ingestor, a Secret and Observations.
-pub(super) struct Stage {
+pub(super) struct Fixture {
     client: Client,
     namespace: String,
     /// Random id of this drill, by which it recognizes the objects that it has created.
@@ -69,7 +69,7 @@ pub(super) struct Stage {
     regions: Vec<String>,
 }
 
-impl Stage {
+impl Fixture {
     /// Creates the handle for the Ingestor, the Secret and the Observations of a drill's test events. Nothing is
     /// created in the cluster yet.
     pub(super) fn new(
@@ -89,38 +89,44 @@ impl Stage {
     }
 
     /// Creates the drill's Ingestor and returns its UID. Objects of an earlier drill that was killed are removed
-    /// first; `tell` reports that, since it takes a while.
-    pub(super) async fn claim(&self, tell: &mut (dyn FnMut(&str) + Send)) -> Result<String, Error> {
+    /// first; `progress` reports that, since it takes a while.
+    pub(super) async fn create_ingestor(
+        &self,
+        progress: &mut (dyn FnMut(&str) + Send),
+    ) -> Result<String, Error> {
         loop {
-            let uri = self.ingestors();
-            let object = self.named("ingestor");
+            let uri = self.ingestors_path();
+            let object = self.object_name("ingestor");
             let ingestor = ingestor(&self.run, &self.regions);
             match cluster::create(&self.client, object, uri, &ingestor).await {
                 Ok(made) => return Ok(text_at(&made, "/metadata/uid").to_owned()),
-                Err(failure) if failure.cause.code() == Some(409) => self.make_room(tell).await?,
+                Err(failure) if failure.cause.code() == Some(409) => {
+                    self.remove_stale(progress).await?
+                }
                 Err(failure) => return Err(failure.into()),
             }
         }
     }
 
-    async fn make_room(&self, tell: &mut (dyn FnMut(&str) + Send)) -> Result<(), Error> {
-        let Some(before) = self.stored().await? else {
+    async fn remove_stale(&self, progress: &mut (dyn FnMut(&str) + Send)) -> Result<(), Error> {
+        let Some(before) = self.stored_ingestor().await? else {
             return Ok(());
         };
         let namespace = || self.namespace.clone();
-        if run(&before).is_empty() {
+        if run_id(&before).is_empty() {
             let namespace = namespace();
             return Err(Error::Foreign { namespace });
         }
-        tell(&format!(
-            "there is an Ingestor of another drill: looking for {SILENT:?} whether that one still lives"
+        progress(&format!(
+            "there is an Ingestor of another drill: looking for {STALE_AFTER:?} whether that one still lives"
         ));
-        tokio::time::sleep(SILENT).await;
-        let same = |now: &Value| (run(now), beat(now)) == (run(&before), beat(&before));
-        match self.stored().await? {
+        tokio::time::sleep(STALE_AFTER).await;
+        let same =
+            |now: &Value| (run_id(now), beat_count(now)) == (run_id(&before), beat_count(&before));
+        match self.stored_ingestor().await? {
             None => Ok(()),
             Some(now) if same(&now) => {
-                tell("it was killed: removing what it has left");
+                progress("it was killed: removing what it has left");
                 Ok(self.remove_all().await?)
             }
             Some(_) => {
@@ -130,32 +136,32 @@ impl Stage {
         }
     }
 
-    /// Deletes the drill's Ingestor, so that [`Stage::claim`] can create another.
-    pub(super) async fn withdraw(&self) -> Result<(), Failure> {
-        let uri = format!("{}/{NAME}", self.ingestors());
-        cluster::delete(&self.client, self.named("ingestor"), uri).await
+    /// Deletes the drill's Ingestor, so that [`Fixture::create_ingestor`] can create another.
+    pub(super) async fn delete_ingestor(&self) -> Result<(), Failure> {
+        let uri = format!("{}/{NAME}", self.ingestors_path());
+        cluster::delete(&self.client, self.object_name("ingestor"), uri).await
     }
 
     /// Creates the drill's Secret, and waits until the endpoint of its Ingestor accepts events. Returns the
     /// endpoint's URL.
-    pub(super) async fn open(&self) -> Result<String, Error> {
+    pub(super) async fn await_endpoint(&self) -> Result<String, Error> {
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret",
             "metadata": { "name": NAME, "labels": { "app.kubernetes.io/managed-by": NAME } },
             "stringData": { "secret": self.secret.expose_secret() },
         });
         self.remove_secret().await?;
-        let uri = self.secrets();
-        cluster::create(&self.client, self.named("secret"), uri, &secret).await?;
+        let uri = self.secrets_path();
+        cluster::create(&self.client, self.object_name("secret"), uri, &secret).await?;
         let mut why = "it has no status".to_owned();
         let served = async {
             loop {
-                let stored = self.stored().await?.unwrap_or_default();
+                let stored = self.stored_ingestor().await?.unwrap_or_default();
                 match endpoint(&stored) {
                     Ok(url) => return Ok::<_, Error>(url),
                     Err(reason) => why = reason,
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         match tokio::time::timeout(SERVED_WITHIN, served).await {
@@ -170,13 +176,13 @@ impl Stage {
     /// Raises the number in an annotation of the drill's Ingestor every 3 s, by which other drills see that this
     /// one still runs. Returns when somebody has removed the Ingestor. After any other failure, the next update may
     /// succeed.
-    pub(super) async fn beat(&self) {
-        let uri = format!("{}/{NAME}", self.ingestors());
+    pub(super) async fn heartbeat(&self) {
+        let uri = format!("{}/{NAME}", self.ingestors_path());
         for number in 1_u64.. {
             tokio::time::sleep(BEAT_EVERY).await;
             let body = json!({ "metadata": { "annotations": { BEAT: number.to_string() } } });
-            let object = self.named("ingestor");
-            let beaten = cluster::merge(&self.client, object, uri.clone(), &body).await;
+            let object = self.object_name("ingestor");
+            let beaten = cluster::merge_patch(&self.client, object, uri.clone(), &body).await;
             if beaten.is_err_and(|failure| failure.cause.code() == Some(404)) {
                 return;
             }
@@ -192,14 +198,14 @@ impl Stage {
                 id.as_str()?.to_owned(),
             ))
         };
-        let object = self.named("observations of");
-        cluster::list(&self.client, &object, &self.made(), read).await
+        let object = self.object_name("observations of");
+        cluster::list(&self.client, &object, &self.observations_path(), read).await
     }
 
     /// Removes all objects with the drill's name, if this drill has created them.
     pub(super) async fn remove(&self) -> Result<(), Failure> {
-        match self.stored().await? {
-            Some(stored) if run(&stored) == self.run => self.remove_all().await,
+        match self.stored_ingestor().await? {
+            Some(stored) if run_id(&stored) == self.run => self.remove_all().await,
             Some(_) | None => Ok(()),
         }
     }
@@ -208,42 +214,42 @@ impl Stage {
         // The Ingestor goes last: as long as it is there, the next drill knows that something is left.
         self.remove_secret().await?;
         for _ in 0..SWEEPS {
-            let object = self.named("observations of");
-            cluster::delete(&self.client, object, self.made()).await?;
+            let object = self.object_name("observations of");
+            cluster::delete(&self.client, object, self.observations_path()).await?;
             tokio::time::sleep(SWEEP_EVERY).await;
             if self.observations().await?.is_empty() {
                 break;
             }
         }
-        self.withdraw().await
+        self.delete_ingestor().await
     }
 
     async fn remove_secret(&self) -> Result<(), Failure> {
-        let uri = format!("{}/{NAME}", self.secrets());
-        cluster::delete(&self.client, self.named("secret"), uri).await
+        let uri = format!("{}/{NAME}", self.secrets_path());
+        cluster::delete(&self.client, self.object_name("secret"), uri).await
     }
 
-    async fn stored(&self) -> Result<Option<Value>, Failure> {
-        let uri = format!("{}/{NAME}", self.ingestors());
-        cluster::find(&self.client, self.named("ingestor"), uri).await
+    async fn stored_ingestor(&self) -> Result<Option<Value>, Failure> {
+        let uri = format!("{}/{NAME}", self.ingestors_path());
+        cluster::get_optional(&self.client, self.object_name("ingestor"), uri).await
     }
 
-    fn named(&self, kind: &str) -> String {
+    fn object_name(&self, kind: &str) -> String {
         format!("{kind} {}/{NAME}", self.namespace)
     }
 
-    fn ingestors(&self) -> String {
+    fn ingestors_path(&self) -> String {
         Ingestor::url_path(&(), Some(&self.namespace))
     }
 
-    fn secrets(&self) -> String {
+    fn secrets_path(&self) -> String {
         format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
     /// Returns the API server's URL path for a list of the Observations of `zen-fabric drill`'s test events.
-    fn made(&self) -> String {
+    fn observations_path(&self) -> String {
         let all = Observation::url_path(&(), Some(&self.namespace));
-        format!("{all}?labelSelector={}", escaped(&selector()))
+        format!("{all}?labelSelector={}", escape_query(&selector()))
     }
 }
 
@@ -263,7 +269,7 @@ fn ingestor(run: &str, regions: &[String]) -> Value {
                 "severity": { "value": "info" },
                 "eventType": { "value": "drill" },
             },
-            "output": { "observation": { "ttlSecondsAfterCreation": LIVES } },
+            "output": { "observation": { "ttlSecondsAfterCreation": OBSERVATION_TTL } },
         },
     });
     if !regions.is_empty()
@@ -279,11 +285,11 @@ pub(super) fn selector() -> String {
     format!("{SOURCE_LABEL}={NAME}")
 }
 
-fn run(ingestor: &Value) -> &str {
+fn run_id(ingestor: &Value) -> &str {
     text_at(ingestor, "/metadata/annotations/zen.io~1drill")
 }
 
-fn beat(ingestor: &Value) -> &str {
+fn beat_count(ingestor: &Value) -> &str {
     text_at(ingestor, "/metadata/annotations/zen.io~1drill-beat")
 }
 
@@ -311,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ingestor_that_is_not_served_says_why() {
+    fn unserved_ingestor_gives_reason() {
         let mut ingestor = json!({ "status": {} });
         assert_eq!(
             endpoint(&ingestor).unwrap_err(),
@@ -330,12 +336,12 @@ mod tests {
     }
 
     #[test]
-    fn the_ingestor_is_a_valid_one() {
+    fn drill_ingestor_is_valid() {
         let regions = ["eu", "us"].map(str::to_owned);
         for regions in [&regions[..], &[]] {
             let ingestor: Ingestor = serde_json::from_value(ingestor("run", regions)).unwrap();
             assert_eq!(ingestor.spec.placement.is_some(), !regions.is_empty());
-            assert_eq!(run(&serde_json::to_value(&ingestor).unwrap()), "run");
+            assert_eq!(run_id(&serde_json::to_value(&ingestor).unwrap()), "run");
         }
     }
 }

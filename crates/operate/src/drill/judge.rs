@@ -12,13 +12,13 @@ use crate::check::{Finding, finding};
 use ops::samples::{Samples, Summary};
 
 /// Maximum number of events that a drill's report lists for one fault; all are counted.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Times that divide a drill into the parts before, during and after the disturbance of the fleet, counted from the
 /// drill's start. Events that were sent before the first part (`calm`) are the warm-up: it only matters whether
 /// they were lost or stored twice.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Marks {
+pub(super) struct Timeline {
     /// Time at which the measurement began, after a warm-up at whose end every event was accepted.
     pub(super) calm: Duration,
     /// Time at which the drill began to disturb the fleet, that is, to evict a Pod or to drain the region.
@@ -86,21 +86,21 @@ impl Verdict {
 }
 
 /// Judges how the fleet did in a drill, by the events that were recorded.
-pub(super) fn judge(ledger: &Ledger, marks: &Marks, limits: &Limits) -> Verdict {
-    let whole = marks.whole.unwrap_or(marks.over);
+pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Verdict {
+    let whole = timeline.whole.unwrap_or(timeline.over);
     let part = |from, to| figures(ledger.events(), from, to);
     let mut verdict = Verdict {
-        before: part(marks.calm, marks.disturbed),
-        during: part(marks.disturbed, whole),
-        after: marks.whole.map(|whole| part(whole, marks.over)),
+        before: part(timeline.calm, timeline.disturbed),
+        during: part(timeline.disturbed, whole),
+        after: timeline.whole.map(|whole| part(whole, timeline.over)),
         checks: Vec::new(),
     };
     verdict.checks = vec![
-        lost(ledger.events(), marks.calm),
-        doubled(ledger.events()),
-        refused(&verdict, limits.refused),
-        gap(&verdict, limits.gap),
-        wait(&verdict, limits.wait),
+        check_none_lost(ledger.events(), timeline.calm),
+        check_none_doubled(ledger.events()),
+        check_refusals(&verdict, limits.refused),
+        check_longest_gap(&verdict, limits.gap),
+        check_longest_wait(&verdict, limits.wait),
     ];
     verdict
 }
@@ -116,12 +116,12 @@ fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
             continue;
         }
         found.sent += 1;
-        let told = event.answer.as_ref();
-        answers.extend(told.map(|answer| millis(answer.at.saturating_sub(event.sent))));
+        let answer = event.answer.as_ref();
+        answers.extend(answer.map(|answer| millis(answer.at.saturating_sub(event.sent))));
         if event.accepted().is_some() {
             found.accepted += 1;
-            let made = event.made.iter().map(|made| made.at).min();
-            waits.extend(made.map(|at| millis(at.saturating_sub(event.sent))));
+            let seen = event.observations.iter().map(|seen| seen.at).min();
+            waits.extend(seen.map(|at| millis(at.saturating_sub(event.sent))));
         } else {
             let why = event.refused().unwrap_or("no answer").to_owned();
             *found.refused.entry(why).or_default() += 1;
@@ -149,11 +149,11 @@ fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duratio
 }
 
 /// Checks that every accepted event has an Observation, also those of the warm-up, which no other figure counts.
-fn lost(events: &[Event], calm: Duration) -> Finding {
+fn check_none_lost(events: &[Event], calm: Duration) -> Finding {
     let accepted = events.iter().filter(|event| event.accepted().is_some());
     let early = accepted.clone().filter(|event| event.sent < calm).count();
-    let lost = numbers(events, |event| {
-        event.accepted().is_some() && event.made.is_empty()
+    let lost = event_numbers(events, |event| {
+        event.accepted().is_some() && event.observations.is_empty()
     });
     let count = accepted.count();
     let all = match early {
@@ -169,72 +169,75 @@ fn lost(events: &[Event], calm: Duration) -> Finding {
             format!(
                 "{} of the {all} have no Observation: {}",
                 lost.len(),
-                named(&lost)
+                list_events(&lost)
             )
         },
     )
 }
 
-fn doubled(events: &[Event]) -> Finding {
-    let doubled = numbers(events, |event| event.made.len() > 1);
+fn check_none_doubled(events: &[Event]) -> Finding {
+    let doubled = event_numbers(events, |event| event.observations.len() > 1);
     finding(
         doubled.is_empty(),
         "no event has two Observations",
         format!(
             "{} events have more than one Observation: {}",
             doubled.len(),
-            named(&doubled)
+            list_events(&doubled)
         ),
     )
 }
 
-fn refused(verdict: &Verdict, limit: Option<u64>) -> Finding {
+fn check_refusals(verdict: &Verdict, limit: Option<u64>) -> Finding {
     let count: u64 = verdict.parts().map(Figures::refusals).sum();
     let sent: u64 = verdict.parts().map(|part| part.sent).sum();
-    let told = if count == 0 {
+    let text = if count == 0 {
         format!("all {sent} requests were accepted")
     } else {
         format!("{count} of {sent} requests were not accepted")
     };
     let most = limit.unwrap_or_default();
-    let wrong = format!("{told}; at most {most} may be refused");
-    finding(limit.is_none_or(|limit| count <= limit), told, wrong)
+    let wrong = format!("{text}; at most {most} may be refused");
+    finding(limit.is_none_or(|limit| count <= limit), text, wrong)
 }
 
-fn gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
+fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     let longest = verdict.parts().filter_map(|part| part.longest_gap);
     let what = "the longest gap between two accepted events was";
-    within(what, longest.reduce(f64::max), limit)
+    check_limit(what, longest.reduce(f64::max), limit)
 }
 
-fn wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
+fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     let waits = verdict.parts().filter_map(|part| part.to_observation);
     let longest = waits.map(|summary| summary.max).reduce(f64::max);
-    within("the longest way to an Observation took", longest, limit)
+    check_limit("the longest way to an Observation took", longest, limit)
 }
 
-fn within(what: &str, found: Option<f64>, limit: Option<Duration>) -> Finding {
+fn check_limit(what: &str, found: Option<f64>, limit: Option<Duration>) -> Finding {
     let Some(found) = found else {
         return Finding::failed(format!("{what} nothing that could be measured"));
     };
-    let told = format!("{what} {}", time(found));
+    let text = format!("{what} {}", format_millis(found));
     let most = limit.map(millis);
-    let wrong = format!("{told}; at most {} is allowed", time(most.unwrap_or(0.0)));
-    finding(most.is_none_or(|most| found <= most), told, wrong)
+    let wrong = format!(
+        "{text}; at most {} is allowed",
+        format_millis(most.unwrap_or(0.0))
+    );
+    finding(most.is_none_or(|most| found <= most), text, wrong)
 }
 
 /// Returns the numbers of the drill's events for which `is` is true.
-fn numbers(events: &[Event], is: impl Fn(&Event) -> bool) -> Vec<usize> {
+fn event_numbers(events: &[Event], is: impl Fn(&Event) -> bool) -> Vec<usize> {
     let all = events.iter().enumerate();
     all.filter(|(_, event)| is(event))
         .map(|(number, _)| number)
         .collect()
 }
 
-fn named(numbers: &[usize]) -> String {
-    let first = numbers.iter().take(NAMED);
+fn list_events(numbers: &[usize]) -> String {
+    let first = numbers.iter().take(MAX_LISTED);
     let mut text: Vec<String> = first.map(|number| format!("event {number}")).collect();
-    if numbers.len() > NAMED {
+    if numbers.len() > MAX_LISTED {
         text.push("…".to_owned());
     }
     text.join(", ")
@@ -246,7 +249,7 @@ pub(super) fn millis(duration: Duration) -> f64 {
 }
 
 /// Formats a time in milliseconds for people.
-pub(super) fn time(millis: f64) -> String {
+pub(super) fn format_millis(millis: f64) -> String {
     if millis < 1_000.0 {
         format!("{millis:.0} ms")
     } else {
@@ -262,7 +265,7 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    const MARKS: Marks = Marks {
+    const MARKS: Timeline = Timeline {
         calm: at(1_000),
         disturbed: at(2_000),
         whole: Some(at(3_000)),
@@ -282,7 +285,7 @@ mod tests {
         for sent in (0..4_000).step_by(100) {
             let number = ledger.send(at(sent));
             ledger.answer(number, at(sent + 10), None);
-            ledger.made(number, &number.to_string(), at(sent + 30));
+            ledger.record_observation(number, &number.to_string(), at(sent + 30));
         }
         ledger
     }
@@ -293,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quiet_drill_passes_with_the_figures_of_its_parts() {
+    fn quiet_drill_passes() {
         let verdict = judge(&good(), &MARKS, &STRICT);
         assert_eq!(wrong(&verdict), Vec::<&str>::new());
         assert!(verdict.passed());
@@ -303,10 +306,10 @@ mod tests {
         assert_eq!(during.longest_gap, Some(100.0));
         let waits = during.to_observation.unwrap();
         assert_eq!((waits.count, waits.p50, waits.max), (10, 30.0, 30.0));
-        let told = verdict.checks.iter().map(|check| &*check.text);
-        let told: Vec<_> = told.filter(|text| text.contains("accepted")).collect();
+        let text = verdict.checks.iter().map(|check| &*check.text);
+        let text: Vec<_> = text.filter(|text| text.contains("accepted")).collect();
         assert_eq!(
-            told[..2],
+            text[..2],
             [
                 "each of the 40 accepted events (10 from the warm-up) has its Observation",
                 "all 30 requests were accepted",
@@ -315,9 +318,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_or_doubled_is_named_even_in_the_rehearsal() {
+    fn loss_and_double_in_warm_up_are_named() {
         let mut ledger = good();
-        ledger.made(3, "another", at(900));
+        ledger.record_observation(3, "another", at(900));
         let number = ledger.send(at(3_990));
         ledger.answer(number, at(3_995), None);
         let verdict = judge(&ledger, &MARKS, &STRICT);
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_misses_the_limits_and_is_no_loss() {
+    fn outage_breaks_limits_without_loss() {
         let mut ledger = Ledger::default();
         for sent in (0..4_000).step_by(100) {
             let number = ledger.send(at(sent));
@@ -344,7 +347,7 @@ mod tests {
                 );
             } else {
                 ledger.answer(number, at(sent + 10), None);
-                ledger.made(number, &number.to_string(), at(sent + 400));
+                ledger.record_observation(number, &number.to_string(), at(sent + 400));
             }
         }
         let verdict = judge(&ledger, &MARKS, &STRICT);
@@ -363,27 +366,27 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_without_an_end_counts_until_the_end() {
+    fn open_gap_counts_until_the_end() {
         let mut ledger = Ledger::default();
         for sent in [1_000, 1_900, 2_500, 3_500] {
             let number = ledger.send(at(sent));
             if sent < 2_000 {
                 ledger.answer(number, at(sent), None);
-                ledger.made(number, "one", at(sent));
+                ledger.record_observation(number, "one", at(sent));
             }
         }
-        let marks = Marks {
+        let timeline = Timeline {
             whole: None,
             ..MARKS
         };
-        let verdict = judge(&ledger, &marks, &Limits::default());
+        let verdict = judge(&ledger, &timeline, &Limits::default());
         assert_eq!(verdict.during.longest_gap, Some(2_100.0));
         assert_eq!(verdict.during.refused.get("no answer"), Some(&2));
         assert_eq!(verdict.after, None);
     }
 
     #[test]
-    fn a_drill_that_saw_nothing_proves_nothing() {
+    fn drill_without_events_fails() {
         let verdict = judge(&Ledger::default(), &MARKS, &Limits::default());
         assert!(!verdict.passed());
         assert!(wrong(&verdict)[0].starts_with("no event was accepted"));

@@ -15,7 +15,7 @@ pub(super) struct Event {
     pub(super) sent: Duration,
     pub(super) answer: Option<Answer>,
     /// Observations that were made of the event: one, if all is well.
-    pub(super) made: Vec<Made>,
+    pub(super) observations: Vec<SeenObservation>,
 }
 
 /// The fleet's answer to one of the test events that a drill sends.
@@ -28,14 +28,14 @@ pub(super) struct Answer {
 
 /// An Observation of one of the drill's events, and the time at which it was first seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Made {
+pub(super) struct SeenObservation {
     pub(super) uid: Box<str>,
     pub(super) at: Duration,
 }
 
 /// Longest time for which an event may be without an answer before it counts as not accepted: an answer takes
 /// milliseconds.
-const PROMPT: Duration = Duration::from_secs(1);
+const ANSWER_GRACE: Duration = Duration::from_secs(1);
 
 impl Event {
     /// Returns when the sender got the answer that the event is stored.
@@ -56,7 +56,7 @@ impl Ledger {
         self.events.push(Event {
             sent: now,
             answer: None,
-            made: Vec::new(),
+            observations: Vec::new(),
         });
         self.events.len() - 1
     }
@@ -70,15 +70,15 @@ impl Ledger {
 
     /// Records that an Observation of the test event with this number was seen. Watches may report the same
     /// Observation many times; only the first time counts.
-    pub(super) fn made(&mut self, number: usize, uid: &str, now: Duration) {
+    pub(super) fn record_observation(&mut self, number: usize, uid: &str, now: Duration) {
         if let Some(event) = self.events.get_mut(number)
-            && event.made.iter().all(|made| *made.uid != *uid)
+            && event.observations.iter().all(|seen| *seen.uid != *uid)
         {
-            let made = Made {
+            let seen = SeenObservation {
                 uid: uid.into(),
                 at: now,
             };
-            event.made.push(made);
+            event.observations.push(seen);
         }
     }
 
@@ -91,16 +91,16 @@ impl Ledger {
     pub(super) fn waiting(&self) -> usize {
         let events = self.events.iter();
         events
-            .filter(|event| event.accepted().is_some() && event.made.is_empty())
+            .filter(|event| event.accepted().is_some() && event.observations.is_empty())
             .count()
     }
 
     /// Returns the time since the fleet last refused one of the test events of `zen-fabric drill`, or since the
     /// first event if it has refused none. Zero while an event has waited for its answer for more than a second.
-    pub(super) fn calm(&self, now: Duration) -> Duration {
+    pub(super) fn time_since_refusal(&self, now: Duration) -> Duration {
         let trouble = |event: &&Event| match &event.answer {
             Some(answer) => answer.refused.is_some(),
-            None => now.saturating_sub(event.sent) > PROMPT,
+            None => now.saturating_sub(event.sent) > ANSWER_GRACE,
         };
         let since = match self.events.iter().rfind(trouble) {
             Some(last) => last.answer.as_ref().map_or(now, |answer| answer.at),
@@ -119,42 +119,46 @@ mod tests {
     }
 
     #[test]
-    fn an_object_counts_once_however_often_it_is_shown() {
+    fn repeated_observation_counts_once() {
         let mut ledger = Ledger::default();
         let number = ledger.send(at(1));
         ledger.answer(number, at(2), None);
         assert_eq!(ledger.waiting(), 1);
-        ledger.made(number, "a", at(3));
-        ledger.made(number, "a", at(9));
-        ledger.made(7, "b", at(9));
+        ledger.record_observation(number, "a", at(3));
+        ledger.record_observation(number, "a", at(9));
+        ledger.record_observation(7, "b", at(9));
         assert_eq!(ledger.waiting(), 0);
         let [event] = ledger.events() else {
             panic!("one event was sent");
         };
-        let made = Made {
+        let seen = SeenObservation {
             uid: "a".into(),
             at: at(3),
         };
-        assert_eq!(event.made, [made]);
+        assert_eq!(event.observations, [seen]);
     }
 
     #[test]
-    fn it_is_calm_since_the_last_trouble() {
+    fn measures_time_since_last_refusal() {
         let mut ledger = Ledger::default();
-        assert_eq!(ledger.calm(at(500)), Duration::ZERO, "nothing was sent");
+        assert_eq!(
+            ledger.time_since_refusal(at(500)),
+            Duration::ZERO,
+            "nothing was sent"
+        );
         for sent in [1_000, 2_000, 3_000] {
             let number = ledger.send(at(sent));
             ledger.answer(number, at(sent + 10), None);
         }
-        assert_eq!(ledger.calm(at(4_000)), at(3_000));
+        assert_eq!(ledger.time_since_refusal(at(4_000)), at(3_000));
         ledger.answer(1, at(2_010), Some("503".to_owned()));
-        assert_eq!(ledger.calm(at(4_000)), at(1_990));
+        assert_eq!(ledger.time_since_refusal(at(4_000)), at(1_990));
         ledger.send(at(4_000));
         assert_eq!(
-            ledger.calm(at(4_500)),
+            ledger.time_since_refusal(at(4_500)),
             at(2_490),
             "it may still be answered"
         );
-        assert_eq!(ledger.calm(at(5_500)), Duration::ZERO);
+        assert_eq!(ledger.time_since_refusal(at(5_500)), Duration::ZERO);
     }
 }

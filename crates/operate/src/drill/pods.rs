@@ -11,8 +11,8 @@ use crate::{
 };
 use base::Bucket;
 use command::{
-    Failure as Told, Streams,
-    cluster::{self, escaped, text_at},
+    Failure as CommandFailure, Streams,
+    cluster::{self, escape_query, text_at},
 };
 use coordination::{names::PodName, records::MemberState};
 use ops::kube::failure::Failure;
@@ -25,8 +25,8 @@ const RENEWED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Longest time for which a drill repeats its request to evict a Pod while a `PodDisruptionBudget` forbids it. The
 /// budget may allow it soon, for example when another Pod that is just starting becomes ready.
-const ALLOWED_WITHIN: Duration = Duration::from_secs(30);
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Kind of the Pod that a drill evicts to find out what senders notice of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(super) struct Target {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error("the fleet isn't healthy, and a drill would make it worse: {}", .0.join("; "))]
-    Sick(Vec<String>),
+    Unhealthy(Vec<String>),
     #[error("the leader is the only core that works: try --kind leader")]
     OnlyLeader,
     #[error(
@@ -98,8 +98,11 @@ pub(super) struct Pods<'a> {
 
 impl Pods<'_> {
     /// Returns what is wrong with the fleet, by the checks of `zen-fabric check`.
-    pub(super) async fn ills(&self, streams: &mut Streams<'_>) -> Result<Vec<String>, Told> {
-        let findings = check::judge_fleet(self.fleet_client, RENEWED_WITHIN, streams).await?;
+    pub(super) async fn health_problems(
+        &self,
+        streams: &mut Streams<'_>,
+    ) -> Result<Vec<String>, CommandFailure> {
+        let findings = check::check_fleet(self.fleet_client, RENEWED_WITHIN, streams).await?;
         let wrong = findings.into_iter().filter(|finding| !finding.ok);
         Ok(wrong.map(|finding| finding.text).collect())
     }
@@ -111,7 +114,7 @@ impl Pods<'_> {
         streams: &mut Streams<'_>,
     ) -> Result<Target, Error> {
         if kind == Kind::Gateway {
-            return self.gateway().await;
+            return self.choose_gateway().await;
         }
         let fleet = self.fleet_client.read(streams).await?;
         let leader = self
@@ -119,7 +122,7 @@ impl Pods<'_> {
             .leader()
             .await?
             .map(|(holder, _)| holder.pod);
-        let name = chosen(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
+        let name = choose_core(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
         let Some(pod) = self.pod(&name.0).await? else {
             let namespace = self.namespace.to_owned();
             let pod = name.0.to_string();
@@ -131,13 +134,13 @@ impl Pods<'_> {
             kind,
             name: name.0.to_string(),
             uid: uid(&pod),
-            others: active(&fleet).filter(|pod| **pod != name).count(),
+            others: active_cores(&fleet).filter(|pod| **pod != name).count(),
             buckets: owned.map(|(bucket, _)| *bucket).collect(),
         })
     }
 
-    async fn gateway(&self) -> Result<Target, Error> {
-        let mut ready = self.gateways().await?;
+    async fn choose_gateway(&self) -> Result<Target, Error> {
+        let mut ready = self.ready_gateways().await?;
         let none = || Error::NoGateway(self.namespace.to_owned());
         let (name, uid) = ready.pop_last().ok_or_else(none)?;
         Ok(Target {
@@ -150,10 +153,14 @@ impl Pods<'_> {
     }
 
     /// Returns the name and UID of each gateway that is Ready and not ending.
-    async fn gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
+    async fn ready_gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
         let ready = |pod: &Value| is_ready(pod).then(|| (name(pod), uid(pod)));
         let object = format!("pods {}/{GATEWAYS}", self.namespace);
-        let uri = format!("{}?labelSelector={}", self.all(), escaped(GATEWAYS));
+        let uri = format!(
+            "{}?labelSelector={}",
+            self.collection_path(),
+            escape_query(GATEWAYS)
+        );
         match cluster::list(self.client, &object, &uri, ready).await {
             // An API without Pods, such as that of `dev`.
             Err(failure) if failure.cause.code() == Some(404) => Ok(BTreeSet::new()),
@@ -163,16 +170,16 @@ impl Pods<'_> {
 
     async fn pod(&self, pod: &str) -> Result<Option<Value>, Failure> {
         let object = format!("pod {}/{pod}", self.namespace);
-        let uri = format!("{}/{pod}", self.all());
-        cluster::find(self.client, object, uri).await
+        let uri = format!("{}/{pod}", self.collection_path());
+        cluster::get_optional(self.client, object, uri).await
     }
 
-    fn all(&self) -> String {
+    fn collection_path(&self) -> String {
         format!("/api/v1/namespaces/{}/pods", self.namespace)
     }
 
     /// Requests the eviction of a Pod, which a `PodDisruptionBudget` may refuse; with `dry_run` nothing is evicted.
-    async fn ask(&self, target: &Target, dry_run: bool) -> Result<(), Failure> {
+    async fn request_eviction(&self, target: &Target, dry_run: bool) -> Result<(), Failure> {
         let pod = &target.name;
         let body = json!({
             "apiVersion": "policy/v1", "kind": "Eviction",
@@ -180,36 +187,36 @@ impl Pods<'_> {
             "deleteOptions": { "preconditions": { "uid": target.uid } },
         });
         let query = if dry_run { "?dryRun=All" } else { "" };
-        let uri = format!("{}/{pod}/eviction{query}", self.all());
+        let uri = format!("{}/{pod}/eviction{query}", self.collection_path());
         let object = format!("eviction {}/{pod}", self.namespace);
         let asked = cluster::create(self.client, object, uri, &body).await;
         asked.map(drop)
     }
 
     /// Checks whether the Pod may be evicted, without evicting it.
-    pub(super) async fn may_go(&self, target: &Target) -> Result<(), Error> {
-        self.ask(target, true)
+    pub(super) async fn check_evictable(&self, target: &Target) -> Result<(), Error> {
+        self.request_eviction(target, true)
             .await
-            .map_err(|failure| refused(target, failure))
+            .map_err(|failure| eviction_error(target, failure))
     }
 
     /// Evicts the Pod. While a `PodDisruptionBudget` forbids it, the request is repeated.
-    pub(super) async fn let_go(&self, target: &Target) -> Result<(), Error> {
+    pub(super) async fn evict(&self, target: &Target) -> Result<(), Error> {
         let asking = async {
             loop {
-                match self.ask(target, false).await {
+                match self.request_eviction(target, false).await {
                     Err(failure) if failure.cause.code() == Some(429) => {}
                     outcome => return outcome,
                 }
-                tokio::time::sleep(ASK_EVERY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
-        let outcome = match tokio::time::timeout(ALLOWED_WITHIN, asking).await {
+        let outcome = match tokio::time::timeout(EVICTION_TIMEOUT, asking).await {
             Ok(outcome) => outcome,
             // The last word is worth more than that time is over.
-            Err(_elapsed) => self.ask(target, false).await,
+            Err(_elapsed) => self.request_eviction(target, false).await,
         };
-        outcome.map_err(|failure| refused(target, failure))
+        outcome.map_err(|failure| eviction_error(target, failure))
     }
 
     /// Returns descriptions of what the fleet still lacks after the eviction. If there are none, it has recovered.
@@ -217,27 +224,27 @@ impl Pods<'_> {
         &self,
         target: &Target,
         streams: &mut Streams<'_>,
-    ) -> Result<Vec<String>, Told> {
+    ) -> Result<Vec<String>, CommandFailure> {
         let pod = self.pod(&target.name).await?;
         if pod.is_some_and(|pod| uid(&pod) == target.uid) {
             return Ok(vec![format!("{} is still ending", target.name)]);
         }
         let (what, found) = match target.kind {
-            Kind::Gateway => ("gateways are Ready", self.gateways().await?.len()),
+            Kind::Gateway => ("gateways are Ready", self.ready_gateways().await?.len()),
             Kind::Leader | Kind::Core => {
                 let fleet = self.fleet_client.read(streams).await?;
-                ("cores are active", active(&fleet).count())
+                ("cores are active", active_cores(&fleet).count())
             }
         };
         let before = target.others + 1;
         if found < before {
             return Ok(vec![format!("{found} of {before} {what}")]);
         }
-        self.ills(streams).await
+        self.health_problems(streams).await
     }
 }
 
-fn refused(target: &Target, failure: Failure) -> Error {
+fn eviction_error(target: &Target, failure: Failure) -> Error {
     if failure.cause.code() == Some(429) {
         return Error::Budget {
             pod: target.name.clone(),
@@ -248,7 +255,7 @@ fn refused(target: &Target, failure: Failure) -> Error {
 }
 
 /// Returns the Pods of the cores that can get buckets, which are not draining, unreachable or dead.
-fn active(fleet: &Fleet) -> impl Iterator<Item = &PodName> {
+fn active_cores(fleet: &Fleet) -> impl Iterator<Item = &PodName> {
     let members = fleet.map.members.iter();
     members
         .filter(|(_, member)| member.state == MemberState::Active)
@@ -257,7 +264,7 @@ fn active(fleet: &Fleet) -> impl Iterator<Item = &PodName> {
 
 /// Returns the Pod of the core that the drill evicts. That is the leader for `Kind::Leader`, and otherwise the core
 /// with the most buckets that doesn't lead.
-fn chosen(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<PodName> {
+fn choose_core(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<PodName> {
     if kind == Kind::Leader {
         return leader.cloned();
     }
@@ -265,7 +272,7 @@ fn chosen(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<PodName
         let grants = fleet.map.grants.values();
         grants.filter(|grant| grant.owner.pod == *pod).count()
     };
-    let others = active(fleet).filter(|pod| Some(*pod) != leader);
+    let others = active_cores(fleet).filter(|pod| Some(*pod) != leader);
     others.max_by_key(|pod| owned(pod)).cloned()
 }
 
@@ -290,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pod_that_ends_is_not_ready() {
+    fn terminating_pod_is_not_ready() {
         let mut pod = json!({ "metadata": { "name": "a" }, "status": {} });
         assert!(!is_ready(&pod));
         pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "True" }]);

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use super::{Args, Error, Output, report::Report, tell};
+use super::{Args, Error, Output, progress, report::Report};
 use command::{Failure, Streams};
 
 /// Checks whether the drill's report can be written into the folder of `--report`: a drill without a report would
@@ -33,7 +33,7 @@ pub(super) fn report(
         write(dir, &format!("{name}.json"), &json)?;
         write(dir, &format!("{name}.md"), &markdown)?;
         let path = dir.join(name);
-        tell(streams, &format!("the report is {}.md", path.display()))?;
+        progress(streams, &format!("the report is {}.md", path.display()))?;
     }
     Ok(())
 }

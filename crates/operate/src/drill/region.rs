@@ -8,23 +8,23 @@ use http::Uri;
 use kube::Client;
 
 use super::{
-    Drill, LOOK_EVERY,
-    fixture::Stage,
-    judge::{Marks, judge, millis, time},
+    Drill, POLL_INTERVAL,
+    fixture::Fixture,
+    judge::{Timeline, format_millis, judge, millis},
+    progress,
     report::Report,
-    tell,
-    traffic::Course,
+    traffic::Traffic,
 };
 use crate::{
     check::{Finding, finding},
     fleet::FleetClient,
     http::Client as Http,
-    region::Mark,
+    region::DrainMarker,
 };
 use base::time::{Clock as _, SystemClock};
 use command::{Failure, Streams};
 use ops::{
-    kube::{client, failure::Failure as Refused},
+    kube::{client, failure::Failure as ApiFailure},
     shutdown::Signals,
 };
 
@@ -35,7 +35,7 @@ const OTHER: usize = 1;
 
 /// Names of the region that a drill drains, and of the one that takes over.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Names {
+pub(super) struct RegionNames {
     home: String,
     other: String,
 }
@@ -52,7 +52,7 @@ enum Error {
     Elsewhere { home: String, other: String },
 }
 
-impl FromStr for Names {
+impl FromStr for RegionNames {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -71,22 +71,22 @@ impl FromStr for Names {
 /// two regions: the drained one is at [`HOME`], the other one at [`OTHER`].
 struct Region<'a> {
     drill: &'a Drill<'a>,
-    names: &'a Names,
+    names: &'a RegionNames,
     clusters: [Client; 2],
-    fixtures: [Stage; 2],
+    fixtures: [Fixture; 2],
     drain: Drain,
 }
 
 /// Drain of a region that a drill has begun, and that it must end again, even after an error or a signal.
 struct Drain {
-    mark: Mark,
+    mark: DrainMarker,
     /// Whether this drill must still end the drain of the region. That is also so if nobody knows whether the drain
     /// has begun, for example after a broken connection.
-    stands: Cell<bool>,
+    must_undrain: Cell<bool>,
 }
 
 /// Runs a drill that drains the region of this fleet, or with `--dry-run` only says what it would do.
-pub(super) async fn hold(
+pub(super) async fn run(
     drill: &Drill<'_>,
     fleet_client: &FleetClient,
     http: Http,
@@ -96,11 +96,11 @@ pub(super) async fn hold(
     let (Some(names), Some(path)) = (&args.regions, &args.other_kubeconfig) else {
         return Err(Error::Unnamed.into());
     };
-    let (client, mark) = (&fleet_client.client, Mark::for_fleet(fleet_client));
-    if mark.stands().await? {
+    let (client, mark) = (&fleet_client.client, DrainMarker::for_fleet(fleet_client));
+    if mark.exists().await? {
         return Err(Error::Drained(names.home.clone()).into());
     }
-    let other = reach(path).await?;
+    let other = connect_other(path).await?;
     let about = format!(
         "The fleet of region {} is healthy, and the API server of {} answers",
         names.home, names.other
@@ -109,7 +109,7 @@ pub(super) async fn hold(
         writeln!(streams.out, "{about}. {} would be drained.", names.home)?;
         return Ok(None);
     }
-    tell(streams, &about)?;
+    progress(streams, &about)?;
     let regions = [names.home.as_str(), names.other.as_str()];
     let region = Region {
         drill,
@@ -118,12 +118,12 @@ pub(super) async fn hold(
         clusters: [client.clone(), other],
         drain: Drain {
             mark,
-            stands: Cell::new(false),
+            must_undrain: Cell::new(false),
         },
     };
     let mut signals = Signals::of_process()?;
     let outcome = tokio::select! {
-        outcome = region.hold(http, streams) => outcome,
+        outcome = region.run(http, streams) => outcome,
         _ = signals.next() => Err(super::Error::Stopped.into()),
     };
     region.clean(&mut signals, streams).await?;
@@ -131,7 +131,7 @@ pub(super) async fn hold(
 }
 
 /// Connects to the API server of the region that takes over, and checks that it answers.
-async fn reach(kubeconfig: &Path) -> Result<Client, Failure> {
+async fn connect_other(kubeconfig: &Path) -> Result<Client, Failure> {
     let (client, _) = client::from_kubeconfig(kubeconfig).await?;
     client.apiserver_version().await?;
     Ok(client)
@@ -139,42 +139,42 @@ async fn reach(kubeconfig: &Path) -> Result<Client, Failure> {
 
 impl Drain {
     /// Drains the region. Returns false if it was drained before, by somebody else.
-    async fn begin(&self) -> Result<bool, Refused> {
+    async fn begin(&self) -> Result<bool, ApiFailure> {
         // Set before the call: after a signal or a broken connection nobody knows whether the drain was made.
-        self.stands.set(true);
-        let made = self.mark.put().await;
+        self.must_undrain.set(true);
+        let made = self.mark.create().await;
         let is_known = match &made {
             Ok(new) => !new,
             Err(failure) => failure.cause.code().is_some_and(|code| code < 500),
         };
         if is_known {
-            self.stands.set(false);
+            self.must_undrain.set(false);
         }
         made
     }
 
     /// Ends the drain of the region, if this drill may have begun it.
-    async fn end(&self) -> Result<(), Refused> {
-        if self.stands.get() {
+    async fn end(&self) -> Result<(), ApiFailure> {
+        if self.must_undrain.get() {
             self.mark.remove().await?;
-            self.stands.set(false);
+            self.must_undrain.set(false);
         }
         Ok(())
     }
 }
 
 impl Region<'_> {
-    async fn hold(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
+    async fn run(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let at = SystemClock.now();
         for fixture in &self.fixtures {
-            let mut say = |text: &str| drop(writeln!(streams.err, "{text}"));
-            fixture.claim(&mut say).await?;
+            let mut report = |text: &str| drop(writeln!(streams.err, "{text}"));
+            fixture.create_ingestor(&mut report).await?;
         }
         let [home, other] = &self.fixtures;
         tokio::select! {
             report = self.measure(http, at.0, streams) => report,
-            () = home.beat() => Err(super::Error::Removed.into()),
-            () = other.beat() => Err(super::Error::Removed.into()),
+            () = home.heartbeat() => Err(super::Error::Removed.into()),
+            () = other.heartbeat() => Err(super::Error::Removed.into()),
         }
     }
 
@@ -187,13 +187,13 @@ impl Region<'_> {
         let (drill, args, names) = (self.drill, self.drill.args, self.names);
         let [home, other] = &self.fixtures;
         // The other region must serve the endpoint first, or nobody could take over.
-        other.open().await?;
-        let endpoint = drill.address(&home.open().await?, streams)?;
-        let traffic = Course::new(http, drill.template(&endpoint), &drill.run);
+        other.await_endpoint().await?;
+        let endpoint = drill.address(&home.await_endpoint().await?, streams)?;
+        let traffic = Traffic::new(http, drill.template(&endpoint), &drill.run);
         traffic
             .begin(&self.clusters, drill.events, args.rate)
             .await?;
-        if !traffic.came(HOME, Duration::ZERO) {
+        if !traffic.has_arrived(HOME, Duration::ZERO) {
             let (home, other) = (names.home.clone(), names.other.clone());
             return Err(Error::Elsewhere { home, other }.into());
         }
@@ -204,36 +204,40 @@ impl Region<'_> {
         if !self.drain.begin().await? {
             return Err(Error::Drained(names.home.clone()).into());
         }
-        tell(streams, &format!("{} is drained", names.home))?;
-        let away = self.came(&traffic, OTHER, disturbed, streams).await?;
+        progress(streams, &format!("{} is drained", names.home))?;
+        let away = self
+            .await_events(&traffic, OTHER, disturbed, streams)
+            .await?;
         tokio::time::sleep(args.calm).await;
 
         let undrained = traffic.now();
         self.drain.end().await?;
-        tell(streams, &format!("{} accepts events again", names.home))?;
-        let back = self.came(&traffic, HOME, undrained, streams).await?;
+        progress(streams, &format!("{} accepts events again", names.home))?;
+        let back = self
+            .await_events(&traffic, HOME, undrained, streams)
+            .await?;
         let whole = back.filter(|_| away.is_some());
         if whole.is_some() {
             tokio::time::sleep(args.calm).await;
         }
-        let marks = Marks {
+        let timeline = Timeline {
             calm,
             disturbed,
             whole,
             over: traffic.now(),
         };
         let found = [
-            self.found(&names.other, "the drain", disturbed, away),
-            self.found(&names.home, "its end", undrained, back),
+            self.arrival_finding(&names.other, "the drain", disturbed, away),
+            self.arrival_finding(&names.home, "its end", undrained, back),
         ];
-        self.judge(&traffic, &marks, found, &endpoint, at).await
+        self.judge(&traffic, &timeline, found, &endpoint, at).await
     }
 
     /// Waits until an event that the drill sent after `since` is stored in this region. Returns when that was.
     /// `None`: no event came in time.
-    async fn came(
+    async fn await_events(
         &self,
-        traffic: &Course,
+        traffic: &Traffic,
         region: usize,
         since: Duration,
         streams: &mut Streams<'_>,
@@ -246,23 +250,29 @@ impl Region<'_> {
         loop {
             let now = traffic.now();
             let waited = now.saturating_sub(since);
-            if traffic.came(region, since) {
-                let took = time(millis(waited));
-                tell(streams, &format!("events come to {name} after {took}"))?;
+            if traffic.has_arrived(region, since) {
+                let took = format_millis(millis(waited));
+                progress(streams, &format!("events come to {name} after {took}"))?;
                 return Ok(Some(now));
             }
             if waited >= self.drill.args.timeout {
                 return Ok(None);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Reports whether events came to `region` in time after the region was drained, or after the drain ended.
     /// `what` names which of the two, `since` is its time, and `at` is the time at which the first event came
     /// (`None`: none came in time).
-    fn found(&self, region: &str, what: &str, since: Duration, at: Option<Duration>) -> Finding {
-        let took = at.map(|at| time(millis(at.saturating_sub(since))));
+    fn arrival_finding(
+        &self,
+        region: &str,
+        what: &str,
+        since: Duration,
+        at: Option<Duration>,
+    ) -> Finding {
+        let took = at.map(|at| format_millis(millis(at.saturating_sub(since))));
         let most = self.drill.args.timeout;
         finding(
             at.is_some(),
@@ -276,8 +286,8 @@ impl Region<'_> {
 
     async fn judge(
         &self,
-        traffic: &Course,
-        marks: &Marks,
+        traffic: &Traffic,
+        timeline: &Timeline,
         found: [Finding; 2],
         endpoint: &Uri,
         at: i64,
@@ -287,12 +297,12 @@ impl Region<'_> {
         let most = limits.wait.unwrap_or(drill.args.timeout);
         traffic.finish(most).await;
         for fixture in &self.fixtures {
-            traffic.listed(&fixture.observations().await?);
+            traffic.record_listed(&fixture.observations().await?);
         }
-        let mut verdict = judge(&traffic.ledger(), marks, &limits);
+        let mut verdict = judge(&traffic.ledger(), timeline, &limits);
         verdict.checks.extend(found);
-        let after = marks.whole;
-        let after = after.map(|whole| whole.saturating_sub(marks.disturbed));
+        let after = timeline.whole;
+        let after = after.map(|whole| whole.saturating_sub(timeline.disturbed));
         let what = format!(
             "The region {} was drained, so that its events went to {}, and took events again.",
             names.home, names.other
@@ -308,7 +318,7 @@ impl Region<'_> {
                 "region {} is still drained; end that with `zen-fabric region undrain`: {failure}",
                 self.names.home
             );
-            tell(streams, &text)?;
+            progress(streams, &text)?;
         }
         for fixture in &self.fixtures {
             super::clean(fixture, signals, streams).await?;
@@ -340,14 +350,14 @@ mod tests {
 
     /// Simulates a drill that asks the API server to drain a region, and gets this answer. Returns how often the
     /// drill then asks the API server to end the drain.
-    async fn taken_back(answer: Answer) -> usize {
+    async fn undrain_requests(answer: Answer) -> usize {
         let (removed, asked) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
-        let (count, heard) = (Arc::clone(&removed), Arc::clone(&asked));
+        let (count, notify) = (Arc::clone(&removed), Arc::clone(&asked));
         let service = tower::service_fn(move |request: Request<Body>| {
             let is_end = request.method() == Method::DELETE;
             count.fetch_add(usize::from(is_end), Ordering::Relaxed);
             if matches!(answer, Answer::Never) {
-                heard.notify_one();
+                notify.notify_one();
             }
             async move {
                 let code = match answer {
@@ -361,8 +371,8 @@ mod tests {
             }
         });
         let drain = Drain {
-            mark: Mark::new(Client::new(service, "default"), "zen", "f"),
-            stands: Cell::new(false),
+            mark: DrainMarker::new(Client::new(service, "default"), "zen", "f"),
+            must_undrain: Cell::new(false),
         };
         tokio::select! {
             _ = drain.begin() => {}
@@ -374,7 +384,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_drain_is_taken_back_unless_it_is_known_to_be_anothers() {
+    async fn drain_is_undone_unless_foreign() {
         for (answer, times) in [
             (Answer::Code(201), 1),
             (Answer::Code(409), 0),
@@ -383,19 +393,19 @@ mod tests {
             (Answer::Broken, 1),
             (Answer::Never, 1),
         ] {
-            assert_eq!(taken_back(answer).await, times, "{answer:?}");
+            assert_eq!(undrain_requests(answer).await, times, "{answer:?}");
         }
     }
 
     #[test]
-    fn two_regions_are_named_and_nothing_else() {
-        let names = Names {
+    fn parses_exactly_two_regions() {
+        let names = RegionNames {
             home: "eu".to_owned(),
             other: "us".to_owned(),
         };
         assert_eq!("eu,us".parse(), Ok(names));
         for wrong in ["eu", "eu,", ",us", "eu,eu", "eu,us,ap"] {
-            assert!(wrong.parse::<Names>().is_err(), "{wrong}");
+            assert!(wrong.parse::<RegionNames>().is_err(), "{wrong}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::{self, Write as _};
 
 use serde::Serialize;
 
-use super::judge::{Figures, Verdict, time};
+use super::judge::{Figures, Verdict, format_millis};
 
 /// Report of a drill: what was done to the fleet, and how the fleet did.
 #[derive(Clone, Debug, Serialize)]
@@ -46,11 +46,11 @@ impl Report {
 
     fn write(&self, text: &mut String) -> fmt::Result {
         let outcome = if self.passed { "passed" } else { "FAILED" };
-        let (fleet, what) = (plain(&self.fleet), plain(&self.what));
+        let (fleet, what) = (escape_markdown(&self.fleet), escape_markdown(&self.what));
         writeln!(text, "# Drill of {fleet}: {outcome}\n\n{what}\n")?;
         for check in &self.verdict.checks {
             let sign = if check.ok { "ok" } else { "**WRONG**" };
-            writeln!(text, "- {sign}: {}", plain(&check.text))?;
+            writeln!(text, "- {sign}: {}", escape_markdown(&check.text))?;
         }
         text.push('\n');
         self.table(text)?;
@@ -58,9 +58,9 @@ impl Report {
             text,
             "\n{} events a second went to {}, from {} on, by zen-fabric {}.",
             self.per_second,
-            plain(&self.endpoint),
-            plain(&self.at),
-            plain(&self.build)
+            escape_markdown(&self.endpoint),
+            escape_markdown(&self.at),
+            escape_markdown(&self.build)
         )
     }
 
@@ -84,27 +84,27 @@ type Row = (&'static str, fn(&Figures) -> String);
 const ROWS: [Row; 7] = [
     ("events sent", |part| part.sent.to_string()),
     ("accepted", |part| part.accepted.to_string()),
-    ("not accepted", refused),
-    ("slowest answer", |part| told(part.slowest_answer)),
+    ("not accepted", refusals_cell),
+    ("slowest answer", |part| millis_or_dash(part.slowest_answer)),
     ("longest gap between accepted events", |part| {
-        told(part.longest_gap)
+        millis_or_dash(part.longest_gap)
     }),
     ("until the Observation: half of the events", |part| {
-        told(part.to_observation.map(|summary| summary.p50))
+        millis_or_dash(part.to_observation.map(|summary| summary.p50))
     }),
     ("until the Observation: the slowest", |part| {
-        told(part.to_observation.map(|summary| summary.max))
+        millis_or_dash(part.to_observation.map(|summary| summary.max))
     }),
 ];
 
-fn told(millis: Option<f64>) -> String {
-    millis.map_or_else(|| "–".to_owned(), time)
+fn millis_or_dash(millis: Option<f64>) -> String {
+    millis.map_or_else(|| "–".to_owned(), format_millis)
 }
 
-fn refused(part: &Figures) -> String {
+fn refusals_cell(part: &Figures) -> String {
     let reasons = part.refused.iter();
     let reasons: Vec<String> = reasons
-        .map(|(why, count)| format!("{count} × {}", plain(why)))
+        .map(|(why, count)| format!("{count} × {}", escape_markdown(why)))
         .collect();
     if reasons.is_empty() {
         "0".to_owned()
@@ -114,7 +114,7 @@ fn refused(part: &Figures) -> String {
 }
 
 /// Escapes text for Markdown, and puts it into one line.
-fn plain(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for char in text.chars() {
         if "\\`*_[]<>|#&~".contains(char) {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_text_as_it_is() {
+    fn markdown_is_escaped() {
         assert_eq!(
             report().markdown(),
             "\
@@ -194,7 +194,7 @@ The core zen-0 was evicted.
     }
 
     #[test]
-    fn programs_find_each_part_by_its_name() {
+    fn json_has_stable_field_names() {
         let json = serde_json::to_value(report()).unwrap();
         assert_eq!(json["passed"], false);
         assert_eq!(json["wholeAfter"], serde_json::Value::Null);

@@ -34,14 +34,14 @@ use command::{Failure, output::printable};
 use ops::kube::{client, waits::Waits};
 
 /// How long the drill waits for the answer to an event, as GitHub does.
-const PATIENCE: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the gateways may take, after the first of them, to accept events for the Ingestor that a drill creates
 /// for its test events. A drill is a test that disturbs the fleet on purpose.
-const SETTLED_WITHIN: Duration = Duration::from_secs(30);
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
-const CALM: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -56,18 +56,18 @@ pub(super) enum Error {
     )]
     Refused { url: String, why: String },
     #[error(
-        "senders are refused before anything was done: in {SETTLED_WITHIN:?} there were no {CALM:?} in which every event was accepted; the last answer was {why}"
+        "senders are refused before anything was done: in {WARM_UP_TIMEOUT:?} there were no {QUIET_PERIOD:?} in which every event was accepted; the last answer was {why}"
     )]
-    Restless { why: String },
+    NeverQuiet { why: String },
     #[error(
-        "events are accepted, and no Observation was seen within {SETTLED_WITHIN:?}{}", .why.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
+        "events are accepted, and no Observation was seen within {WARM_UP_TIMEOUT:?}{}", .why.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
     )]
-    Unseen { why: Option<String> },
+    NoObservation { why: Option<String> },
 }
 
 /// Sends the test events of a drill, which disturbs the fleet on purpose, and watches for their Observations. Both
 /// end when this is dropped.
-pub(super) struct Course {
+pub(super) struct Traffic {
     shared: Arc<Shared>,
     tasks: Tasks,
     sending: CancellationToken,
@@ -84,7 +84,7 @@ struct Shared {
     /// there.
     newest: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
-    unseen: Mutex<Option<String>>,
+    watch_error: Mutex<Option<String>>,
 }
 
 impl Shared {
@@ -102,41 +102,46 @@ impl Shared {
             // A header can't be made of what is made here.
             return Err(None);
         };
-        let answer = tokio::time::timeout(PATIENCE, self.http.send(request)).await;
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.http.send(request)).await;
         let (outcome, refused) = match answer {
             Ok(Ok(answer)) => {
                 let status = answer.status();
-                let refused = (!status.is_success()).then(|| deliver::name(status));
+                let refused = (!status.is_success()).then(|| deliver::status_text(status));
                 let text = String::from_utf8_lossy(answer.body()).into_owned();
                 (Ok((status, text)), refused)
             }
             Ok(Err(error)) => {
-                let why = reason(&error).to_owned();
+                let why = error_kind(&error).to_owned();
                 (Err(Some(error)), Some(why))
             }
-            Err(_elapsed) => (Err(None), Some(format!("no answer within {PATIENCE:?}"))),
+            Err(_elapsed) => (
+                Err(None),
+                Some(format!("no answer within {ANSWER_TIMEOUT:?}")),
+            ),
         };
         self.ledger.lock().answer(number, self.now(), refused);
         outcome
     }
 
     /// Returns the number of an event by its id, if it is one of this drill. `None`: it is another event.
-    fn number(&self, event_id: &str) -> Option<usize> {
+    fn event_number(&self, event_id: &str) -> Option<usize> {
         let (_, id) = event_id.rsplit_once('/')?;
         let number = id.strip_prefix(self.run.as_str())?.strip_prefix('-')?;
         number.parse().ok()
     }
 
-    fn made(&self, event_id: &str, uid: &str) {
-        if let Some(number) = self.number(event_id) {
-            self.ledger.lock().made(number, uid, self.now());
+    fn record_observation(&self, event_id: &str, uid: &str) {
+        if let Some(number) = self.event_number(event_id) {
+            self.ledger
+                .lock()
+                .record_observation(number, uid, self.now());
         }
     }
 
     /// Records that one of the test events of `zen-fabric drill` has become an Observation. `cluster` is the index
     /// of the Observation's cluster: a drill that drains a region watches two, since another region takes over.
-    fn came(&self, cluster: usize, event_id: &str) {
-        if let Some(number) = self.number(event_id) {
+    fn record_arrival(&self, cluster: usize, event_id: &str) {
+        if let Some(number) = self.event_number(event_id) {
             let mut newest = self.newest.lock();
             let newest = newest.entry(cluster).or_default();
             *newest = number.max(*newest);
@@ -144,7 +149,7 @@ impl Shared {
     }
 
     /// Sends `per_second` events a second. Each is sent at its time, whether or not those before were answered.
-    async fn pace(self: Arc<Self>, per_second: u32, tasks: Tasks) -> ! {
+    async fn send_at_rate(self: Arc<Self>, per_second: u32, tasks: Tasks) -> ! {
         let mut ticks = tokio::time::interval(Duration::from_secs(1) / per_second.max(1));
         loop {
             ticks.tick().await;
@@ -165,13 +170,13 @@ impl Shared {
                 Ok(Event::Apply(object) | Event::InitApply(object)) => {
                     let id = object.annotations().get(EVENT_ID);
                     let id = id.map_or("", String::as_str);
-                    self.made(id, &object.uid().unwrap_or_default());
-                    self.came(cluster, id);
+                    self.record_observation(id, &object.uid().unwrap_or_default());
+                    self.record_arrival(cluster, id);
                 }
                 Ok(Event::Delete(_) | Event::Init | Event::InitDone) => {}
                 Err(error) => {
                     let why = Failure::from(error).in_one_line();
-                    *self.unseen.lock() = Some(why);
+                    *self.watch_error.lock() = Some(why);
                 }
             }
         }
@@ -180,7 +185,7 @@ impl Shared {
 
 /// Returns the kind of error for which an event got no answer, in the same words each time, so that errors can be
 /// counted.
-fn reason(error: &NoAnswer) -> &'static str {
+fn error_kind(error: &NoAnswer) -> &'static str {
     match error {
         NoAnswer::Request { source, .. } if source.is_connect() => "no connection",
         NoAnswer::Request { .. } => "the connection broke",
@@ -189,7 +194,7 @@ fn reason(error: &NoAnswer) -> &'static str {
     }
 }
 
-impl Course {
+impl Traffic {
     /// Creates the sender of the test events by which a drill measures how a disturbance of the fleet affects
     /// senders. It sends nothing yet; the events' ids will begin with `run`.
     pub(super) fn new(http: Http, template: Template, run: &str) -> Self {
@@ -203,7 +208,7 @@ impl Course {
                 begun: SystemClock.instant(),
                 ledger: Mutex::default(),
                 newest: Mutex::default(),
-                unseen: Mutex::default(),
+                watch_error: Mutex::default(),
             }),
             tasks,
         }
@@ -221,20 +226,22 @@ impl Course {
 
     /// Sends one event of the drill after the other until one is accepted, so that a wrong address is reported at
     /// once.
-    async fn reach(&self) -> Result<(), Error> {
+    async fn send_until_accepted(&self) -> Result<(), Error> {
         let url = || self.shared.template.uri.to_string();
         loop {
             let why = match self.shared.send().await {
                 Ok((status, _)) if status.is_success() => return Ok(()),
                 // This gateway doesn't know the endpoint yet.
                 Ok((StatusCode::NOT_FOUND | StatusCode::SERVICE_UNAVAILABLE, _))
-                    if self.now() < SETTLED_WITHIN =>
+                    if self.now() < WARM_UP_TIMEOUT =>
                 {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
-                Ok((status, text)) => format!("{} {}", deliver::name(status), printable(&text)),
-                Err(None) => format!("no answer within {PATIENCE:?}"),
+                Ok((status, text)) => {
+                    format!("{} {}", deliver::status_text(status), printable(&text))
+                }
+                Err(None) => format!("no answer within {ANSWER_TIMEOUT:?}"),
                 Err(Some(source)) => {
                     return Err(Error::Unreachable {
                         url: url(),
@@ -261,41 +268,46 @@ impl Course {
                 stop.run_until_cancelled(watching).await;
             });
         }
-        self.reach().await?;
+        self.send_until_accepted().await?;
         let (shared, stop) = (Arc::clone(&self.shared), self.sending.clone());
-        let pacing = shared.pace(per_second, self.tasks.clone());
+        let pacing = shared.send_at_rate(per_second, self.tasks.clone());
         self.tasks.spawn("senders", async move {
             stop.run_until_cancelled(pacing).await;
         });
-        let until = self.now() + SETTLED_WITHIN;
+        let until = self.now() + WARM_UP_TIMEOUT;
         while self.now() < until {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let seen = ledger.events().iter().any(|event| !event.made.is_empty());
-            if seen && ledger.calm(self.now()) >= CALM {
+            let seen = ledger
+                .events()
+                .iter()
+                .any(|event| !event.observations.is_empty());
+            if seen && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
                 return Ok(());
             }
         }
-        Err(self.restless())
+        Err(self.warm_up_error())
     }
 
-    fn restless(&self) -> Error {
+    fn warm_up_error(&self) -> Error {
         let ledger = self.shared.ledger.lock();
         let mut last = ledger.events().iter().rev();
         match last.find_map(|event| event.refused()) {
-            Some(why) if ledger.calm(self.now()) < CALM => Error::Restless {
-                why: why.to_owned(),
-            },
+            Some(why) if ledger.time_since_refusal(self.now()) < QUIET_PERIOD => {
+                Error::NeverQuiet {
+                    why: why.to_owned(),
+                }
+            }
             Some(_) | None => {
-                let why = self.shared.unseen.lock().clone();
-                Error::Unseen { why }
+                let why = self.shared.watch_error.lock().clone();
+                Error::NoObservation { why }
             }
         }
     }
 
     /// Returns whether a test event that was sent after `since`, a time since the drill's start, has become an
-    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Course::begin`] got.
-    pub(super) fn came(&self, cluster: usize, since: Duration) -> bool {
+    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Traffic::begin`] got.
+    pub(super) fn has_arrived(&self, cluster: usize, since: Duration) -> bool {
         let newest = self.shared.newest.lock();
         let number = newest.get(&cluster).copied();
         let ledger = self.shared.ledger.lock();
@@ -306,9 +318,9 @@ impl Course {
     /// Stops sending the drill's events, and waits until every accepted one has its Observation, at most `within`.
     pub(super) async fn finish(&self, within: Duration) {
         self.sending.cancel();
-        let until = self.now() + PATIENCE + within;
+        let until = self.now() + ANSWER_TIMEOUT + within;
         while self.now() < until {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
             let answered = ledger.events().iter().all(|event| event.answer.is_some());
             if answered && ledger.waiting() == 0 {
@@ -319,14 +331,14 @@ impl Course {
 
     /// Records the Observations of the test events that `zen-fabric drill` has sent. `all` is the complete list,
     /// with the UID of each Observation and the id of its event, since the watch may have missed some.
-    pub(super) fn listed(&self, all: &[(String, String)]) {
+    pub(super) fn record_listed(&self, all: &[(String, String)]) {
         for (uid, event_id) in all {
-            self.shared.made(event_id, uid);
+            self.shared.record_observation(event_id, uid);
         }
     }
 }
 
-impl Drop for Course {
+impl Drop for Traffic {
     fn drop(&mut self) {
         self.sending.cancel();
         self.tasks.token().cancel();

@@ -8,9 +8,9 @@ use http::Request;
 use http_body_util::Full;
 use kube::Client;
 
-use super::{FleetFlags, Mark};
+use super::{DrainMarker, FleetFlags};
 use crate::{
-    admin_pods::{self, Process},
+    admin_pods::{self, AdminPod},
     http as web, replicas,
 };
 use command::{
@@ -19,13 +19,13 @@ use command::{
 };
 use ops::{
     admin::{gateway::Status, regions::Region, token::URL_FILE},
-    kube::failure::{Cause, Failure as Refused, Verb},
+    kube::failure::{Cause, Failure as ApiFailure, Verb},
 };
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
     #[command(flatten)]
-    place: FleetFlags,
+    flags: FleetFlags,
     /// Ask the gateway with this data directory, such as that of `dev`, instead of a cluster's gateways
     #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "namespace", "fleet"])]
     data_dir: Option<PathBuf>,
@@ -40,19 +40,19 @@ pub(super) struct Args {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]
-    Failed(#[from] Refused),
+    Failed(#[from] ApiFailure),
     #[error(
         "no gateway runs in namespace {0}: they are found by the labels app.kubernetes.io/name=zen-fabric and app.kubernetes.io/component=gateway. --data-dir asks the one of `dev`, and --admin-url any other"
     )]
-    Nobody(String),
+    NoGateway(String),
     #[error(
         "no gateway can be asked through the API server, which needs the right to get pods/proxy. Use `kubectl port-forward` and --admin-url instead"
     )]
-    Unasked(#[source] Refused),
+    NoProxy(#[source] ApiFailure),
     #[error(
         "the gateway {0} knows no regions: it runs without --regions, or its release is too old"
     )]
-    Alone(String),
+    NoRegions(String),
     #[error("the gateway {gateway} answered {status}")]
     Status {
         gateway: String,
@@ -78,13 +78,15 @@ pub(super) async fn status(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let (known, silent) = if args.admin_url.is_empty() && args.data_dir.is_none() {
-        let cluster = args.place.connect(environment).await?;
-        match of_pods(&cluster.client, &cluster.place.namespace).await {
-            Err(Error::Alone(gateway)) => (KnownRegions::from([(gateway, Vec::new())]), Vec::new()),
+        let cluster = args.flags.connect(environment).await?;
+        match ask_pods(&cluster.client, &cluster.names.namespace).await {
+            Err(Error::NoRegions(gateway)) => {
+                (KnownRegions::from([(gateway, Vec::new())]), Vec::new())
+            }
             asked => asked?,
         }
     } else {
-        (by_url(args, environment).await?, Vec::new())
+        (ask_urls(args, environment).await?, Vec::new())
     };
     match args.output {
         Format::Json => streams.print_json(&known)?,
@@ -101,44 +103,44 @@ pub(super) async fn status(
 ///
 /// # Errors
 /// The gateways know no regions, so that they can't forward events.
-pub(super) async fn known(
+pub(super) async fn known_regions(
     client: &Client,
     namespace: &str,
 ) -> Result<Option<KnownRegions>, Failure> {
-    match of_pods(client, namespace).await {
+    match ask_pods(client, namespace).await {
         Ok((known, _)) => Ok(Some(known)),
-        Err(alone @ Error::Alone(_)) => Err(alone.into()),
+        Err(alone @ Error::NoRegions(_)) => Err(alone.into()),
         // Outside of a cluster gateways are no Pods, and not everyone may ask them.
         Err(_) => Ok(None),
     }
 }
 
 /// Returns whether any other region accepts events, as the gateways know.
-pub(super) fn others_take(known: &KnownRegions) -> bool {
+pub(super) fn other_region_accepts(known: &KnownRegions) -> bool {
     let mut others = known.values().flatten().filter(|region| !region.own);
     others.any(|region| region.takes)
 }
 
 /// Returns the name that the gateways have for the region in which they run.
-pub(super) fn own(known: &KnownRegions) -> Option<Arc<str>> {
+pub(super) fn own_region(known: &KnownRegions) -> Option<Arc<str>> {
     let mut own = known.values().flatten().filter(|region| region.own);
     own.next().map(|region| region.name.as_str().into())
 }
 
 /// Returns the number of regions that the gateways know.
-pub(super) fn count(known: &KnownRegions) -> usize {
+pub(super) fn region_count(known: &KnownRegions) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
 /// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more than `stay`
 /// events wait in the gateways. `stay` is the number of waiting events of Ingestors that no other region serves;
 /// with `None`, waiting events aren't checked. Gateways that can't be asked are left out.
-pub(super) async fn doubts(mark: &Mark, stay: Option<u64>) -> Vec<String> {
+pub(super) async fn reasons_to_doubt(mark: &DrainMarker, stay: Option<u64>) -> Vec<String> {
     let gateways = admin_pods::running(&mark.client, &mark.namespace, "gateway").await;
     let gateways = gateways.unwrap_or_default();
     let asked = gateways.iter().map(|gateway| async move {
-        let regions = ask(&mark.client, gateway).await.unwrap_or_default();
-        let status = gateway.through(&mark.client, "/gateway").await.ok();
+        let regions = ask_pod(&mark.client, gateway).await.unwrap_or_default();
+        let status = gateway.get_via_proxy(&mark.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
     let (mut doubts, mut waiting) = (Vec::new(), 0);
@@ -163,7 +165,7 @@ pub(super) async fn doubts(mark: &Mark, stay: Option<u64>) -> Vec<String> {
     doubts
 }
 
-async fn by_url(args: &Args, environment: &Environment) -> Result<KnownRegions, Failure> {
+async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions, Failure> {
     let mut urls = args.admin_url.clone();
     if urls.is_empty() {
         let path = replicas::data_dir(args.data_dir.as_deref(), environment)?.join(URL_FILE);
@@ -191,7 +193,10 @@ async fn by_url(args: &Args, environment: &Environment) -> Result<KnownRegions, 
 
 /// Asks all gateways of a cluster which regions they know. Returns their answers, and the failures of the gateways
 /// that didn't answer. Fails if no gateway answers.
-async fn of_pods(client: &Client, namespace: &str) -> Result<(KnownRegions, Vec<Refused>), Error> {
+async fn ask_pods(
+    client: &Client,
+    namespace: &str,
+) -> Result<(KnownRegions, Vec<ApiFailure>), Error> {
     let gateways = match admin_pods::running(client, namespace, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
@@ -199,21 +204,21 @@ async fn of_pods(client: &Client, namespace: &str) -> Result<(KnownRegions, Vec<
     };
     let (mut known, mut silent) = (KnownRegions::new(), Vec::new());
     // At once: each that doesn't answer takes seconds.
-    let answers = join_all(gateways.iter().map(|gateway| ask(client, gateway))).await;
+    let answers = join_all(gateways.iter().map(|gateway| ask_pod(client, gateway))).await;
     for (gateway, answer) in gateways.into_iter().zip(answers) {
         match answer {
             Ok(regions) => {
                 known.insert(gateway.name, regions);
             }
             Err(failure) if is_without_regions(&failure) => {
-                return Err(Error::Alone(gateway.name));
+                return Err(Error::NoRegions(gateway.name));
             }
             Err(failure) => silent.push(failure),
         }
     }
     match silent.pop() {
-        None if known.is_empty() => Err(Error::Nobody(namespace.to_owned())),
-        Some(failure) if known.is_empty() => Err(Error::Unasked(failure)),
+        None if known.is_empty() => Err(Error::NoGateway(namespace.to_owned())),
+        Some(failure) if known.is_empty() => Err(Error::NoProxy(failure)),
         last => {
             silent.extend(last);
             Ok((known, silent))
@@ -221,9 +226,9 @@ async fn of_pods(client: &Client, namespace: &str) -> Result<(KnownRegions, Vec<
     }
 }
 
-async fn ask(client: &Client, gateway: &Process) -> Result<Vec<Region>, Refused> {
-    let told = gateway.through(client, "/regions").await?;
-    serde_json::from_slice(&told).map_err(|error| Refused {
+async fn ask_pod(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, ApiFailure> {
+    let text = gateway.get_via_proxy(client, "/regions").await?;
+    serde_json::from_slice(&text).map_err(|error| ApiFailure {
         verb: Verb::Get,
         object: format!("the regions that {} knows", gateway.name),
         cause: Cause::Garbled(error.to_string()),
@@ -232,14 +237,14 @@ async fn ask(client: &Client, gateway: &Process) -> Result<Vec<Region>, Refused>
 
 /// Returns whether the gateway itself has answered that it has no page `/regions`: it was started without
 /// `--regions`. An API server that doesn't find the Pod says so in a `Status`.
-fn is_without_regions(failure: &Refused) -> bool {
+fn is_without_regions(failure: &ApiFailure) -> bool {
     matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
 }
 
 fn table(known: &KnownRegions) -> String {
     if known.values().all(Vec::is_empty) {
-        let told = "there is only this region: its gateways run without --regions";
-        return format!("{told}\n");
+        let text = "there is only this region: its gateways run without --regions";
+        return format!("{text}\n");
     }
     let mut rows = vec![["GATEWAY", "REGION", "TAKES EVENTS"].map(str::to_owned)];
     for (gateway, regions) in known {
@@ -303,41 +308,41 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gateways_of_a_cluster_are_asked_through_its_api_server() {
+    async fn gateways_are_asked_via_pod_proxy() {
         let region = |name, own, takes| json!({ "name": name, "own": own, "takes": takes });
         let regions = json!([region("eu", true, true), region("us", false, false)]);
         let both = json!([pod("gw-0"), pod("gw-1")]);
         let client = server(&both, &regions);
-        let (known, silent) = of_pods(&client, "zen").await.unwrap();
+        let (known, silent) = ask_pods(&client, "zen").await.unwrap();
         assert_eq!(known["gw-0"].len(), 2);
         assert_eq!(silent.len(), 1, "the others are told all the same");
-        assert!(!others_take(&known));
-        assert_eq!(own(&known).as_deref(), Some("eu"));
-        assert_eq!(count(&known), 2);
+        assert!(!other_region_accepts(&known));
+        assert_eq!(own_region(&known).as_deref(), Some("eu"));
+        assert_eq!(region_count(&known), 2);
 
         let regions = json!([region("us", false, true)]);
         let client = server(&both, &regions);
-        let found = super::known(&client, "zen").await.unwrap();
-        assert!(others_take(&found.unwrap()));
+        let found = known_regions(&client, "zen").await.unwrap();
+        assert!(other_region_accepts(&found.unwrap()));
 
         for pods in [json!([]), Value::Null] {
             let client = server(&pods, &Value::Null);
-            let error = of_pods(&client, "zen").await.unwrap_err();
+            let error = ask_pods(&client, "zen").await.unwrap_err();
             assert!(error.to_string().contains("no gateway runs"), "{error}");
-            assert_eq!(super::known(&client, "zen").await.unwrap(), None);
+            assert_eq!(known_regions(&client, "zen").await.unwrap(), None);
         }
 
         let client = server(&both, &Value::Null);
-        let failure = super::known(&client, "zen").await.unwrap_err();
+        let failure = known_regions(&client, "zen").await.unwrap_err();
         assert!(failure.to_string().contains("--regions"), "{failure}");
     }
 
     #[tokio::test]
-    async fn a_gateway_that_knows_better_keeps_its_region_from_being_called_empty() {
+    async fn gateway_with_events_casts_doubt() {
         let doubts = async |takes: bool, stay| {
             let regions = json!([{ "name": "eu", "own": true, "takes": takes }]);
             let client = server(&json!([pod("gw-0"), pod("gw-1")]), &regions);
-            doubts(&Mark::new(client, "zen", "f"), stay).await
+            reasons_to_doubt(&DrainMarker::new(client, "zen", "f"), stay).await
         };
         let none = Vec::<String>::new();
         assert_eq!(doubts(false, Some(5)).await, none);
@@ -352,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_who_takes_events_and_why_not() {
+    fn table_shows_why_a_region_refuses() {
         let region = |name: &str, takes, why: Option<&str>| Region {
             name: name.to_owned(),
             own: name == "eu",

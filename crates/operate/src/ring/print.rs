@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::Format;
-use crate::fleet::{Fleet, Found, Judged};
+use crate::fleet::{BucketLookup, Fleet, WeighedDiff};
 use base::Epoch;
 use command::{Failure, Streams, output};
 use coordination::{
@@ -36,7 +36,7 @@ impl Row<'_> {
         Some(if self.joins {
             "Joins"
         } else {
-            state(member.state)
+            state_name(member.state)
         })
     }
 }
@@ -49,7 +49,7 @@ pub(super) fn show(
     let outlook = fleet.outlook();
     let rows = rows(fleet, &outlook);
     match output {
-        Format::Json => streams.print_json(&show_json(fleet, &rows), streams),
+        Format::Json => streams.print_json(&show_json(fleet, &rows)),
         Format::Text => show_text(fleet, &rows, streams),
     }
 }
@@ -58,7 +58,7 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
     let mut wanted = fleet.wanted();
     let layout = assign(&wanted);
     // Each replica is shown with what it owns today: a bucket that moves is still its old owner's.
-    wanted.current = fleet.current();
+    wanted.current = fleet.current_owners();
     let mut accounts = accounts(&wanted);
     let mut members: BTreeMap<Holder, Option<&Member>> = accounts
         .keys()
@@ -109,7 +109,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
         map.buckets,
         map.moves.len()
     )?;
-    let weighed = fleet.loads.is_some();
+    let has_loads = fleet.loads.is_some();
     let mut table = vec![
         [
             "REPLICA",
@@ -127,7 +127,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
     ];
     for row in rows {
         let known = |of: &dyn Fn(&Member) -> String| row.member.map_or_else(|| "-".into(), of);
-        let bound = row.account.bound.filter(|_| weighed);
+        let bound = row.account.bound.filter(|_| has_loads);
         table.push([
             row.holder.to_string(),
             known(&|member| or_dash(&member.zone)),
@@ -135,8 +135,8 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             row.state().unwrap_or("gone").to_owned(),
             or_dash(row.build.unwrap_or_default()),
             row.account.buckets.len().to_string(),
-            number(Some(row.account.load).filter(|_| weighed)),
-            number(bound),
+            number_or_dash(Some(row.account.load).filter(|_| has_loads)),
+            number_or_dash(bound),
             row.standby_for.to_string(),
             row.epochs.to_string(),
         ]);
@@ -150,7 +150,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             listed.from,
             listed.to,
             listed.since,
-            stage(listed.stage.into())
+            stage_text(listed.stage.into())
         )?;
     }
     Ok(())
@@ -158,7 +158,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
 
 fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
     let map = &fleet.map;
-    let weighed = fleet.loads.is_some();
+    let has_loads = fleet.loads.is_some();
     let replica = |row: &Row<'_>| {
         json!({
             "holder": row.holder.to_string(),
@@ -167,8 +167,8 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
             "state": row.state(),
             "build": row.build,
             "buckets": row.account.buckets.to_string(),
-            "ingestors": weighed.then_some(row.account.load),
-            "bound": row.account.bound.filter(|_| weighed),
+            "ingestors": has_loads.then_some(row.account.load),
+            "bound": row.account.bound.filter(|_| has_loads),
             "standbyFor": row.standby_for,
             "epochs": row.epochs,
         })
@@ -187,13 +187,13 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
 }
 
 pub(super) fn explanation(
-    found: &Found,
+    found: &BucketLookup,
     explained: &Explanation,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     match output {
-        Format::Json => streams.print_json(&explanation_json(found, explained), streams),
+        Format::Json => streams.print_json(&explanation_json(found, explained)),
         Format::Text => {
             let bucket = explained.bucket.0;
             match &found.uid {
@@ -210,7 +210,7 @@ pub(super) fn explanation(
     }
 }
 
-fn explanation_json(found: &Found, explained: &Explanation) -> Value {
+fn explanation_json(found: &BucketLookup, explained: &Explanation) -> Value {
     let choice = |choice: &Choice| {
         json!({
             "holder": choice.holder.to_string(), "zone": &*choice.zone,
@@ -223,7 +223,7 @@ fn explanation_json(found: &Found, explained: &Explanation) -> Value {
         "bucket": explained.bucket.0,
         "owner": explained.owner.as_ref().map(|(owner, _)| owner.to_string()),
         "epoch": explained.owner.as_ref().map(|(_, epoch)| epoch.0),
-        "reason": reason(&explained.why),
+        "reason": reason_name(&explained.why),
         "why": explained.why.to_string(),
         "standby": explained.standby.as_ref().map(ToString::to_string),
         "choices": explained.choices.iter().map(choice).collect::<Vec<_>>(),
@@ -231,7 +231,7 @@ fn explanation_json(found: &Found, explained: &Explanation) -> Value {
 }
 
 /// Returns the reason why a bucket has its owner as one word, for programs.
-const fn reason(why: &Why) -> &'static str {
+const fn reason_name(why: &Why) -> &'static str {
     match why {
         Why::Unowned => "Unowned",
         Why::OwnerGone => "OwnerGone",
@@ -245,19 +245,19 @@ const fn reason(why: &Why) -> &'static str {
 }
 
 pub(super) fn diff(
-    diff: &Judged,
+    diff: &WeighedDiff,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     match output {
-        Format::Json => streams.print_json(&diff_json(diff), streams),
+        Format::Json => streams.print_json(&diff_json(diff)),
         Format::Text => diff_text(diff, streams),
     }
 }
 
-fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let Judged { diff, weighed } = judged;
-    let load = |load: u64| number(Some(load).filter(|_| *weighed));
+fn diff_text(judged: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    let WeighedDiff { diff, has_loads } = judged;
+    let load = |load: u64| number_or_dash(Some(load).filter(|_| *has_loads));
     let moved = diff.moved();
     if diff.shifts.is_empty() {
         writeln!(streams.out, "Nothing moves.\n")?;
@@ -272,8 +272,8 @@ fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<(), Failure> 
             writeln!(
                 streams.out,
                 "{} → {}: {} buckets with {} Ingestors: {}",
-                somebody(shift.from.as_ref()),
-                somebody(shift.to.as_ref()),
+                holder_or_nobody(shift.from.as_ref()),
+                holder_or_nobody(shift.to.as_ref()),
                 shift.buckets.len(),
                 load(shift.load),
                 shift.buckets
@@ -295,9 +295,9 @@ fn diff_text(judged: &Judged, streams: &mut Streams<'_>) -> Result<(), Failure> 
     Ok(())
 }
 
-fn diff_json(judged: &Judged) -> Value {
-    let Judged { diff, weighed } = judged;
-    let load = |load: u64| Some(load).filter(|_| *weighed);
+fn diff_json(judged: &WeighedDiff) -> Value {
+    let WeighedDiff { diff, has_loads } = judged;
+    let load = |load: u64| Some(load).filter(|_| *has_loads);
     let share = |share: &Share| json!({ "buckets": share.buckets, "ingestors": load(share.load) });
     let shift = |shift: &Shift| {
         json!({
@@ -323,7 +323,7 @@ fn diff_json(judged: &Judged) -> Value {
 }
 
 /// Formats a number as text, or returns `-` if it is unknown.
-fn number(number: Option<u64>) -> String {
+fn number_or_dash(number: Option<u64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
@@ -335,11 +335,11 @@ fn or_dash(text: &str) -> String {
     }
 }
 
-fn somebody(holder: Option<&Holder>) -> String {
+fn holder_or_nobody(holder: Option<&Holder>) -> String {
     holder.map_or_else(|| "nobody".to_owned(), ToString::to_string)
 }
 
-const fn state(state: MemberState) -> &'static str {
+const fn state_name(state: MemberState) -> &'static str {
     match state {
         MemberState::Active => "Active",
         MemberState::Draining => "Draining",
@@ -348,7 +348,7 @@ const fn state(state: MemberState) -> &'static str {
     }
 }
 
-const fn stage(stage: Stage) -> &'static str {
+const fn stage_text(stage: Stage) -> &'static str {
     match stage {
         Stage::Ask => "its owner is asked",
         Stage::Warn => "its owner was warned",

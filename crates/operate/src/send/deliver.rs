@@ -109,7 +109,7 @@ fn float(count: u64) -> f64 {
 }
 
 /// Sends all events, prints the answers, and succeeds when every one of them is a 2xx.
-pub(super) async fn all(
+pub(super) async fn send_all(
     client: &Client,
     template: &Template,
     plan: &Plan,
@@ -135,9 +135,9 @@ pub(super) async fn all(
                     exit = Exit::Failure;
                 }
                 if !plan.quiet {
-                    print(&answer, plan.count == 1, streams)?;
+                    print_answer(&answer, plan.count == 1, streams)?;
                 }
-                name(answer.status())
+                status_text(answer.status())
             }
             Err(error) if plan.count == 1 => return Err(error.into()),
             Err(error) => {
@@ -159,7 +159,7 @@ pub(super) async fn all(
 }
 
 /// Returns an HTTP status code with its meaning, such as `503 Service Unavailable`.
-pub(crate) fn name(status: StatusCode) -> String {
+pub(crate) fn status_text(status: StatusCode) -> String {
     format!(
         "{} {}",
         status.as_str(),
@@ -168,7 +168,7 @@ pub(crate) fn name(status: StatusCode) -> String {
 }
 
 /// Headers of a gateway's answer that say what became of the event.
-const TELLING: [&str; 5] = [
+const SHOWN_HEADERS: [&str; 5] = [
     "location",
     "preference-applied",
     "idempotency-replayed",
@@ -176,14 +176,18 @@ const TELLING: [&str; 5] = [
     "x-request-id",
 ];
 
-fn print(answer: &Response<Bytes>, whole: bool, streams: &mut Streams<'_>) -> Result<(), Failure> {
+fn print_answer(
+    answer: &Response<Bytes>,
+    whole: bool,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
     let body = printable(&String::from_utf8_lossy(answer.body()));
     if !whole {
         writeln!(streams.out, "{} {body}", answer.status().as_str())?;
         return Ok(());
     }
-    writeln!(streams.out, "{}", name(answer.status()))?;
-    for header in TELLING {
+    writeln!(streams.out, "{}", status_text(answer.status()))?;
+    for header in SHOWN_HEADERS {
         if let Some(value) = answer.headers().get(header) {
             let value = String::from_utf8_lossy(value.as_bytes()).into_owned();
             writeln!(streams.out, "{header}: {}", printable(&value))?;

@@ -50,7 +50,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "TEXT")]
     audience: Option<String>,
     /// A claim that the token has; may be given several times (jwt)
-    #[arg(long = "claim", value_name = "NAME=VALUE", value_parser = claim)]
+    #[arg(long = "claim", value_name = "NAME=VALUE", value_parser = parse_claim)]
     claims: Vec<(String, String)>,
     /// Public URL of the gateway, if --url has another address (twilio, hmac)
     #[arg(long, value_name = "URL")]
@@ -124,8 +124,9 @@ impl Options {
             );
         }
         let entry = json!({ descriptor.about.name: self.fields() });
-        let auth: Auth = serde_json::from_value(entry).map_err(|error| needed(&error))?;
-        Verifier::check(&auth).map_err(|wrong| in_flags(&wrong.to_string()))?;
+        let auth: Auth =
+            serde_json::from_value(entry).map_err(|error| missing_flag_message(&error))?;
+        Verifier::check(&auth).map_err(|wrong| with_flag_names(&wrong.to_string()))?;
         Ok(Scheme {
             descriptor,
             auth,
@@ -145,23 +146,29 @@ impl Options {
             ("secretRef", Some(secret.clone())),
             ("keys", Some(json!({ "secretRef": secret }))),
             ("ca", Some(json!({ "secretRef": secret }))),
-            ("issuer", given(self.issuer.as_ref())),
+            ("issuer", optional_value(self.issuer.as_ref())),
             (
                 "audiences",
                 self.audience.as_ref().map(|text| json!([text])),
             ),
             ("claims", Some(claims)),
-            ("header", self.signature_header.as_ref().map(name)),
-            ("algorithm", Some(word(algorithm))),
+            ("header", self.signature_header.as_ref().map(header_value)),
+            ("algorithm", Some(choice_value(algorithm))),
             ("allowSha1", Some((algorithm == Algorithm::Sha1).into())),
-            ("encoding", Some(word(encoding))),
-            ("prefix", text(&self.prefix)),
-            ("template", text(&self.template)),
-            ("timestampHeader", self.timestamp_header.as_ref().map(name)),
-            ("timestampPrefix", given(self.timestamp_prefix.as_ref())),
-            ("idHeader", self.id_header.as_ref().map(name)),
-            ("tenant", given(self.tenant.as_ref())),
-            ("publicUrl", given(self.public_url.as_ref())),
+            ("encoding", Some(choice_value(encoding))),
+            ("prefix", non_empty_value(&self.prefix)),
+            ("template", non_empty_value(&self.template)),
+            (
+                "timestampHeader",
+                self.timestamp_header.as_ref().map(header_value),
+            ),
+            (
+                "timestampPrefix",
+                optional_value(self.timestamp_prefix.as_ref()),
+            ),
+            ("idHeader", self.id_header.as_ref().map(header_value)),
+            ("tenant", optional_value(self.tenant.as_ref())),
+            ("publicUrl", optional_value(self.public_url.as_ref())),
         ];
         let fields = fields.into_iter();
         fields
@@ -195,34 +202,34 @@ impl Scheme {
     }
 }
 
-fn name(header: &HeaderName) -> Value {
+fn header_value(header: &HeaderName) -> Value {
     header.as_str().into()
 }
 
-fn claim(text: &str) -> Result<(String, String), String> {
+fn parse_claim(text: &str) -> Result<(String, String), String> {
     let (name, value) = text
         .split_once('=')
         .ok_or_else(|| format!("`{text}` is not NAME=VALUE"))?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
-fn given(text: Option<&String>) -> Option<Value> {
+fn optional_value(text: Option<&String>) -> Option<Value> {
     text.map(|text| text.as_str().into())
 }
 
-fn text(text: &str) -> Option<Value> {
+fn non_empty_value(text: &str) -> Option<Value> {
     (!text.is_empty()).then(|| text.into())
 }
 
 /// Returns the value of a command-line option, such as the signature's algorithm, as text for the Ingestor's
 /// `auth`. Both use the same words.
-fn word(choice: impl clap::ValueEnum) -> Value {
+fn choice_value(choice: impl clap::ValueEnum) -> Value {
     let value = choice.to_possible_value();
     value.map_or(Value::Null, |value| value.get_name().into())
 }
 
 /// Says which command-line flag is needed, if a field of an Ingestor's `auth` is missing.
-fn needed(error: &serde_json::Error) -> String {
+fn missing_flag_message(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let field = text.strip_prefix("missing field `");
     match field.and_then(|rest| rest.split('`').next()) {
@@ -234,7 +241,7 @@ fn needed(error: &serde_json::Error) -> String {
     }
 }
 
-fn in_flags(complaint: &str) -> String {
+fn with_flag_names(complaint: &str) -> String {
     let flags = FLAGS.iter();
     flags.fold(complaint.to_owned(), |text, (field, flag)| {
         text.replace(field, flag)

@@ -15,20 +15,20 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use serde_json::{Map, Value, value::RawValue};
 
-use super::{Captured, Unreadable};
+use super::{CapturedRequest, Unreadable};
 
 /// Places in the JSON of tools that record webhook requests, such as webhook.site, where the request may be. The
 /// outermost place comes first.
-const PLACES: [&str; 5] = ["", "/request", "/event", "/data", "/log/entries/0/request"];
+const REQUEST_POINTERS: [&str; 5] = ["", "/request", "/event", "/data", "/log/entries/0/request"];
 
 /// Names that tools such as webhook.site give to the body of a recorded webhook request in their JSON, the most
 /// exact first.
-const BODIES: [&str; 7] = [
+const BODY_NAMES: [&str; 7] = [
     "rawBody", "bodyRaw", "raw_body", "content", "payload", "body", "data",
 ];
 
 /// Names that tools such as webhook.site give to the time of a recorded webhook request in their JSON.
-const TIMES: [&str; 6] = [
+const TIME_NAMES: [&str; 6] = [
     "delivered_at",
     "created_at",
     "createdAt",
@@ -37,7 +37,7 @@ const TIMES: [&str; 6] = [
     "received_at",
 ];
 
-pub(super) fn read(text: &[u8]) -> Result<Captured, Unreadable> {
+pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     let all: Value = serde_json::from_slice(text)
         .map_err(|error| Unreadable::new(format!("begins like JSON and is none: {error}")))?;
     // A list of deliveries, of which the first is meant.
@@ -45,16 +45,16 @@ pub(super) fn read(text: &[u8]) -> Result<Captured, Unreadable> {
         Some(first) => (first.clone(), "/0"),
         None => (all, ""),
     };
-    let has_headers = |place: &&&str| headers(&all, place).is_some();
-    let Some(place) = PLACES.iter().find(has_headers) else {
+    let has_headers = |pointer: &&&str| headers(&all, pointer).is_some();
+    let Some(pointer) = REQUEST_POINTERS.iter().find(has_headers) else {
         return Err(Unreadable::new("has no member `headers`"));
     };
-    let mut captured = Captured::default();
-    for (name, value) in headers(&all, place).unwrap_or_default() {
-        captured.field(&name, value.as_bytes())?;
+    let mut captured = CapturedRequest::default();
+    for (name, value) in headers(&all, pointer).unwrap_or_default() {
+        captured.add_header(&name, value.as_bytes())?;
     }
-    let inner = all.pointer(place).unwrap_or(&Value::Null);
-    let around = place
+    let inner = all.pointer(pointer).unwrap_or(&Value::Null);
+    let around = pointer
         .rsplit_once('/')
         .and_then(|(around, _)| all.pointer(around));
     let member = |name: &str| inner.get(name).or_else(|| around?.get(name));
@@ -62,13 +62,13 @@ pub(super) fn read(text: &[u8]) -> Result<Captured, Unreadable> {
     captured.method = word("method").and_then(|method| method.to_uppercase().parse().ok());
     captured.method = captured.method.or_else(|| word("httpMethod")?.parse().ok());
     captured.url = word("url").or_else(|| word("path")).map(str::to_owned);
-    captured.at = TIMES.iter().find_map(|name| time(member(name)?));
+    captured.at = TIME_NAMES.iter().find_map(|name| json_time(member(name)?));
     if let Some(text) = inner.pointer("/postData/text").and_then(Value::as_str) {
         captured.body = Some(text.as_bytes().to_vec());
         return Ok(captured);
     }
-    let of = |name: &&&str| inner.get(**name).is_some_and(|body| !body.is_null());
-    let Some(name) = BODIES.iter().find(of) else {
+    let is_present = |name: &&&str| inner.get(**name).is_some_and(|body| !body.is_null());
+    let Some(name) = BODY_NAMES.iter().find(is_present) else {
         return Ok(captured);
     };
     let is_encoded = member("isBase64Encoded").and_then(Value::as_bool) == Some(true);
@@ -79,18 +79,18 @@ pub(super) fn read(text: &[u8]) -> Result<Captured, Unreadable> {
         Some(Value::String(text)) => text.as_bytes().to_vec(),
         _ => {
             captured.is_rewritten = true;
-            let place = format!("{list}{place}/{name}");
-            written(text, &place).unwrap_or_default().into_bytes()
+            let pointer = format!("{list}{pointer}/{name}");
+            raw_member(text, &pointer).unwrap_or_default().into_bytes()
         }
     });
     Ok(captured)
 }
 
-/// Returns the headers of a webhook request that a tool such as webhook.site has recorded as JSON. `place` is where
+/// Returns the headers of a webhook request that a tool such as webhook.site has recorded as JSON. `pointer` is where
 /// the request is in the JSON. The headers there may be an object, a list of names and values, or members beside
 /// the body; `None`: there are none.
-fn headers(all: &Value, place: &str) -> Option<Vec<(String, String)>> {
-    let at = all.pointer(place)?;
+fn headers(all: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
+    let at = all.pointer(pointer)?;
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -115,7 +115,7 @@ fn headers(all: &Value, place: &str) -> Option<Vec<(String, String)>> {
             Some(fields.iter().filter_map(one).collect())
         }
         // smee.io puts the body among the headers.
-        None if place.is_empty() && at.get("body").is_some() => {
+        None if pointer.is_empty() && at.get("body").is_some() => {
             let fields = at.as_object().map(Map::iter)?;
             let known = |name: &str| ["body", "query", "timestamp"].contains(&name);
             let fields = fields.filter(|(name, _)| !known(name));
@@ -127,9 +127,9 @@ fn headers(all: &Value, place: &str) -> Option<Vec<(String, String)>> {
 }
 
 /// Returns the text of a JSON member exactly as it was written: the order of names is kept, and so are escapes.
-fn written(text: &[u8], place: &str) -> Option<String> {
+fn raw_member(text: &[u8], pointer: &str) -> Option<String> {
     let mut found = std::str::from_utf8(text).ok()?;
-    for name in place.split('/').skip(1) {
+    for name in pointer.split('/').skip(1) {
         let next = if let Ok(index) = name.parse::<usize>() {
             let items: Vec<&RawValue> = serde_json::from_str(found).ok()?;
             *items.get(index)?
@@ -143,7 +143,7 @@ fn written(text: &[u8], place: &str) -> Option<String> {
 }
 
 /// Reads the time of a request in any of the ways in which tools write it. Returns Unix seconds.
-fn time(value: &Value) -> Option<i64> {
+fn json_time(value: &Value) -> Option<i64> {
     match value {
         Value::Number(number) => {
             let number = number.as_i64()?;
@@ -164,7 +164,7 @@ fn time(value: &Value) -> Option<i64> {
 pub(in crate::verify) fn moment(text: &str) -> Option<i64> {
     let text = text.trim();
     if let Ok(number) = text.parse::<i64>() {
-        return time(&number.into());
+        return json_time(&number.into());
     }
     if let Ok(time) = text.parse::<Timestamp>() {
         return Some(time.as_second());

@@ -5,12 +5,12 @@ use serde_json::json;
 
 use super::*;
 
-fn read(text: impl AsRef<[u8]>) -> Captured {
-    Captured::read(text.as_ref()).unwrap()
+fn read(text: impl AsRef<[u8]>) -> CapturedRequest {
+    CapturedRequest::read(text.as_ref()).unwrap()
 }
 
 /// Returns the method, the target, one header and the body of a captured request.
-fn brief<'a>(captured: &'a Captured, header: &str) -> (&'a str, &'a str, &'a str, &'a str) {
+fn brief<'a>(captured: &'a CapturedRequest, header: &str) -> (&'a str, &'a str, &'a str, &'a str) {
     let method = captured.method.as_ref().map_or("", Method::as_str);
     let header = captured.headers.get(header).unwrap().to_str().unwrap();
     let body = captured.body.as_deref().unwrap_or_default();
@@ -23,7 +23,7 @@ fn brief<'a>(captured: &'a Captured, header: &str) -> (&'a str, &'a str, &'a str
 }
 
 #[test]
-fn what_curl_prints_has_the_request_without_its_body() {
+fn reads_curl_output_without_body() {
     let text = "*   Trying 127.0.0.1:34781...
 * Connected to 127.0.0.1 (127.0.0.1) port 34781 (#0)
 > POST /hooks/shop/hook?x=1 HTTP/1.1
@@ -46,7 +46,7 @@ no";
 }
 
 #[test]
-fn a_message_is_read_byte_by_byte() {
+fn reads_http_message_exactly() {
     for end in ["\r\n", "\n"] {
         let text =
             format!("POST /hooks/a/b HTTP/1.1{end}Host: x{end}X-Key: a: b{end}{end}{{\r\n}}\n\n");
@@ -60,7 +60,7 @@ fn a_message_is_read_byte_by_byte() {
 }
 
 #[test]
-fn what_githubs_page_shows_can_be_copied() {
+fn reads_text_of_github_page() {
     let text = "Headers
 Request URL: https://hooks.example.com/hooks/shop/hook
 Request method: POST
@@ -133,7 +133,7 @@ fn dumps_of_the_usual_tools_are_read() {
 }
 
 #[test]
-fn what_is_no_capture_says_what_is_wanted() {
+fn unreadable_capture_names_the_formats() {
     for (text, why) in [
         ("", "has no headers"),
         ("hello", "no `Name: value`"),
@@ -141,7 +141,9 @@ fn what_is_no_capture_says_what_is_wanted() {
         (r#"{"a":1}"#, "no member `headers`"),
         ("POST / HTTP/1.1\na b: c\n\n", "can't be one"),
     ] {
-        let refused = Captured::read(text.as_bytes()).unwrap_err().to_string();
+        let refused = CapturedRequest::read(text.as_bytes())
+            .unwrap_err()
+            .to_string();
         assert!(refused.contains(why), "{text}: {refused}");
         assert!(refused.contains("curl -v"), "{refused}");
     }

@@ -46,7 +46,7 @@ fn value(headers: &[(HeaderName, HeaderValue)], name: &str) -> String {
 }
 
 #[test]
-fn github_signs_as_its_documentation_shows() {
+fn github_matches_documented_example() {
     // docs.github.com, "Validating webhook deliveries", "Testing the webhook payload validation".
     let scheme = scheme(&options(), "github", "It's a Secret to Everybody").unwrap();
     let headers = headers(&scheme, "id", 0, b"Hello, World!");
@@ -58,7 +58,7 @@ fn github_signs_as_its_documentation_shows() {
 }
 
 #[test]
-fn standard_webhooks_signs_as_its_libraries_test() {
+fn standard_webhooks_matches_reference() {
     // The case that the reference implementations of standard-webhooks/standard-webhooks share.
     let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
     let scheme = scheme(&options(), "standard-webhooks", secret).unwrap();
@@ -91,7 +91,7 @@ fn an_hmac_template_signs_timestamp_and_body() {
 }
 
 #[test]
-fn a_scheme_says_what_it_lacks_and_hides_what_it_has() {
+fn missing_flags_are_named_and_secrets_hidden() {
     for descriptor in SCHEMES {
         // Only Amazon can sign for `sns`.
         let needs = descriptor.about.secret.is_some() || descriptor.about.name == "sns";
