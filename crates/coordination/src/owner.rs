@@ -32,7 +32,7 @@ use super::{
     port::{Action, Moment},
     protocol::{Protocol, planted},
     records::ShardMapSpec,
-    replica::look::Progress,
+    replica::inspect::Progress,
     view::View,
 };
 use base::{Bucket, Epoch};

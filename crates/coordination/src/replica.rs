@@ -6,7 +6,7 @@
 //! that is lost, doubled or late delays and never confuses.
 
 mod inbox;
-pub mod look;
+pub mod inspect;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

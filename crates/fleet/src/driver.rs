@@ -18,13 +18,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::{
-    Work,
+    Work, connection,
     inbox::Inbox,
     metrics::{Metrics, Why},
     namesake::Name,
     objects::Objects,
     peers::Peers,
-    talk,
 };
 use base::{Bucket, Epoch, time::Clock};
 use coordination::{
@@ -143,7 +142,7 @@ impl Driver {
     pub(super) async fn run(
         mut self,
         mut seen: mpsc::Receiver<Input>,
-        mut told: mpsc::Receiver<talk::Told>,
+        mut told: mpsc::Receiver<connection::Told>,
         stop: CancellationToken,
     ) {
         let mut awaited = Awaited::default();

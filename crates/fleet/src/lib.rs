@@ -12,16 +12,16 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod connection;
 mod driver;
 mod gossip;
 mod inbox;
-mod listeners;
 mod metrics;
 mod namesake;
 mod objects;
 mod peers;
+mod port_probe;
 pub mod snapshot;
-mod talk;
 mod watch;
 
 use std::{
@@ -43,8 +43,8 @@ use tonic::service::Routes;
 
 pub use self::namesake::Namesake;
 use self::{
-    driver::Driver, inbox::Inbox, metrics::Metrics, namesake::Name, peers::Peers,
-    snapshot::Snapshot, talk::Net,
+    connection::Net, driver::Driver, inbox::Inbox, metrics::Metrics, namesake::Name, peers::Peers,
+    snapshot::Snapshot,
 };
 use base::{Bucket, Epoch, tasks::Tasks, time::Clock};
 use coordination::{

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tracing::{error, info};
 
-use super::{listeners::refuses, objects::Objects};
+use super::{objects::Objects, port_probe::refuses};
 use coordination::{
     names::Holder,
     port::{Answer, Object, Op, Record},

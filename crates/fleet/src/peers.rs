@@ -15,10 +15,10 @@ use tokio::sync::{mpsc::error::TrySendError, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    connection::{Net, Queue, Said, Told, frame},
     gossip::Gossip,
-    listeners::Look,
     metrics::{Metrics, Why},
-    talk::{Net, Queue, Said, Told, frame},
+    port_probe::Look,
 };
 use coordination::{
     message::{Body, Message},

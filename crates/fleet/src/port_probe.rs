@@ -9,7 +9,7 @@ use futures::future::join_all;
 use tokio::{net::TcpStream, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::talk::Told;
+use super::connection::Told;
 use coordination::names::PodName;
 
 /// Time within which the kernel of a running node answers an attempt to connect.
