@@ -50,7 +50,7 @@ use wire::{
 const QUEUE: usize = 256;
 
 /// How long a new connection waits for the other replica's first frame.
-const FIRST_WORD: Duration = Duration::from_secs(5);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Estimated overhead of each frame, in bytes: the headers of gRPC, of HTTP/2, of a TLS record, and
 /// of TCP and IP together.
@@ -64,35 +64,35 @@ pub(super) type Queue = mpsc::Sender<Frame>;
 
 /// News from the connections to other replicas: one is opened or closed, something is received, or a check of
 /// another replica's ports has a result. It goes to the task that coordinates this replica with the others.
-pub(super) enum Told {
+pub(super) enum ConnectionEvent {
     /// A connection to the pod is open.
     Opened {
         pod: PodName,
         connection: u64,
         hello: Arc<Hello>,
         /// Greeting that this replica has sent over the connection, which may be outdated by now.
-        said: Arc<Hello>,
+        sent_hello: Arc<Hello>,
         queue: Queue,
     },
     /// The other replica has sent a greeting, a gossip packet or a message.
-    Said {
+    Received {
         pod: PodName,
         connection: u64,
-        what: Said,
+        payload: Payload,
     },
     /// The connection to the pod is closed or was reset.
     Closed { pod: PodName, connection: u64 },
     /// Result of a check whether all ports of the pod refuse connections, which would show that its process has
     /// ended.
-    Looked {
+    Probed {
         pod: PodName,
-        look: u64,
+        probe_id: u64,
         refused: bool,
     },
 }
 
 /// Content of a frame from another replica.
-pub(super) enum Said {
+pub(super) enum Payload {
     Hello(Arc<Hello>),
     Gossip(Bytes),
     Message(Message),
@@ -105,7 +105,7 @@ pub(super) struct Net {
     pub(super) fleet: Arc<str>,
     pub(super) protocol: u32,
     pub(super) hello: watch::Receiver<Option<Arc<Hello>>>,
-    pub(super) told: mpsc::Sender<Told>,
+    pub(super) events: mpsc::Sender<ConnectionEvent>,
     pub(super) credentials: Arc<Credentials>,
     pub(super) tasks: Tasks,
     pub(super) metrics: Metrics,
@@ -140,8 +140,8 @@ impl Net {
     }
 
     /// Counts the bytes of a frame that is sent to another replica.
-    pub(super) fn sent(&self, frame: &Frame) {
-        count(&self.metrics.sent, frame);
+    pub(super) fn count_sent(&self, frame: &Frame) {
+        count_bytes(&self.metrics.sent, frame);
     }
 
     /// Connects to another replica's pod again and again, and listens to it, until `stop` is cancelled.
@@ -149,7 +149,7 @@ impl Net {
         let dialing = async {
             let mut wait = BACKOFF.0;
             loop {
-                if self.attempt(&pod, &address).await {
+                if self.connect_once(&pod, &address).await {
                     wait = BACKOFF.0;
                 }
                 tokio::time::sleep(wait.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
@@ -161,7 +161,7 @@ impl Net {
 
     /// Opens one connection to another replica, and serves it until its end. Returns whether both sides had said
     /// hello: otherwise the next attempt waits for longer.
-    async fn attempt(&self, pod: &PodName, address: &str) -> bool {
+    async fn connect_once(&self, pod: &PodName, address: &str) -> bool {
         let Some(mine) = self.hello.borrow().clone() else {
             return false;
         };
@@ -176,13 +176,13 @@ impl Net {
         };
         let (queue, sending) = mpsc::channel(QUEUE);
         let hello = frame(Kind::Hello(mine.encode()));
-        self.sent(&hello);
+        self.count_sent(&hello);
         // The queue is new, so there is room for one.
         drop(queue.try_send(hello));
         let mut client = PeerClient::new(channel)
             .max_decoding_message_size(MOST_FRAME)
             .max_encoding_message_size(MOST_FRAME);
-        let answer = tokio::time::timeout(FIRST_WORD, client.talk(frames(sending))).await;
+        let answer = tokio::time::timeout(HELLO_TIMEOUT, client.talk(frames(sending))).await;
         match answer {
             Ok(Ok(answer)) => self.listen(pod, answer.into_inner(), mine, queue).await,
             Ok(Err(status)) => {
@@ -198,46 +198,46 @@ impl Net {
         &self,
         pod: &PodName,
         mut from: Streaming<Frame>,
-        said: Arc<Hello>,
+        sent_hello: Arc<Hello>,
         queue: Queue,
     ) -> bool {
-        let first = tokio::time::timeout(FIRST_WORD, from.message()).await;
+        let first = tokio::time::timeout(HELLO_TIMEOUT, from.message()).await;
         let Ok(Ok(Some(first))) = first else {
             return false;
         };
-        count(&self.metrics.received, &first);
+        count_bytes(&self.metrics.received, &first);
         let Some(Kind::Hello(hello)) = first.kind else {
             self.refuse(&pod.0, Why::Malformed, "the first word is no hello");
             return false;
         };
-        let Some(mut hello) = self.greet(pod, hello) else {
+        let Some(mut hello) = self.check_hello(pod, hello) else {
             return false;
         };
         let connection = self.connections.fetch_add(1, Ordering::Relaxed);
-        let opened = Told::Opened {
+        let opened = ConnectionEvent::Opened {
             pod: pod.clone(),
             connection,
             hello: Arc::clone(&hello),
-            said,
+            sent_hello,
             queue,
         };
-        if self.told.send(opened).await.is_err() {
+        if self.events.send(opened).await.is_err() {
             return true;
         }
         loop {
             match from.message().await {
                 Ok(Some(frame)) => {
-                    count(&self.metrics.received, &frame);
-                    let Some(what) = self.hear(pod, frame, &mut hello) else {
+                    count_bytes(&self.metrics.received, &frame);
+                    let Some(payload) = self.decode_frame(pod, frame, &mut hello) else {
                         continue;
                     };
                     let pod = pod.clone();
-                    let said = Told::Said {
+                    let received = ConnectionEvent::Received {
                         pod,
                         connection,
-                        what,
+                        payload,
                     };
-                    if self.told.send(said).await.is_err() {
+                    if self.events.send(received).await.is_err() {
                         return true;
                     }
                 }
@@ -256,20 +256,24 @@ impl Net {
             }
         }
         let pod = pod.clone();
-        drop(self.told.send(Told::Closed { pod, connection }).await);
+        drop(
+            self.events
+                .send(ConnectionEvent::Closed { pod, connection })
+                .await,
+        );
         true
     }
 
     /// Decodes a frame from another replica. Returns `None` if it is refused, or of a kind that only a later build
     /// knows.
-    fn hear(&self, pod: &PodName, frame: Frame, hello: &mut Arc<Hello>) -> Option<Said> {
+    fn decode_frame(&self, pod: &PodName, frame: Frame, hello: &mut Arc<Hello>) -> Option<Payload> {
         match frame.kind? {
             Kind::Hello(again) => {
-                *hello = self.greet(pod, again)?;
-                Some(Said::Hello(Arc::clone(hello)))
+                *hello = self.check_hello(pod, again)?;
+                Some(Payload::Hello(Arc::clone(hello)))
             }
             Kind::Gossip(packet) => match swim::sender(&packet) {
-                Ok(sender) if sender == pod.0 => Some(Said::Gossip(packet.into())),
+                Ok(sender) if sender == pod.0 => Some(Payload::Gossip(packet.into())),
                 Ok(_) => {
                     self.refuse(&pod.0, Why::Name, "gossip in the name of another pod");
                     None
@@ -280,7 +284,7 @@ impl Net {
                 }
             },
             Kind::Message(message) => match message::decode(message, hello) {
-                Ok(message) => Some(Said::Message(message)),
+                Ok(message) => Some(Payload::Message(message)),
                 Err(malformed) => {
                     self.refuse(&pod.0, Why::Malformed, malformed.0);
                     None
@@ -290,7 +294,7 @@ impl Net {
     }
 
     /// Checks another replica's greeting. Returns `None` if it is refused, such as one from another fleet.
-    fn greet(&self, pod: &PodName, hello: proto::fleet::Hello) -> Option<Arc<Hello>> {
+    fn check_hello(&self, pod: &PodName, hello: proto::fleet::Hello) -> Option<Arc<Hello>> {
         let (why, what) = match Hello::decode(hello) {
             Err(malformed) => (Why::Malformed, malformed.0),
             Ok(hello) if hello.fleet != self.fleet => (Why::Fleet, "it is of another fleet"),
@@ -305,7 +309,7 @@ impl Net {
     }
 }
 
-fn count(counter: &prometheus::IntCounter, frame: &Frame) {
+fn count_bytes(counter: &prometheus::IntCounter, frame: &Frame) {
     let bytes = u64::try_from(frame.encoded_len() + FRAMING).unwrap_or(u64::MAX);
     counter.inc_by(bytes);
 }
@@ -334,7 +338,7 @@ impl Peer for Net {
         let mine = mine.ok_or_else(|| Status::unavailable("this core is no holder yet"))?;
         let (queue, sending) = mpsc::channel(QUEUE);
         let hello = frame(Kind::Hello(mine.encode()));
-        self.sent(&hello);
+        self.count_sent(&hello);
         // The queue is new, so there is room for one.
         drop(queue.try_send(hello));
         let (net, pod, from) = (self.clone(), PodName(pod), request.into_inner());

@@ -21,7 +21,7 @@ use super::{
     Work, connection,
     inbox::Inbox,
     metrics::{Metrics, Why},
-    namesake::Name,
+    namesake::NameGuard,
     objects::Objects,
     peers::Peers,
 };
@@ -48,16 +48,16 @@ pub(super) struct Driver {
     pub(super) ended: CancellationToken,
     pub(super) peers: Peers,
     pub(super) objects: Objects,
-    pub(super) name: Name,
+    pub(super) name: NameGuard,
     pub(super) work: Arc<dyn Work>,
     pub(super) clock: Monotonic,
     pub(super) metrics: Metrics,
-    pub(super) told: Told,
+    pub(super) reported: ReportedState,
 }
 
 /// State that this replica has already shown in its metrics and logs, so that only changes are shown again.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct ReportedState {
     ignored: BTreeMap<Why, u64>,
     /// Last version of each Lease or ShardMap that could not be read: each version is reported once.
     unread: BTreeMap<Object, ResourceVersion>,
@@ -107,7 +107,7 @@ impl Orders {
     /// Gives the gathered orders to this pod's workers: on which buckets to start, stop or drop work. One call has
     /// all orders of the same kind, so they aren't given yet if `next`, the action that follows, is another order
     /// of that kind. Orders of different kinds stay in the right sequence.
-    fn give(&mut self, work: &dyn Work, next: Option<&Action>) {
+    fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
         if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
             work.own(&std::mem::take(&mut self.own));
         }
@@ -142,42 +142,42 @@ impl Driver {
     pub(super) async fn run(
         mut self,
         mut seen: mpsc::Receiver<Input>,
-        mut told: mpsc::Receiver<connection::Told>,
+        mut connection_events: mpsc::Receiver<connection::ConnectionEvent>,
         stop: CancellationToken,
     ) {
         let mut awaited = Awaited::default();
-        let mut due = self.settle(&mut awaited);
+        let mut due = self.run_due_work(&mut awaited);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 Some((request, answer)) = awaited.requests.next(), if !awaited.requests.is_empty() => {
-                    self.take(Input::Answer { request, answer }, &mut awaited);
+                    self.handle_input(Input::Answer { request, answer }, &mut awaited);
                 }
-                () = self.inbox.news() => {
+                () = self.inbox.notified() => {
                     for input in self.inbox.take() {
-                        self.take(input, &mut awaited);
+                        self.handle_input(input, &mut awaited);
                     }
                 }
-                Some(input) = seen.recv() => self.take(input, &mut awaited),
-                Some(told) = told.recv() => {
+                Some(input) = seen.recv() => self.handle_input(input, &mut awaited),
+                Some(event) = connection_events.recv() => {
                     let now = self.clock.now();
-                    if let Some(input) = self.peers.told(now, told) {
-                        self.take(input, &mut awaited);
+                    if let Some(input) = self.peers.handle_event(now, event) {
+                        self.handle_input(input, &mut awaited);
                     }
                 }
                 Some(epochs) = awaited.surveys.next(), if !awaited.surveys.is_empty() => {
                     for epoch in epochs {
-                        self.take(Input::Surveyed(epoch), &mut awaited);
+                        self.handle_input(Input::Surveyed(epoch), &mut awaited);
                     }
                 }
-                () = self.until(due) => {}
+                () = self.sleep_until(due) => {}
             }
-            due = self.settle(&mut awaited);
+            due = self.run_due_work(&mut awaited);
         }
     }
 
-    async fn until(&self, due: Option<Moment>) {
+    async fn sleep_until(&self, due: Option<Moment>) {
         match due {
             Some(due) => tokio::time::sleep(due.since(self.clock.now())).await,
             None => pending().await,
@@ -186,14 +186,14 @@ impl Driver {
 
     /// Does everything that is due now: sends gossip, checks which other replicas can be reached, and lets the
     /// coordination code take its next steps. Returns when to call this again. `None`: nothing is planned.
-    fn settle(&mut self, awaited: &mut Awaited) -> Option<Moment> {
+    fn run_due_work(&mut self, awaited: &mut Awaited) -> Option<Moment> {
         self.peers.gossip.timeout(self.clock.now());
         let (news, links) = {
             let replica = self.replica.lock();
             self.peers.links(self.clock.now(), replica.links())
         };
         for input in news {
-            self.take(input, awaited);
+            self.handle_input(input, awaited);
         }
         let now = self.clock.now();
         let (core, actions) = {
@@ -206,7 +206,7 @@ impl Driver {
         };
         self.carry_out(actions, awaited);
         self.peers.flush();
-        self.count();
+        self.update_metrics();
         [core, links, self.peers.gossip.next()]
             .into_iter()
             .flatten()
@@ -215,29 +215,29 @@ impl Driver {
 
     /// Counts and logs a Lease or ShardMap that can't be decoded, once for each of its versions. This replica
     /// ignores the content, and uses only the `resourceVersion`, which it needs to overwrite the object.
-    fn unread(&mut self, object: &Object, stored: Option<&Stored>) {
+    fn report_malformed(&mut self, object: &Object, stored: Option<&Stored>) {
         let Some(Stored {
             record: Record::Malformed(why),
             resource_version,
             ..
         }) = stored
         else {
-            self.told.unread.remove(object);
+            self.reported.unread.remove(object);
             return;
         };
         let version = Arc::clone(resource_version);
-        let before = self.told.unread.insert(object.clone(), version);
+        let before = self.reported.unread.insert(object.clone(), version);
         if before.as_ref() != Some(resource_version) {
-            self.metrics.unread(object);
+            self.metrics.count_malformed(object);
             warn!(?object, %why, "an object of the fleet can't be read; it changes nothing");
         }
     }
 
     /// Gives one input to the replica, and carries out the actions that result.
-    fn take(&mut self, input: Input, awaited: &mut Awaited) {
+    fn handle_input(&mut self, input: Input, awaited: &mut Awaited) {
         let now = self.clock.now();
         if let Input::Seen { object, stored } = &input {
-            self.unread(object, stored.as_ref());
+            self.report_malformed(object, stored.as_ref());
         }
         let members = matches!(
             input,
@@ -253,7 +253,7 @@ impl Driver {
             if members {
                 let records = || replica.members().map(|(record, _)| record);
                 self.peers.retarget(now, records());
-                self.name.seen(records());
+                self.name.observe_leases(records());
             }
             std::iter::from_fn(|| replica.poll_action()).collect()
         };
@@ -263,7 +263,7 @@ impl Driver {
     fn carry_out(&mut self, actions: Vec<Action>, awaited: &mut Awaited) {
         let mut orders = Orders::default();
         for action in actions {
-            orders.give(&*self.work, Some(&action));
+            orders.flush(&*self.work, Some(&action));
             orders.add(&action);
             match action {
                 Action::Request { id, object, op } => {
@@ -279,11 +279,11 @@ impl Driver {
                 }
                 Action::Send { to, message } => self.peers.send(to, message),
                 Action::Own { bucket, .. } => {
-                    self.told.owned.insert(bucket);
+                    self.reported.owned.insert(bucket);
                 }
                 Action::Release { .. } => {}
                 Action::Drop { bucket } => {
-                    self.told.owned.remove(&bucket);
+                    self.reported.owned.remove(&bucket);
                 }
                 Action::Gate { open } => {
                     self.metrics.gate.set(open.into());
@@ -291,34 +291,36 @@ impl Driver {
                 }
                 Action::Standby(buckets) => self.work.standby(buckets),
                 Action::Became(holder) => {
-                    self.name.taken();
+                    self.name.mark_joined();
                     self.peers.became(self.clock.now(), &holder);
                     self.work.became(holder);
                 }
                 Action::Ended => self.ended.cancel(),
                 Action::Tell(event) => {
                     if event == Event::Died(Death::Superseded) {
-                        self.name.robbed();
+                        self.name.mark_displaced();
                     }
-                    self.tell(event);
+                    self.log_event(event);
                 }
             }
         }
-        orders.give(&*self.work, None);
+        orders.flush(&*self.work, None);
     }
 
     /// Updates the metrics from the replica's present state.
-    fn count(&mut self) {
+    fn update_metrics(&mut self) {
         let replica = self.replica.lock();
-        let standing = replica.standing();
-        self.metrics.leads.set(standing.term.is_some().into());
-        self.metrics.name.set(self.name.is_anothers().into());
+        let status = replica.standing();
+        self.metrics.leads.set(status.term.is_some().into());
+        self.metrics
+            .name
+            .set(self.name.is_in_use_elsewhere().into());
         self.metrics
             .term
-            .set(gauge(standing.term.unwrap_or_default()));
-        if self.told.version != standing.version {
-            self.told.version = standing.version;
-            self.metrics.version.set(gauge(standing.version));
+            .set(gauge(status.term.unwrap_or_default()));
+        if self.reported.version != status.version {
+            self.reported.version = status.version;
+            self.metrics.version.set(gauge(status.version));
             let moves = replica.map().map_or(0, |map| map.moves.len());
             self.metrics
                 .moves
@@ -337,20 +339,21 @@ impl Driver {
                 Refused::Incarnation => Why::Incarnation,
                 Refused::Malformed => Why::Malformed,
             };
-            self.metrics.refused(&mut self.told.ignored, why, *total);
+            self.metrics
+                .sync_refused(&mut self.reported.ignored, why, *total);
         }
         drop(replica);
-        let owned = i64::try_from(self.told.owned.len()).unwrap_or(i64::MAX);
+        let owned = i64::try_from(self.reported.owned.len()).unwrap_or(i64::MAX);
         self.metrics.buckets.set(owned);
     }
 
     /// Logs an event of the replica in one line, and counts it.
-    fn tell(&mut self, event: Event) {
+    fn log_event(&mut self, event: Event) {
         let metrics = &self.metrics;
         match event {
             Event::Joined(holder) => info!(%holder, "joined the fleet"),
             Event::Died(why) => {
-                metrics.death(why);
+                metrics.count_death(why);
                 warn!(
                     ?why,
                     "this core was declared dead; it continues as another holder"
@@ -365,7 +368,7 @@ impl Driver {
             Event::Challenged(holder) => info!(%holder, "asked whether it lives"),
             Event::Answered(holder) => info!(%holder, "answered: it lives"),
             Event::Marked(holder, evidence) => {
-                metrics.mark(evidence);
+                metrics.count_mark(evidence);
                 warn!(%holder, ?evidence, "declared dead");
             }
             Event::Wrote {
@@ -376,7 +379,7 @@ impl Driver {
             Event::WriteRefused(why) => {
                 metrics.writes_refused.inc();
                 let now = self.clock.clock.instant();
-                if self.told.refused.is_news(Arc::clone(&why), now) {
+                if self.reported.refused.is_news(Arc::clone(&why), now) {
                     warn!(%why, "the API server refused a write");
                 }
             }
@@ -399,7 +402,7 @@ impl Driver {
                 "a stored epoch can't be passed: create its object anew"
             ),
             Event::NotFollowed { version } => {
-                metrics.unread(&Object::Map);
+                metrics.count_malformed(&Object::Map);
                 warn!(
                     version,
                     "the stored ShardMap is older than one seen before, or says what can't be; it is not followed"
@@ -427,15 +430,15 @@ mod tests {
 
     /// Workers for tests, which record the orders that they get, in sequence.
     #[derive(Default)]
-    struct Told(Mutex<Vec<String>>);
+    struct RecordingWork(Mutex<Vec<String>>);
 
-    impl Told {
+    impl RecordingWork {
         fn add(&self, text: String) {
             self.0.lock().push(text);
         }
     }
 
-    impl Work for Told {
+    impl Work for RecordingWork {
         fn became(&self, _: Holder) {}
         fn own(&self, buckets: &[(Bucket, Epoch)]) {
             self.add(format!("own {}", buckets.len()));
@@ -454,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_of_one_kind_are_given_at_once_and_in_their_order() {
+    fn orders_are_batched_by_kind_in_sequence() {
         let (bucket, epoch) = (Bucket(1), Epoch(1));
         let own = Action::Own { bucket, epoch };
         let release = Action::Release { bucket, epoch };
@@ -469,13 +472,13 @@ mod tests {
             release.clone(),
             release,
         ];
-        let (told, mut orders) = (Told::default(), Orders::default());
+        let (work, mut orders) = (RecordingWork::default(), Orders::default());
         for action in &actions {
-            orders.give(&told, Some(action));
+            orders.flush(&work, Some(action));
             orders.add(action);
         }
-        orders.give(&told, None);
-        let told = told.0.into_inner();
-        assert_eq!(told, ["drop 2", "own 3", "own 1", "release 2"]);
+        orders.flush(&work, None);
+        let calls = work.0.into_inner();
+        assert_eq!(calls, ["drop 2", "own 3", "own 1", "release 2"]);
     }
 }

@@ -36,7 +36,7 @@ const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-const fn some(number: usize) -> NonZeroUsize {
+const fn non_zero(number: usize) -> NonZeroUsize {
     match NonZeroUsize::new(number) {
         Some(number) => number,
         None => NonZeroUsize::MIN,
@@ -47,18 +47,18 @@ fn config() -> Config {
     let every = |frequency, members| {
         Some(PeriodicParams {
             frequency,
-            num_members: some(members),
+            num_members: non_zero(members),
         })
     };
     Config {
         probe_period: ms(800),
         // Within this time even a busy machine answers.
         probe_rtt: ms(300),
-        num_indirect_probes: some(3),
+        num_indirect_probes: non_zero(3),
         max_transmissions: NonZeroU8::MIN.saturating_add(5),
         suspect_to_down_after: ms(1_200),
         remove_down_after: Some(Duration::from_mins(10)),
-        max_packet_size: some(MOST_PACKET),
+        max_packet_size: non_zero(MOST_PACKET),
         // These two let a replica come back after a partition, from either side.
         notify_down_members: true,
         periodic_announce_to_down_members: every(ms(2_000), 1),

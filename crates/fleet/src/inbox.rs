@@ -14,12 +14,12 @@ use coordination::{names::Holder, port::Input};
 
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
-    pile: Mutex<Pile>,
+    pile: Mutex<PendingInputs>,
     news: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Pile {
+struct PendingInputs {
     /// Whether the process was told to drain and end.
     ends: bool,
     ready: bool,
@@ -39,7 +39,7 @@ impl Inbox {
 
     /// Waits until this pod's workers or the people who operate it have something to tell this replica, for example
     /// that work on a bucket has stopped, or that the pod is to be drained.
-    pub(super) async fn news(&self) {
+    pub(super) async fn notified(&self) {
         self.news.notified().await;
     }
 
@@ -54,7 +54,7 @@ impl Inbox {
     }
 }
 
-impl Pile {
+impl PendingInputs {
     fn put(&mut self, input: Input) {
         match input {
             Input::Ready => self.ready = true,
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_last_word_of_each_kind_is_taken_once() {
+    async fn latest_input_of_each_kind_is_taken_once() {
         let inbox = Inbox::default();
         let holder: Holder = "core-0#2".parse().unwrap();
         let released = |bucket, epoch| Input::Released {
@@ -142,7 +142,7 @@ mod tests {
         ] {
             inbox.put(input);
         }
-        inbox.news().await;
+        inbox.notified().await;
         let taken = [
             Input::Ready,
             Input::Undrain,
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_told_to_end_is_not_kept_by_an_operator() {
+    async fn undrain_does_not_cancel_shutdown() {
         let inbox = Inbox::default();
         for input in [Input::Drain, Input::Undrain, Input::Vacate] {
             inbox.put(input);

@@ -43,8 +43,8 @@ use tonic::service::Routes;
 
 pub use self::namesake::Namesake;
 use self::{
-    connection::Net, driver::Driver, inbox::Inbox, metrics::Metrics, namesake::Name, peers::Peers,
-    snapshot::Snapshot,
+    connection::Net, driver::Driver, inbox::Inbox, metrics::Metrics, namesake::NameGuard,
+    peers::Peers, snapshot::Snapshot,
 };
 use base::{Bucket, Epoch, tasks::Tasks, time::Clock};
 use coordination::{
@@ -63,7 +63,7 @@ use wire::{Place, Seconds, message::Hello};
 const SEEN: usize = 256;
 
 /// Capacity of the queue in which connections to other replicas report news; the connections wait while it is full.
-const TOLD: usize = 512;
+const EVENT_QUEUE: usize = 512;
 
 /// Interface to this pod's workers, which process the events of its buckets. A single task coordinates this pod
 /// with the other replicas, and it calls these methods itself. So none of them may block.
@@ -164,10 +164,10 @@ pub fn start(
         assign,
         seed,
     } = options;
-    check(&me, &ports.credentials)?;
+    check_certificate(&me, &ports.credentials)?;
     let lease = Seconds(u32::try_from(timing.lease.as_secs()).unwrap_or(u32::MAX));
     let limit = timing.request;
-    let name = Name::new(&me, timing.lease);
+    let name = NameGuard::new(&me, timing.lease);
     let replica = Replica::new(me.clone(), timing, assign, seed, Protocol::default())?;
     let metrics = Metrics::register(registry)?;
     let clock = driver::Monotonic::start(Arc::clone(&ports.clock));
@@ -176,14 +176,14 @@ pub fn start(
     for (name, watch) in watch::both(&ports.client, &place, &seen, &metrics) {
         tasks.spawn(name, watch.run(tasks.token()));
     }
-    let (said, told) = mpsc::channel(TOLD);
+    let (event_sender, connection_events) = mpsc::channel(EVENT_QUEUE);
     let (hello, greeting) = channel::channel(None);
     let net = Net {
         me: me.pod.clone(),
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
         hello: greeting,
-        told: said,
+        events: event_sender,
         credentials: Arc::clone(&ports.credentials),
         tasks: tasks.clone(),
         metrics: metrics.clone(),
@@ -207,13 +207,13 @@ pub fn start(
         inbox: Arc::default(),
         ended: CancellationToken::new(),
         clock: clock.clone(),
-        namesake: name.found(),
+        namesake: name.subscribe(),
     };
     let driver = Driver {
         replica: Arc::clone(&handle.replica),
         inbox: Arc::clone(&handle.inbox),
         ended: handle.ended.clone(),
-        peers: Peers::new(net, hello, card(&me, admin), seed),
+        peers: Peers::new(net, hello, own_hello(&me, admin), seed),
         objects: objects::Objects {
             client: ports.client,
             place,
@@ -226,15 +226,18 @@ pub fn start(
         work: ports.work,
         clock,
         metrics,
-        told: driver::Told::default(),
+        reported: driver::ReportedState::default(),
     };
     let stop = tasks.token();
-    tasks.spawn("coordination", Box::pin(driver.run(watched, told, stop)));
+    tasks.spawn(
+        "coordination",
+        Box::pin(driver.run(watched, connection_events, stop)),
+    );
     Ok(handle)
 }
 
 /// Checks that the certificate is this replica's own. With another one, all other replicas would refuse it.
-fn check(me: &Me, credentials: &Credentials) -> Result<(), Error> {
+fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
     let found = credentials.identity();
     let pod = found.pod.as_deref() == Some(&*me.pod.0);
     if found.fleet == me.fleet && found.role == Role::Core && pod {
@@ -249,7 +252,7 @@ fn check(me: &Me, credentials: &Credentials) -> Result<(), Error> {
 
 /// Creates the greeting by which this replica introduces itself to others. The replica's identity is filled in once
 /// it has one.
-fn card(me: &Me, admin: Arc<str>) -> Hello {
+fn own_hello(me: &Me, admin: Arc<str>) -> Hello {
     Hello {
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
@@ -261,7 +264,7 @@ fn card(me: &Me, admin: Arc<str>) -> Hello {
         zone: Arc::clone(&me.zone),
         build: Arc::clone(&me.build),
         address: Arc::clone(&me.address),
-        admin: reachable(admin, &me.address),
+        admin: reachable_admin_address(admin, &me.address),
     }
 }
 
@@ -269,7 +272,7 @@ fn card(me: &Me, admin: Arc<str>) -> Hello {
 /// listens on all addresses (`0.0.0.0`), the result has the host from `address`, the address for messages of other
 /// replicas. The result is empty if the port listens on a loopback address and other replicas run on other
 /// machines.
-fn reachable(admin: Arc<str>, address: &str) -> Arc<str> {
+fn reachable_admin_address(admin: Arc<str>, address: &str) -> Arc<str> {
     let Ok(at) = admin.parse::<SocketAddr>() else {
         return admin;
     };
@@ -333,10 +336,10 @@ impl fmt::Debug for Ports {
 
 #[cfg(test)]
 mod tests {
-    use super::reachable;
+    use super::reachable_admin_address;
 
     #[test]
-    fn a_listener_on_all_addresses_is_found_beside_the_other() {
+    fn wildcard_admin_address_uses_peer_host() {
         for (admin, address, expected) in [
             ("0.0.0.0:9090", "10.0.0.7:7443", "10.0.0.7:9090"),
             ("[::]:9090", "[fd00::7]:7443", "[fd00::7]:9090"),
@@ -347,7 +350,7 @@ mod tests {
             ("127.0.0.1:9090", "core-0.cores:7443", ""),
             ("", "10.0.0.7:7443", ""),
         ] {
-            assert_eq!(&*reachable(admin.into(), address), expected);
+            assert_eq!(&*reachable_admin_address(admin.into(), address), expected);
         }
     }
 }

@@ -144,13 +144,13 @@ impl Metrics {
     /// Updates the metric that counts refused messages, for one reason. `total` is how many messages this replica
     /// has refused for this reason since its start; the metric rises by the difference to the last call's total,
     /// which is in `counts`.
-    pub(super) fn refused(&self, counts: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
+    pub(super) fn sync_refused(&self, counts: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
         let before = counts.insert(why, total).unwrap_or_default();
         let counter = self.refused.with_label_values(&[why.label()]);
         counter.inc_by(total.saturating_sub(before));
     }
 
-    pub(super) fn mark(&self, evidence: Evidence) {
+    pub(super) fn count_mark(&self, evidence: Evidence) {
         let label = match evidence {
             Evidence::Refused => "refused",
             Evidence::Unanswered => "unanswered",
@@ -159,7 +159,7 @@ impl Metrics {
         self.marks.with_label_values(&[label]).inc();
     }
 
-    pub(super) fn death(&self, death: Death) {
+    pub(super) fn count_death(&self, death: Death) {
         let label = match death {
             Death::Marked => "marked",
             Death::Superseded => "superseded",
@@ -171,21 +171,21 @@ impl Metrics {
 
     /// Counts a Lease or ShardMap in the API server that this replica ignores, because it can't be decoded, has
     /// impossible values, or is older than a ShardMap that was seen before.
-    pub(super) fn unread(&self, object: &Object) {
-        self.unread.with_label_values(&[named(object)]).inc();
+    pub(super) fn count_malformed(&self, object: &Object) {
+        self.unread.with_label_values(&[object_label(object)]).inc();
     }
 
-    pub(super) fn requested(&self, object: &Object, verb: Verb, took: Duration) {
-        let labels = [named(object), verb.as_str()];
+    pub(super) fn observe_request(&self, object: &Object, verb: Verb, took: Duration) {
+        let labels = [object_label(object), verb.as_str()];
         let seconds = self.requests.with_label_values(&labels);
         seconds.observe(took.as_secs_f64());
         if !matches!(verb, Verb::Get | Verb::List) {
-            self.writes.with_label_values(&[named(object)]).inc();
+            self.writes.with_label_values(&[object_label(object)]).inc();
         }
     }
 }
 
-const fn named(object: &Object) -> &'static str {
+const fn object_label(object: &Object) -> &'static str {
     match object {
         Object::Leader => "leader",
         Object::Member(_) => "member",

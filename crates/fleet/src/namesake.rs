@@ -55,7 +55,7 @@ struct Lease {
 }
 
 /// Keeps this process out of the fleet while another process runs under the same Pod name.
-pub(super) struct Name {
+pub(super) struct NameGuard {
     me: Me,
     /// Time after which an unchanged member Lease is stale.
     stale: Duration,
@@ -63,7 +63,7 @@ pub(super) struct Name {
     /// Whether another process with the same Pod name has pushed this one out of the fleet. This process then joins
     /// again only when the member Lease shows that the other one has ended; it isn't enough any more that the other
     /// one's port refuses connections. Otherwise the two might push each other out again and again.
-    robbed: bool,
+    displaced: bool,
     lease: Arc<watch::Sender<Option<Lease>>>,
     found: watch::Sender<Option<Namesake>>,
 }
@@ -95,13 +95,13 @@ impl fmt::Display for Namesake {
     }
 }
 
-impl Name {
+impl NameGuard {
     pub(super) fn new(me: &Me, stale: Duration) -> Self {
         Self {
             me: me.clone(),
             stale,
             claims: VecDeque::new(),
-            robbed: false,
+            displaced: false,
             lease: Arc::new(watch::Sender::new(None)),
             found: watch::Sender::new(None),
         }
@@ -109,12 +109,12 @@ impl Name {
 
     /// Returns a watch that shows the other process which lives under this one's name and keeps this one out of the
     /// fleet.
-    pub(super) fn found(&self) -> watch::Receiver<Option<Namesake>> {
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Namesake>> {
         self.found.subscribe()
     }
 
     /// Records the state of the member Lease that belongs to this process's name, if it is among `members`.
-    pub(super) fn seen<'r>(&self, mut members: impl Iterator<Item = &'r MemberRecord>) {
+    pub(super) fn observe_leases<'r>(&self, mut members: impl Iterator<Item = &'r MemberRecord>) {
         let record = members.find(|record| record.holder.pod == self.me.pod);
         self.lease.send_if_modified(|known| {
             if known.as_ref().map(|lease| &lease.record) == record {
@@ -129,17 +129,17 @@ impl Name {
     }
 
     /// Records that another process with the same Pod name has taken this one's place in the fleet.
-    pub(super) const fn robbed(&mut self) {
-        self.robbed = true;
+    pub(super) const fn mark_displaced(&mut self) {
+        self.displaced = true;
     }
 
     /// Records that this process has joined the fleet. It then no longer reports that another process with the same
     /// Pod name keeps it out.
-    pub(super) fn taken(&self) {
-        self.tell(None);
+    pub(super) fn mark_joined(&self) {
+        self.publish(None);
     }
 
-    pub(super) fn is_anothers(&self) -> bool {
+    pub(super) fn is_in_use_elsewhere(&self) -> bool {
         self.found.borrow().is_some()
     }
 
@@ -152,7 +152,7 @@ impl Name {
         object: Object,
         op: Op,
     ) -> BoxFuture<'static, Answer> {
-        let Some(claim) = self.claimed(&object, &op) else {
+        let Some(claim) = self.claim_in(&object, &op) else {
             return Box::pin(objects.request(object, op));
         };
         if !self.claims.contains(&claim) {
@@ -161,14 +161,14 @@ impl Name {
                 self.claims.pop_front();
             }
         }
-        let other = self.other();
-        self.tell(other.as_ref());
+        let other = self.live_namesake();
+        self.publish(other.as_ref());
         if other.is_none() {
             return Box::pin(objects.request(object, op));
         }
-        let (lease, stale, robbed) = (Arc::clone(&self.lease), self.stale, self.robbed);
+        let (lease, stale, displaced) = (Arc::clone(&self.lease), self.stale, self.displaced);
         Box::pin(async move {
-            if gone(&lease, stale, robbed).await {
+            if wait_until_gone(&lease, stale, displaced).await {
                 objects.request(object, op).await
             } else {
                 // Nothing was sent: the replica reads the Lease again, and claims what is above it.
@@ -180,7 +180,7 @@ impl Name {
     /// Returns the random number that a request writes into this process's member Lease, if the process joins the
     /// fleet by this request. The process later recognizes the Lease as its own by this number. `None`: the request
     /// does something else.
-    fn claimed(&self, object: &Object, op: &Op) -> Option<u64> {
+    fn claim_in(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
             return None;
         };
@@ -196,11 +196,11 @@ impl Name {
 
     /// Returns the other process with the same Pod name as this one, if the member Lease shows that there is one
     /// and it lives.
-    fn other(&self) -> Option<Namesake> {
+    fn live_namesake(&self) -> Option<Namesake> {
         let lease = self.lease.borrow();
         let Lease { record, dead } = lease.as_ref()?;
         // This process listens at its own address: the process that was there before has ended.
-        let elsewhere = self.robbed || record.address != self.me.address;
+        let elsewhere = self.displaced || record.address != self.me.address;
         let lives = record.life == Life::Live && !dead && !self.claims.contains(&record.claim);
         (lives && elsewhere).then(|| Namesake {
             holder: record.holder.clone(),
@@ -210,7 +210,7 @@ impl Name {
         })
     }
 
-    fn tell(&self, other: Option<&Namesake>) {
+    fn publish(&self, other: Option<&Namesake>) {
         self.found.send_if_modified(|found| {
             if found.as_ref() == other {
                 return false;
@@ -228,9 +228,13 @@ impl Name {
 
 /// Waits until the process that wrote the member Lease has ended, and returns true. It has ended if its port
 /// refuses connections, or if it hasn't renewed the Lease for the time `stale`; if it has pushed this process out
-/// of the fleet before (`robbed`), only the Lease counts. Returns false if the Lease is deleted, or says that the
+/// of the fleet before (`displaced`), only the Lease counts. Returns false if the Lease is deleted, or says that the
 /// process is dead or has left the fleet.
-async fn gone(lease: &watch::Sender<Option<Lease>>, stale: Duration, robbed: bool) -> bool {
+async fn wait_until_gone(
+    lease: &watch::Sender<Option<Lease>>,
+    stale: Duration,
+    displaced: bool,
+) -> bool {
     let mut shown = lease.subscribe();
     loop {
         let record = match &*shown.borrow_and_update() {
@@ -238,7 +242,7 @@ async fn gone(lease: &watch::Sender<Option<Lease>>, stale: Duration, robbed: boo
             Some(_) | None => return false,
         };
         let left = async {
-            while robbed || !refuses(&record.address).await {
+            while displaced || !refuses(&record.address).await {
                 tokio::time::sleep(TRY_EVERY).await;
             }
         };

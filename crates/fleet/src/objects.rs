@@ -45,7 +45,7 @@ impl Objects {
             Err(_late) => Err(Cause::TimedOut(self.limit)),
         };
         let took = self.clock.instant().saturating_duration_since(begun);
-        self.metrics.requested(&object, verb, took);
+        self.metrics.observe_request(&object, verb, took);
         answer(&object, verb, outcome)
     }
 
@@ -108,11 +108,11 @@ fn answer(object: &Object, verb: Verb, outcome: Result<Bytes, Cause>) -> Answer 
         Ok(body) => serde_json::from_slice(&body).map_or(Answer::Unknown, |value: Value| {
             Answer::Done(wire::decode(object, &value))
         }),
-        Err(cause) => refused(object, verb, cause),
+        Err(cause) => answer_for_failure(object, verb, cause),
     }
 }
 
-fn refused(object: &Object, verb: Verb, cause: Cause) -> Answer {
+fn answer_for_failure(object: &Object, verb: Verb, cause: Cause) -> Answer {
     let text = cause.to_string();
     let Cause::Refused { code, reason, .. } = cause else {
         return Answer::Unknown;
@@ -170,8 +170,8 @@ mod tests {
             (Verb::Get, Cause::Garbled("x".into()), Answer::Unknown),
         ];
         for (verb, cause, expected) in table {
-            let told = format!("{verb} {cause}");
-            assert_eq!(answer(&Object::Map, verb, Err(cause)), expected, "{told}");
+            let case = format!("{verb} {cause}");
+            assert_eq!(answer(&Object::Map, verb, Err(cause)), expected, "{case}");
         }
         for (verb, cause) in [
             (Verb::Update, failed(422, "Invalid")),
@@ -180,14 +180,14 @@ mod tests {
             (Verb::Get, failed(401, "Unauthorized")),
             (Verb::Get, failed(400, "BadRequest")),
         ] {
-            let told = format!("{verb} {cause}");
+            let case = format!("{verb} {cause}");
             let answer = answer(&Object::Leader, verb, Err(cause));
-            assert!(matches!(answer, Answer::Refused(_)), "{told}");
+            assert!(matches!(answer, Answer::Refused(_)), "{case}");
         }
     }
 
     #[test]
-    fn a_missing_definition_is_called_that() {
+    fn missing_crd_is_named() {
         let nowhere = failed(404, "");
         let Answer::Refused(why) = answer(&Object::Map, Verb::Create, Err(nowhere)) else {
             panic!("nothing was created");
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_the_object_and_anything_else_is_no_answer() {
+    fn non_json_body_is_unknown_outcome() {
         let body =
             Bytes::from_static(b"{\"metadata\": {\"uid\": \"u\", \"resourceVersion\": \"7\"}}");
         let Answer::Done(stored) = answer(&Object::Leader, Verb::Get, Ok(body.clone())) else {

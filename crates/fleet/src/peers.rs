@@ -15,10 +15,10 @@ use tokio::sync::{mpsc::error::TrySendError, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    connection::{Net, Queue, Said, Told, frame},
+    connection::{ConnectionEvent, Net, Payload, Queue, frame},
     gossip::Gossip,
     metrics::{Metrics, Why},
-    port_probe::Look,
+    port_probe::PortProbe,
 };
 use coordination::{
     message::{Body, Message},
@@ -34,14 +34,14 @@ use wire::{
 
 /// Interval at which this replica repeats that it can't reach another one. Each report counts for 1 s when replicas
 /// vote on who is dead, so a single late report does no harm.
-const AGAIN: Duration = Duration::from_millis(400);
+const REPORT_INTERVAL: Duration = Duration::from_millis(400);
 
 /// If another replica has sent something within this time, it counts as reached, even if the gossip protocol calls
 /// it silent.
-const HEARD: Duration = Duration::from_secs(1);
+const RECENTLY_HEARD: Duration = Duration::from_secs(1);
 
 /// Time without a connection after which another replica counts as silent, whatever gossip says.
-const APART: Duration = Duration::from_secs(3);
+const DISCONNECTED_LIMIT: Duration = Duration::from_secs(3);
 
 /// Interval at which this replica introduces itself to replicas that are connected to it, but that its gossip
 /// protocol doesn't list as members yet.
@@ -54,17 +54,17 @@ const REMEMBERED: Duration = Duration::from_mins(1);
 
 /// Maximum number of known replicas. Beyond it, a pod that connects without a known member Lease is ignored. The
 /// number leaves room for a whole fleet that connects before its Leases are seen.
-const MOST: usize = 256;
+const MAX_PEERS: usize = 256;
 
 pub(super) struct Peers {
     net: Net,
     hello: watch::Sender<Option<Arc<Hello>>>,
     /// Greeting by which this replica introduces itself to others; `became` fills in its identity.
-    card: Hello,
+    greeting: Hello,
     links: BTreeMap<PodName, Peer>,
     pub(super) gossip: Gossip,
     metrics: Metrics,
-    looks: u64,
+    probes_started: u64,
     announced: Moment,
     /// Messages to other replicas that wait for the next call of `flush`.
     outgoing: Vec<(Holder, Message)>,
@@ -79,10 +79,10 @@ struct Peer {
     dialing: Option<(Arc<str>, DropGuard)>,
     open: Option<Open>,
     hello: Option<Arc<Hello>>,
-    looking: Option<(u64, DropGuard)>,
+    probing: Option<(u64, DropGuard)>,
     refused: bool,
-    heard: Moment,
-    told: Option<(Holder, Link, Moment)>,
+    last_heard: Moment,
+    reported: Option<(Holder, Link, Moment)>,
 }
 
 struct Open {
@@ -94,17 +94,17 @@ impl Peers {
     pub(super) fn new(
         net: Net,
         hello: watch::Sender<Option<Arc<Hello>>>,
-        card: Hello,
+        greeting: Hello,
         seed: u64,
     ) -> Self {
         Self {
             metrics: net.metrics.clone(),
             net,
             hello,
-            card,
+            greeting,
             links: BTreeMap::new(),
             gossip: Gossip::new(seed),
-            looks: 0,
+            probes_started: 0,
             announced: Moment(0),
             outgoing: Vec::new(),
         }
@@ -114,17 +114,17 @@ impl Peers {
     pub(super) fn became(&mut self, now: Moment, holder: &Holder) {
         let hello = Arc::new(Hello {
             holder: holder.clone(),
-            ..self.card.clone()
+            ..self.greeting.clone()
         });
-        let card = &self.card;
-        let identity = Identity::new(holder, &card.region, &card.zone, &card.address);
+        let greeting = &self.greeting;
+        let identity = Identity::new(holder, &greeting.region, &greeting.zone, &greeting.address);
         self.gossip.become_holder(now, identity);
-        let word = frame(Kind::Hello(hello.encode()));
+        let outgoing_frame = frame(Kind::Hello(hello.encode()));
         self.hello.send_replace(Some(hello));
         for peer in self.links.values() {
             if let Some(open) = &peer.open {
-                self.net.sent(&word);
-                offer(&self.metrics, open, word.clone());
+                self.net.count_sent(&outgoing_frame);
+                try_enqueue(&self.metrics, open, outgoing_frame.clone());
             }
         }
         let pods: Vec<_> = self.links.keys().cloned().collect();
@@ -150,7 +150,7 @@ impl Peers {
         }
         self.links.retain(|pod, peer| {
             let dead = dead.iter().any(|record| record.holder.pod == *pod);
-            let of_late = !dead && peer.hello.is_some() && now.since(peer.heard) < REMEMBERED;
+            let of_late = !dead && peer.hello.is_some() && now.since(peer.last_heard) < REMEMBERED;
             peer.address.is_some() || peer.open.is_some() || of_late
         });
         for (pod, address) in live {
@@ -194,33 +194,37 @@ impl Peers {
     /// Handles what has happened on the connections to other replicas: one was opened or closed, something was
     /// received, or a check of another replica's ports has a result. If a message was received that this replica's
     /// coordination code must handle, returns it.
-    pub(super) fn told(&mut self, now: Moment, told: Told) -> Option<Input> {
-        match told {
-            Told::Opened {
+    pub(super) fn handle_event(&mut self, now: Moment, event: ConnectionEvent) -> Option<Input> {
+        match event {
+            ConnectionEvent::Opened {
                 pod,
                 connection,
                 hello,
-                said,
+                sent_hello,
                 queue,
             } => {
-                self.opened(now, pod, (connection, queue), (hello, &said));
+                self.on_opened(now, pod, (connection, queue), (hello, &sent_hello));
                 None
             }
-            Told::Said {
+            ConnectionEvent::Received {
                 pod,
                 connection,
-                what,
-            } => self.said(now, &pod, connection, what),
-            Told::Closed { pod, connection } => {
-                self.closed(&pod, connection);
+                payload,
+            } => self.on_payload(now, &pod, connection, payload),
+            ConnectionEvent::Closed { pod, connection } => {
+                self.on_closed(&pod, connection);
                 None
             }
-            Told::Looked { pod, look, refused } => {
+            ConnectionEvent::Probed {
+                pod,
+                probe_id,
+                refused,
+            } => {
                 if let Some(peer) = self.links.get_mut(&pod)
                     && peer
-                        .looking
+                        .probing
                         .as_ref()
-                        .is_some_and(|(known, _)| *known == look)
+                        .is_some_and(|(known, _)| *known == probe_id)
                 {
                     // The latest look counts: an older one must not pass for fresh evidence.
                     peer.refused = refused;
@@ -230,53 +234,59 @@ impl Peers {
         }
     }
 
-    fn opened(
+    fn on_opened(
         &mut self,
         now: Moment,
         pod: PodName,
         (connection, queue): (u64, Queue),
-        (hello, said): (Arc<Hello>, &Arc<Hello>),
+        (hello, sent_hello): (Arc<Hello>, &Arc<Hello>),
     ) {
-        if !self.links.contains_key(&pod) && self.links.len() >= MOST {
+        if !self.links.contains_key(&pod) && self.links.len() >= MAX_PEERS {
             return;
         }
         let holder = hello.holder.clone();
         let peer = self.links.entry(pod).or_default();
         peer.open = Some(Open { connection, queue });
         peer.hello = Some(hello);
-        peer.looking = None;
+        peer.probing = None;
         peer.refused = false;
-        peer.heard = now;
+        peer.last_heard = now;
         let mine = self.hello.borrow().clone();
         if let (Some(mine), Some(open)) = (mine, &peer.open)
-            && !Arc::ptr_eq(&mine, said)
+            && !Arc::ptr_eq(&mine, sent_hello)
         {
-            let word = frame(Kind::Hello(mine.encode()));
-            self.net.sent(&word);
-            offer(&self.metrics, open, word);
+            let outgoing_frame = frame(Kind::Hello(mine.encode()));
+            self.net.count_sent(&outgoing_frame);
+            try_enqueue(&self.metrics, open, outgoing_frame);
         }
         self.gossip.announce(now, &holder);
-        self.count();
+        self.update_link_gauge();
     }
 
-    fn said(&mut self, now: Moment, pod: &PodName, connection: u64, what: Said) -> Option<Input> {
+    fn on_payload(
+        &mut self,
+        now: Moment,
+        pod: &PodName,
+        connection: u64,
+        payload: Payload,
+    ) -> Option<Input> {
         let peer = self.links.get_mut(pod)?;
         peer.open
             .as_ref()
             .filter(|open| open.connection == connection)?;
-        peer.heard = now;
-        match what {
-            Said::Hello(hello) => {
+        peer.last_heard = now;
+        match payload {
+            Payload::Hello(hello) => {
                 peer.hello = Some(hello);
                 None
             }
-            Said::Gossip(packet) => {
+            Payload::Gossip(packet) => {
                 if let Err(unread) = self.gossip.receive(now, &packet) {
                     self.net.refuse(&pod.0, Why::Malformed, &unread.0);
                 }
                 None
             }
-            Said::Message(message) => Some(Input::Message {
+            Payload::Message(message) => Some(Input::Message {
                 from: peer.hello.as_ref()?.holder.clone(),
                 message,
             }),
@@ -285,7 +295,7 @@ impl Peers {
 
     /// Handles the end of a connection to another replica, and begins to check whether anybody still listens at its
     /// addresses.
-    fn closed(&mut self, pod: &PodName, connection: u64) {
+    fn on_closed(&mut self, pod: &PodName, connection: u64) {
         let Some(peer) = self.links.get_mut(pod) else {
             return;
         };
@@ -297,24 +307,24 @@ impl Peers {
             return;
         }
         peer.open = None;
-        self.looks += 1;
+        self.probes_started += 1;
         let hello = peer.hello.as_deref();
         let listens = hello.map(|hello| [&hello.address, &hello.admin]);
         let addresses = listens.into_iter().flatten().filter(|at| !at.is_empty());
-        let look = Look {
+        let probe = PortProbe {
             pod: pod.clone(),
-            look: self.looks,
+            probe_id: self.probes_started,
             addresses: addresses.cloned().collect(),
-            told: self.net.told.clone(),
+            events: self.net.events.clone(),
         };
         let stop: CancellationToken = self.net.tasks.token().child_token();
-        peer.looking = Some((self.looks, stop.clone().drop_guard()));
-        self.net.tasks.spawn_contained("peer look", look.run(stop));
+        peer.probing = Some((self.probes_started, stop.clone().drop_guard()));
+        self.net.tasks.spawn_contained("peer look", probe.run(stop));
         self.dial(pod);
-        self.count();
+        self.update_link_gauge();
     }
 
-    fn count(&self) {
+    fn update_link_gauge(&self) {
         let open = self.links.values().filter(|peer| peer.open.is_some());
         let open = i64::try_from(open.count()).unwrap_or(i64::MAX);
         self.metrics.links.set(open);
@@ -328,7 +338,7 @@ impl Peers {
             .iter_mut()
             .rev()
             .find(|(known, _)| *known == to);
-        if last.is_none_or(|(_, last)| !join(last, &message)) {
+        if last.is_none_or(|(_, last)| !merge_released(last, &message)) {
             self.outgoing.push((to, message));
         }
     }
@@ -346,9 +356,9 @@ impl Peers {
                 self.metrics.dropped.inc();
                 continue;
             };
-            let word = frame(Kind::Message(message::encode(&message)));
-            self.net.sent(&word);
-            offer(&self.metrics, open, word);
+            let outgoing_frame = frame(Kind::Message(message::encode(&message)));
+            self.net.count_sent(&outgoing_frame);
+            try_enqueue(&self.metrics, open, outgoing_frame);
         }
     }
 
@@ -359,9 +369,9 @@ impl Peers {
             let Some(open) = peer.and_then(|peer| peer.open.as_ref()) else {
                 continue;
             };
-            let word = frame(Kind::Gossip(packet.to_vec()));
-            self.net.sent(&word);
-            offer(&self.metrics, open, word);
+            let outgoing_frame = frame(Kind::Gossip(packet.to_vec()));
+            self.net.count_sent(&outgoing_frame);
+            try_enqueue(&self.metrics, open, outgoing_frame);
         }
     }
 
@@ -388,13 +398,13 @@ impl Peers {
             if peer.open.is_some() && !self.gossip.is_active(&holder) {
                 strangers.push(holder.clone());
             }
-            let Some(again) = peer.again(now, &holder, link, known.get(&holder)) else {
+            let Some(again) = peer.next_report(now, &holder, link, known.get(&holder)) else {
                 continue;
             };
             if again <= now {
-                peer.told = Some((holder.clone(), link, now));
+                peer.reported = Some((holder.clone(), link, now));
                 news.push(Input::Link { holder, link });
-                wake(now.after(AGAIN));
+                wake(now.after(REPORT_INTERVAL));
             } else {
                 wake(again);
             }
@@ -417,17 +427,17 @@ impl Peer {
     /// Returns when to tell this replica's coordination code again whether the peer can be reached. The code
     /// ignores such reports as long as it takes the peer for dead, perhaps wrongly, so they are repeated. `None`:
     /// the peer can be reached, and `known` shows that the code has accepted the report.
-    fn again(
+    fn next_report(
         &self,
         now: Moment,
         holder: &Holder,
         link: Link,
         known: Option<&Link>,
     ) -> Option<Moment> {
-        match &self.told {
-            Some((of, told, at)) if of == holder && *told == link => {
-                let settled = link == Link::Reached && known == Some(&link);
-                (!settled).then(|| at.after(AGAIN))
+        match &self.reported {
+            Some((of, reported, at)) if of == holder && *reported == link => {
+                let is_acknowledged = link == Link::Reached && known == Some(&link);
+                (!is_acknowledged).then(|| at.after(REPORT_INTERVAL))
             }
             Some(_) | None => Some(now),
         }
@@ -441,11 +451,11 @@ impl Peer {
             return (Link::Refused, None);
         }
         let patience = match (silent, &self.open) {
-            (true, _) => HEARD,
-            (false, None) => APART,
+            (true, _) => RECENTLY_HEARD,
+            (false, None) => DISCONNECTED_LIMIT,
             (false, Some(_)) => return (Link::Reached, None),
         };
-        let until = self.heard.after(patience);
+        let until = self.last_heard.after(patience);
         if until <= now {
             (Link::Silent, None)
         } else {
@@ -456,7 +466,7 @@ impl Peer {
 
 /// Merges the message `next` into `last` if both report buckets on which this replica has stopped work, for the
 /// same version of the ShardMap. Returns whether it did.
-fn join(last: &mut Message, next: &Message) -> bool {
+fn merge_released(last: &mut Message, next: &Message) -> bool {
     match (&mut last.body, &next.body) {
         (
             Body::Released { buckets, version },
@@ -478,8 +488,8 @@ fn join(last: &mut Message, next: &Message) -> bool {
 }
 
 /// Puts a frame into the queue for another replica. The frame is lost if that replica doesn't keep up.
-fn offer(metrics: &Metrics, open: &Open, word: proto::fleet::Frame) {
-    match open.queue.try_send(word) {
+fn try_enqueue(metrics: &Metrics, open: &Open, outgoing_frame: proto::fleet::Frame) {
+    match open.queue.try_send(outgoing_frame) {
         Ok(()) => {}
         Err(TrySendError::Full(_) | TrySendError::Closed(_)) => metrics.dropped.inc(),
     }

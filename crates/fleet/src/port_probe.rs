@@ -9,11 +9,11 @@ use futures::future::join_all;
 use tokio::{net::TcpStream, sync::mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::connection::Told;
+use super::connection::ConnectionEvent;
 use coordination::names::PodName;
 
 /// Time within which the kernel of a running node answers an attempt to connect.
-const ANSWER: Duration = Duration::from_millis(300);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Pauses between checks whether another replica's ports refuse connections, because its process has ended. The
 /// first pauses are short, since a dying process closes its sockets one after the other, over some milliseconds.
@@ -30,39 +30,39 @@ const WAITS: [Duration; 7] = [
 ];
 
 /// Repeated check whether all ports of another replica refuse connections, which shows that its process is gone.
-pub(super) struct Look {
+pub(super) struct PortProbe {
     pub(super) pod: PodName,
-    pub(super) look: u64,
+    pub(super) probe_id: u64,
     pub(super) addresses: Vec<Arc<str>>,
-    pub(super) told: mpsc::Sender<Told>,
+    pub(super) events: mpsc::Sender<ConnectionEvent>,
 }
 
-impl Look {
+impl PortProbe {
     /// Checks again and again whether the ports of another replica refuse connections, after the connection to it
     /// was lost: that shows that its process has ended. Goes on until `stop` is cancelled.
     pub(super) async fn run(self, stop: CancellationToken) {
-        let looking = async {
-            let last = WAITS.last().copied().unwrap_or(ANSWER);
+        let probing = async {
+            let last = WAITS.last().copied().unwrap_or(CONNECT_TIMEOUT);
             for wait in WAITS.into_iter().chain(std::iter::repeat(last)) {
                 tokio::time::sleep(wait).await;
                 let refused = join_all(self.addresses.iter().map(|at| refuses(at))).await;
-                let told = Told::Looked {
+                let event = ConnectionEvent::Probed {
                     pod: self.pod.clone(),
-                    look: self.look,
+                    probe_id: self.probe_id,
                     refused: !refused.is_empty() && refused.into_iter().all(|refused| refused),
                 };
-                if self.told.send(told).await.is_err() {
+                if self.events.send(event).await.is_err() {
                     return;
                 }
             }
         };
-        stop.run_until_cancelled(looking).await;
+        stop.run_until_cancelled(probing).await;
     }
 }
 
 /// Returns whether the address refuses connections: nobody listens there any more.
 pub(super) async fn refuses(address: &str) -> bool {
-    match tokio::time::timeout(ANSWER, TcpStream::connect(address)).await {
+    match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
         Ok(Ok(_)) | Err(_) => false,
     }
@@ -91,19 +91,21 @@ mod tests {
         let at = |listener: &TcpListener| listener.local_addr().unwrap().to_string().into();
         let addresses = vec![at(&open), at(&shut)];
         drop(shut);
-        let (told, mut looks) = mpsc::channel(1);
-        let look = Look {
+        let (events, mut results) = mpsc::channel(1);
+        let probe = PortProbe {
             pod: PodName("core-0".into()),
-            look: 7,
+            probe_id: 7,
             addresses,
-            told,
+            events,
         };
         let stop = CancellationToken::new();
-        let looking = look.run(stop.clone());
+        let probing = probe.run(stop.clone());
         let reading = async {
-            let mut next = async || match looks.recv().await {
-                Some(Told::Looked {
-                    look: 7, refused, ..
+            let mut next = async || match results.recv().await {
+                Some(ConnectionEvent::Probed {
+                    probe_id: 7,
+                    refused,
+                    ..
                 }) => refused,
                 _ => panic!("a look"),
             };
@@ -112,6 +114,6 @@ mod tests {
             while !next().await {}
             stop.cancel();
         };
-        tokio::join!(looking, reading);
+        tokio::join!(probing, reading);
     }
 }

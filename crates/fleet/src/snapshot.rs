@@ -9,7 +9,7 @@ use coordination::{
     names::Holder,
     port::{Link, Moment},
     records::{Life, MemberState, ShardMapSpec, Stage},
-    replica::{Replica, look::Progress},
+    replica::{Replica, inspect::Progress},
 };
 
 /// One replica's view of its fleet, for operators.
@@ -115,18 +115,18 @@ impl Snapshot {
     /// Returns the view that `replica` has of its fleet at `now`.
     #[must_use]
     pub fn of(fleet: &str, replica: &Replica, now: Moment) -> Self {
-        let standing = replica.standing();
+        let status = replica.standing();
         let map = replica.map();
         Self {
             fleet: fleet.to_owned(),
-            holder: standing.holder.as_ref().map(Holder::to_string),
+            holder: status.holder.as_ref().map(Holder::to_string),
             leader: replica.leader().map(Holder::to_string),
             leader_term: replica.leader_term(),
             term: map.map_or(0, |map| map.term),
-            version: standing.version,
-            leads: standing.term.is_some(),
-            gate_open: standing.open,
-            draining: standing.draining,
+            version: status.version,
+            leads: status.term.is_some(),
+            gate_open: status.open,
+            draining: status.draining,
             healing: replica.is_healing(),
             members: members(replica, map.map(|map| &**map), now),
             buckets: replica
@@ -134,7 +134,7 @@ impl Snapshot {
                 .map(|(bucket, epoch, progress)| Work {
                     bucket: bucket.0,
                     epoch: epoch.0,
-                    stage: progressing(progress).to_owned(),
+                    stage: progress_name(progress).to_owned(),
                 })
                 .collect(),
             moves: map.map_or_else(Vec::new, |map| moves(map)),
@@ -158,7 +158,7 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
         replica
             .links()
             .get(holder)
-            .map(|link| linked(*link).to_owned())
+            .map(|link| link_name(*link).to_owned())
     };
     let mut all: BTreeMap<String, Member> = BTreeMap::new();
     for (record, changed) in replica.members() {
@@ -168,8 +168,8 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
         let member = Member {
             pod: holder.pod.to_string(),
             holder: holder.to_string(),
-            state: state.map(|state| standing(state).to_owned()),
-            life: Some(living(record.life).to_owned()),
+            state: state.map(|state| state_name(state).to_owned()),
+            life: Some(life_name(record.life).to_owned()),
             ready: record.ready,
             zone: record.zone.to_string(),
             region: record.region.to_string(),
@@ -185,7 +185,7 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
         all.entry(holder.to_string()).or_insert_with(|| Member {
             pod: holder.pod.to_string(),
             holder: holder.to_string(),
-            state: Some(standing(member.state).to_owned()),
+            state: Some(state_name(member.state).to_owned()),
             life: None,
             ready: false,
             zone: member.zone.to_string(),
@@ -216,7 +216,7 @@ fn moves(map: &ShardMapSpec) -> Vec<Move> {
     shown.collect()
 }
 
-const fn progressing(progress: Progress) -> &'static str {
+const fn progress_name(progress: Progress) -> &'static str {
     match progress {
         Progress::Working => "working",
         Progress::Stopping => "stopping",
@@ -224,7 +224,7 @@ const fn progressing(progress: Progress) -> &'static str {
     }
 }
 
-const fn linked(link: Link) -> &'static str {
+const fn link_name(link: Link) -> &'static str {
     match link {
         Link::Reached => "reached",
         Link::Refused => "refused",
@@ -232,7 +232,7 @@ const fn linked(link: Link) -> &'static str {
     }
 }
 
-const fn standing(state: MemberState) -> &'static str {
+const fn state_name(state: MemberState) -> &'static str {
     match state {
         MemberState::Active => "Active",
         MemberState::Draining => "Draining",
@@ -241,7 +241,7 @@ const fn standing(state: MemberState) -> &'static str {
     }
 }
 
-const fn living(life: Life) -> &'static str {
+const fn life_name(life: Life) -> &'static str {
     match life {
         Life::Live => "Live",
         Life::Marked => "Marked",

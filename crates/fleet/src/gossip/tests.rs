@@ -104,7 +104,7 @@ impl Net {
 }
 
 #[test]
-fn one_that_is_silent_is_told_within_two_to_four_seconds_by_all() {
+fn silent_member_is_detected_in_seconds() {
     for count in [2, 3, 10] {
         let mut net = Net::of(count);
         net.isolate(0);
@@ -143,7 +143,7 @@ fn a_partition_heals_both_ways() {
 }
 
 #[test]
-fn one_broken_path_of_many_makes_nobody_silent() {
+fn one_broken_path_silences_nobody() {
     let mut net = Net::of(4);
     net.cut.extend([(0, 1), (1, 0)]);
     net.run(ms(60_000));
@@ -151,7 +151,7 @@ fn one_broken_path_of_many_makes_nobody_silent() {
 }
 
 #[test]
-fn the_next_incarnation_takes_the_place_of_the_one_before() {
+fn new_incarnation_replaces_old() {
     let mut net = Net::of(3);
     net.holders[0] = holder(0, 2);
     let id = identity(&net.holders[0]);
@@ -164,7 +164,7 @@ fn the_next_incarnation_takes_the_place_of_the_one_before() {
 }
 
 #[test]
-fn members_cost_each_less_than_two_kilobytes_a_second() {
+fn traffic_stays_below_2_kb_per_member() {
     for members in [10, 25] {
         let mut net = Net::of(members);
         net.run(ms(60_000));
@@ -177,7 +177,7 @@ fn members_cost_each_less_than_two_kilobytes_a_second() {
 }
 
 #[test]
-fn nobody_to_talk_to_costs_nothing() {
+fn lone_member_sends_nothing() {
     let mut alone = Gossip::new(1);
     alone.become_holder(Moment(0), identity(&holder(0, 1)));
     assert_eq!(alone.next(), None);
@@ -185,7 +185,7 @@ fn nobody_to_talk_to_costs_nothing() {
 }
 
 #[test]
-fn bytes_of_anybody_change_nothing() {
+fn garbage_changes_nothing() {
     let mut net = Net::of(2);
     for packet in [&b""[..], b"x", &[0xff; 64], &[0; 64]] {
         let now = net.now;

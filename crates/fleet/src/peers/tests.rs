@@ -15,22 +15,25 @@ fn released(buckets: &[u16], at: u64) -> Message {
 }
 
 #[test]
-fn what_stops_together_is_one_message() {
+fn releases_merge_into_one_message() {
     let mut first = released(&[1], 7);
-    assert!(join(&mut first, &released(&[2], 7)));
-    assert!(join(&mut first, &released(&[1], 7)));
+    assert!(merge_released(&mut first, &released(&[2], 7)));
+    assert!(merge_released(&mut first, &released(&[1], 7)));
     assert_eq!(first, released(&[1, 2], 7));
-    assert!(!join(&mut first, &released(&[3], 8)), "of another map");
+    assert!(
+        !merge_released(&mut first, &released(&[3], 8)),
+        "of another map"
+    );
     let hint = Message {
         body: Body::Hint,
         ..released(&[], 7)
     };
-    assert!(!join(&mut first, &hint));
+    assert!(!merge_released(&mut first, &hint));
     assert_eq!(first, released(&[1, 2], 7));
 }
 
 #[test]
-fn a_link_is_what_was_last_seen_of_it() {
+fn link_follows_latest_evidence() {
     let secs = |secs: u64| Moment(secs * 1_000_000);
     let open = || {
         let (queue, _) = tokio::sync::mpsc::channel(1);
@@ -41,7 +44,7 @@ fn a_link_is_what_was_last_seen_of_it() {
     };
     let mut peer = Peer {
         open: open(),
-        heard: secs(10),
+        last_heard: secs(10),
         ..Peer::default()
     };
     assert_eq!(peer.link(secs(99), false), (Link::Reached, None));
@@ -62,29 +65,36 @@ fn a_link_is_what_was_last_seen_of_it() {
 }
 
 #[test]
-fn a_link_is_told_until_the_core_has_it() {
+fn link_is_reported_until_acknowledged() {
     let ms = |ms: u64| Moment(ms * 1000);
     let holder = Holder {
         pod: PodName("core-1".into()),
         incarnation: 1,
     };
     let mut peer = Peer::default();
-    let again = |peer: &Peer, link, known| peer.again(ms(5_000), &holder, link, known);
-    assert_eq!(again(&peer, Link::Reached, None), Some(ms(5_000)), "news");
-    peer.told = Some((holder.clone(), Link::Reached, ms(4_900)));
+    let next_report = |peer: &Peer, link, known| peer.next_report(ms(5_000), &holder, link, known);
     assert_eq!(
-        again(&peer, Link::Reached, None),
+        next_report(&peer, Link::Reached, None),
+        Some(ms(5_000)),
+        "news"
+    );
+    peer.reported = Some((holder.clone(), Link::Reached, ms(4_900)));
+    assert_eq!(
+        next_report(&peer, Link::Reached, None),
         Some(ms(5_300)),
         "it was not heeded"
     );
-    assert_eq!(again(&peer, Link::Reached, Some(&Link::Reached)), None);
     assert_eq!(
-        again(&peer, Link::Silent, Some(&Link::Reached)),
+        next_report(&peer, Link::Reached, Some(&Link::Reached)),
+        None
+    );
+    assert_eq!(
+        next_report(&peer, Link::Silent, Some(&Link::Reached)),
         Some(ms(5_000))
     );
-    peer.told = Some((holder.clone(), Link::Silent, ms(4_900)));
+    peer.reported = Some((holder.clone(), Link::Silent, ms(4_900)));
     assert_eq!(
-        again(&peer, Link::Silent, Some(&Link::Silent)),
+        next_report(&peer, Link::Silent, Some(&Link::Silent)),
         Some(ms(5_300)),
         "votes count for a second"
     );

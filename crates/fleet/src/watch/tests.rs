@@ -1,4 +1,4 @@
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -41,8 +41,8 @@ impl Script {
     }
 }
 
-fn place() -> Place {
-    Place {
+fn place() -> FleetNames {
+    FleetNames {
         namespace: "ns".into(),
         release: "zen".into(),
         owned: false,
@@ -72,7 +72,7 @@ fn events(of: &[(&str, Value)]) -> (u16, String) {
 
 /// Runs a watch until the simulated API server has given all its answers, and returns what the watch reported, in a
 /// few words each.
-async fn told(kind: Kind, script: &Script) -> Vec<String> {
+async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
     let (inputs, mut heard) = mpsc::channel(64);
     let watch = Watch {
         kind,
@@ -109,7 +109,7 @@ async fn told(kind: Kind, script: &Script) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_lists_in_pages_and_goes_on_where_it_broke_off() {
+async fn lists_in_pages_and_resumes() {
     let script = Script::of([
         list(
             "10",
@@ -126,7 +126,7 @@ async fn it_lists_in_pages_and_goes_on_where_it_broke_off() {
         (500, String::new()),
         events(&[("MODIFIED", lease("zen-leader", "30"))]),
     ]);
-    let all = told(Kind::Leases, &script).await;
+    let all = inputs(Kind::Leases, &script).await;
     let expected = [
         "Leader 1",
         "Member(core-0) 3",
@@ -145,7 +145,7 @@ async fn it_lists_in_pages_and_goes_on_where_it_broke_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_forgotten_is_listed_anew_and_what_is_missing_is_gone() {
+async fn expired_version_relists_and_reports_deletions() {
     let expired = json!({"kind": "Status", "code": 410, "reason": "Expired"});
     let before = [lease("zen-leader", "1"), lease("zen-member-core-0", "2")];
     let script = Script::of([
@@ -155,7 +155,7 @@ async fn what_was_forgotten_is_listed_anew_and_what_is_missing_is_gone() {
         (410, String::new()),
         list("95", "", &[lease("zen-leader", "80")]),
     ]);
-    let all = told(Kind::Leases, &script).await;
+    let all = inputs(Kind::Leases, &script).await;
     let expected = [
         "Leader 1",
         "Member(core-0) 2",
@@ -167,7 +167,7 @@ async fn what_was_forgotten_is_listed_anew_and_what_is_missing_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_can_not_be_read_ends_the_watch_and_not_the_process() {
+async fn garbled_event_restarts_the_watch() {
     let script = Script::of([
         (200, "<html>".to_owned()),
         (200, "{}".to_owned()),
@@ -185,11 +185,11 @@ async fn what_can_not_be_read_ends_the_watch_and_not_the_process() {
             ("ADDED", lease("zen-leader", "12")),
         ]),
     ]);
-    assert_eq!(told(Kind::Leases, &script).await, ["Leader 12"]);
+    assert_eq!(inputs(Kind::Leases, &script).await, ["Leader 12"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_map_s_absence_is_told_and_bookmarks_confirm_the_view() {
+async fn reports_missing_map_and_bookmarks() {
     let script = Script::of([
         list("10", "", &[]),
         events(&[
@@ -198,7 +198,7 @@ async fn the_map_s_absence_is_told_and_bookmarks_confirm_the_view() {
             ("DELETED", lease("zen", "21")),
         ]),
     ]);
-    let all = told(Kind::Map, &script).await;
+    let all = inputs(Kind::Map, &script).await;
     assert_eq!(
         all,
         ["Map gone", "current", "Map 11", "current", "Map gone"]
