@@ -101,7 +101,7 @@ pub fn run(
     };
     let outcome = match help::parse(args) {
         Ok(cli) => dispatch(cli.command, environment, streams),
-        Err(error) => return usage(&error, streams),
+        Err(error) => return print_usage(&error, streams),
     };
     match outcome {
         Ok(exit) => exit,
@@ -124,49 +124,49 @@ fn dispatch(
         Command::Dev(args) => dev::run(&args, environment, streams),
         Command::Gateway(args) => gateway::run(&args, environment, streams),
         Command::Core(args) => core::run(&args, environment, streams),
-        Command::Status(args) => wait(status::run(&args, &environment, streams)),
-        Command::Drain(args) => wait(drain::run(
+        Command::Status(args) => block_on(status::run(&args, &environment, streams)),
+        Command::Drain(args) => block_on(drain::run(
             &args,
             drain::Action::Drain,
             &environment,
             streams,
         )),
-        Command::Undrain(args) => wait(drain::run(
+        Command::Undrain(args) => block_on(drain::run(
             &args,
             drain::Action::Undrain,
             &environment,
             streams,
         )),
-        Command::Retire(args) => wait(retire::run(&args, &environment, streams)),
-        Command::Region(args) => wait(region::run(&args, &environment, streams)),
-        Command::Abandon(args) => wait(abandon::run(&args, &environment, streams)),
-        Command::Approve(args) => wait(approve::run(&args, &environment, streams)),
-        Command::Check(args) => wait(check::run(&args, &environment, streams)),
-        Command::Clean(args) => wait(clean::run(&args, &environment, streams)),
-        Command::Drill(args) => wait(drill::run(&args, &environment, streams)),
-        Command::Certify(args) => wait(certify::run(&args, &environment, streams)),
+        Command::Retire(args) => block_on(retire::run(&args, &environment, streams)),
+        Command::Region(args) => block_on(region::run(&args, &environment, streams)),
+        Command::Abandon(args) => block_on(abandon::run(&args, &environment, streams)),
+        Command::Approve(args) => block_on(approve::run(&args, &environment, streams)),
+        Command::Check(args) => block_on(check::run(&args, &environment, streams)),
+        Command::Clean(args) => block_on(clean::run(&args, &environment, streams)),
+        Command::Drill(args) => block_on(drill::run(&args, &environment, streams)),
+        Command::Certify(args) => block_on(certify::run(&args, &environment, streams)),
         Command::Validate(args) => validate::run(&args, streams),
         Command::Migrate(args) => migrate::run(&args, streams),
         Command::Crd(args) => crd::run(&args, streams),
         Command::Contract(args) => contract::run(&args, streams),
-        Command::Send(args) => wait(send::run(&args, &environment, streams)),
-        Command::Verify(args) => wait(verify::run(&args, &environment, streams)),
-        Command::Events(args) => wait(events::run(&args, &environment, streams)),
+        Command::Send(args) => block_on(send::run(&args, &environment, streams)),
+        Command::Verify(args) => block_on(verify::run(&args, &environment, streams)),
+        Command::Events(args) => block_on(events::run(&args, &environment, streams)),
         Command::Page(args) => page::run(&args, &environment, streams),
-        Command::Ring(args) => wait(ring::run(&args, &environment, streams)),
+        Command::Ring(args) => block_on(ring::run(&args, &environment, streams)),
         Command::Config(args) => config::run(&args, environment, streams),
         Command::Completions(args) => completions::run(&args, streams),
     }
 }
 
 /// Runs a subcommand that sends requests to a cluster or a process. It mostly waits, so one thread is enough.
-fn wait(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
+fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build()?.block_on(work)
 }
 
 /// Prints what `clap` says. Help and version go to the output and are a success; a wrong command line is explained.
-fn usage(error: &clap::Error, streams: &mut Streams<'_>) -> Exit {
+fn print_usage(error: &clap::Error, streams: &mut Streams<'_>) -> Exit {
     let (stream, exit): (&mut dyn io::Write, _) = if error.use_stderr() {
         (&mut *streams.err, Exit::Usage)
     } else {

@@ -10,27 +10,29 @@ use super::Cli;
 /// # Errors
 /// The command line is invalid, or asks for help.
 pub(super) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Error> {
-    let mut command = plain(Cli::command());
+    let mut command = with_plain_help(Cli::command());
     let matches = command.try_get_matches_from_mut(args)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
-fn plain(command: Command) -> Command {
+fn with_plain_help(command: Command) -> Command {
     let command = command.mut_args(|arg| {
-        let help = arg.get_help().map(|help| unmarked(&help.to_string()));
-        let long = arg.get_long_help().map(|help| unmarked(&help.to_string()));
+        let help = arg.get_help().map(|help| strip_markdown(&help.to_string()));
+        let long = arg
+            .get_long_help()
+            .map(|help| strip_markdown(&help.to_string()));
         match (help, long) {
             (Some(help), Some(long)) => arg.help(help).long_help(long),
             (Some(help), None) => arg.help(help),
             (None, _) => arg,
         }
     });
-    command.mut_subcommands(plain)
+    command.mut_subcommands(with_plain_help)
 }
 
 /// Removes the Markdown marks from a help text: backticks around names such as `ShardMap`, and angle brackets
 /// around addresses such as <http://a>.
-fn unmarked(text: &str) -> String {
+fn strip_markdown(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for (number, part) in text.split('`').enumerate() {
         let is_marked = number % 2 == 1;
@@ -55,15 +57,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_addresses_are_plain_and_commands_are_not() {
+    fn markdown_is_stripped_except_from_commands() {
         assert_eq!(
-            unmarked("The `ShardMap` [env: `ZEN_A`] of `dev`, at <http://a:1>; `Prefer: wait` > 1"),
+            strip_markdown(
+                "The `ShardMap` [env: `ZEN_A`] of `dev`, at <http://a:1>; `Prefer: wait` > 1"
+            ),
             "The ShardMap [env: ZEN_A] of `dev`, at http://a:1; `Prefer: wait` > 1"
         );
     }
 
     #[test]
-    fn a_command_line_is_read_as_the_code_says() {
+    fn command_line_parses() {
         Cli::command().debug_assert();
         let args = ["zen-fabric", "check", "--help"].map(Into::into);
         let help = parse(args).unwrap_err().render().to_string();

@@ -19,7 +19,7 @@ use ops::admin::retire::Retirement;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval at which the number of waiting events is printed.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The arguments of `zen-fabric retire`, which makes a gateway accept no more events and waits until its journal is
 /// empty.
@@ -60,8 +60,8 @@ enum Error {
 }
 
 impl Error {
-    fn of(standing: Retirement, waited: Duration) -> Self {
-        match standing.waiting {
+    fn timed_out(retirement: Retirement, waited: Duration) -> Self {
+        match retirement.waiting {
             0 => Self::Leaving { waited },
             left => Self::Left { left, waited },
         }
@@ -70,7 +70,7 @@ impl Error {
 
 /// Converts the error of a request to the gateway for the user. The status 404 means that the asked process is no
 /// gateway.
-fn explained(error: process::Error) -> Failure {
+fn user_error(error: process::Error) -> Failure {
     if let process::Error::Unexpected { status, .. } = &error
         && *status == StatusCode::NOT_FOUND
     {
@@ -92,12 +92,12 @@ fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
 
 /// Returns a sentence about the result of `zen-fabric retire --undo`. If the gateway doesn't run, this removes the
 /// file in the journal's folder that marks the gateway as retired.
-fn undone(
+fn undo_message(
     asked: Result<Retirement, process::Error>,
     journal: Option<PathBuf>,
 ) -> Result<&'static str, Failure> {
     match (asked, journal) {
-        (Ok(standing), _) if standing.retired => {
+        (Ok(retirement), _) if retirement.retired => {
             Ok("the gateway restarts, and then accepts events again")
         }
         (Err(process::Error::Http(_)), Some(dir)) if roles::unretire(&dir)? => {
@@ -106,7 +106,7 @@ fn undone(
         (Ok(_) | Err(process::Error::Http(_)), Some(_)) | (Ok(_), None) => {
             Ok("the gateway isn't retired: nothing was changed")
         }
-        (Err(error), _) => Err(explained(error)),
+        (Err(error), _) => Err(user_error(error)),
     }
 }
 
@@ -124,25 +124,25 @@ pub(super) async fn run(
             .admin_url
             .is_none()
             .then(|| journal_dir(data_dir, environment));
-        writeln!(streams.out, "{}", undone(asked, dir)?)?;
+        writeln!(streams.out, "{}", undo_message(asked, dir)?)?;
         return Ok(Exit::Success);
     }
-    let mut standing = client.retire(args.end).await.map_err(explained)?;
-    let so_far = if standing.retired {
+    let mut retirement = client.retire(args.end).await.map_err(user_error)?;
+    let so_far = if retirement.retired {
         "the gateway accepts no more events"
     } else {
         "the gateway will accept no more events once load balancers have noticed"
     };
-    writeln!(streams.out, "{so_far}; {} events wait", standing.waiting)?;
+    writeln!(streams.out, "{so_far}; {} events wait", retirement.waiting)?;
     let waiting = async {
-        let mut told = SystemClock.instant();
-        while !standing.retired || standing.waiting > 0 {
+        let mut reported_at = SystemClock.instant();
+        while !retirement.retired || retirement.waiting > 0 {
             tokio::time::sleep(POLL_INTERVAL).await;
-            standing = client.retirement().await?;
+            retirement = client.retirement().await?;
             let now = SystemClock.instant();
-            if now.saturating_duration_since(told) >= TELL_EVERY {
-                writeln!(streams.err, "{} events wait", standing.waiting)?;
-                told = now;
+            if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL {
+                writeln!(streams.err, "{} events wait", retirement.waiting)?;
+                reported_at = now;
             }
         }
         Ok::<_, Failure>(())
@@ -150,13 +150,13 @@ pub(super) async fn run(
     if let Ok(outcome) = tokio::time::timeout(args.timeout, waiting).await {
         outcome?;
     } else {
-        return Err(Error::of(standing, args.timeout).into());
+        return Err(Error::timed_out(retirement, args.timeout).into());
     }
-    if standing.letters > 0 {
+    if retirement.letters > 0 {
         writeln!(
             streams.out,
             "it has {} dead letters, which are lost with its volume: zen-fabric events shows and reprocesses them",
-            standing.letters
+            retirement.letters
         )?;
     }
     writeln!(

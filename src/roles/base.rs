@@ -22,10 +22,10 @@ use ops::{
 
 /// Time after which a process that isn't ready yet logs what it waits for, such as caches that are being filled. It
 /// goes on waiting.
-const PATIENCE: Duration = Duration::from_secs(5);
+const FIRST_WARNING_AFTER: Duration = Duration::from_secs(5);
 
 /// Longest time until the process logs again what it waits for; the time doubles from one message to the next.
-const REPEAT: Duration = Duration::from_mins(10);
+const MAX_WARNING_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Interval at which the process checks whether it is ready. The ready file appears by this much later at most.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -101,8 +101,8 @@ impl Base {
 
     /// Waits until the process is ready, which is when the conditions of all readiness gates are met.
     pub(super) async fn ready(&self) {
-        let (mut waited, mut patience) = (Duration::ZERO, PATIENCE);
-        let mut told = None;
+        let (mut waited, mut patience) = (Duration::ZERO, FIRST_WARNING_AFTER);
+        let mut logged = None;
         loop {
             let waiting = self.readiness.waiting();
             let Some((gate, why)) = waiting.first() else {
@@ -110,14 +110,18 @@ impl Base {
             };
             tokio::time::sleep(POLL_INTERVAL).await;
             waited += POLL_INTERVAL;
-            let news = told.as_ref().is_some_and(|told| *told != waiting);
-            if waited >= patience || (news && waited >= PATIENCE) {
+            let has_changed = logged.as_ref().is_some_and(|logged| *logged != waiting);
+            if waited >= patience || (has_changed && waited >= FIRST_WARNING_AFTER) {
                 let more = waiting.len() - 1;
                 warn!(gate, why, more, "not ready yet");
-                patience = if news { PATIENCE } else { patience };
-                patience = (patience * 2).min(REPEAT);
+                patience = if has_changed {
+                    FIRST_WARNING_AFTER
+                } else {
+                    patience
+                };
+                patience = (patience * 2).min(MAX_WARNING_INTERVAL);
                 waited = Duration::ZERO;
-                told = Some(waiting);
+                logged = Some(waiting);
             }
         }
     }

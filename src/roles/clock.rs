@@ -15,20 +15,20 @@ use ops::{
 };
 
 /// Interval at which this machine's clock is compared with the API server's.
-const EVERY: Duration = Duration::from_mins(1);
+const INTERVAL: Duration = Duration::from_mins(1);
 
 /// Longest time for which the start of a process waits for the first comparison of its clock with the API server's.
 /// If no API server answers, the process starts without the comparison, and makes it later.
-const AT_FIRST: Duration = Duration::from_secs(3);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval at which the API server is asked for its time until it has answered once.
-const AGAIN: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum number of times that an API server is asked for its time in one comparison, until an answer agrees with
 /// this machine's clock. Each answer may come from another API server, whose own clock may be wrong.
-const ANSWERS: usize = 5;
+const MAX_SAMPLES: usize = 5;
 
-struct Compared {
+struct SkewMonitor {
     client: Client,
     clock: Arc<FleetClock>,
     offset: IntGauge,
@@ -36,7 +36,7 @@ struct Compared {
     name: String,
     /// Seconds by which this machine's clock was ahead of the API server's when that was last logged; 0: it was
     /// right.
-    told: i64,
+    logged_seconds: i64,
 }
 
 /// Compares this machine's clock with the API server's, and repeats that in the background. Returns after the first
@@ -52,38 +52,38 @@ pub(super) async fn follow(config: &Config, base: &Base) -> Result<(), Error> {
         "How far this machine's clock is ahead of the API server's; 0 within a second.",
     )?;
     base.registry.register(Box::new(offset.clone()))?;
-    let mut compared = Compared {
+    let mut monitor = SkewMonitor {
         client,
         clock: Arc::clone(&base.fleet_clock),
         offset,
         name: pod(config),
-        told: 0,
+        logged_seconds: 0,
     };
-    let first = tokio::time::timeout(AT_FIRST, compared.compare()).await;
+    let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.compare()).await;
     let mut known = first.unwrap_or(false);
     let stop = base.tasks.token();
     base.tasks.spawn("clock", async move {
         loop {
-            let wait = if known { EVERY } else { AGAIN };
+            let wait = if known { INTERVAL } else { RETRY_INTERVAL };
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(wait) => {}
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                found = compared.compare() => known |= found,
+                found = monitor.compare() => known |= found,
             }
         }
     });
     Ok(())
 }
 
-impl Compared {
+impl SkewMonitor {
     /// Compares this machine's clock with the API server's, and corrects the process's clock. Returns whether the
     /// API server answered.
     async fn compare(&mut self) -> bool {
         let mut nearest: Option<i64> = None;
-        for _ in 0..ANSWERS {
+        for _ in 0..MAX_SAMPLES {
             let Some(reading) = date::ask(&self.client, &*self.clock).await else {
                 break;
             };
@@ -98,18 +98,18 @@ impl Compared {
         let Some(ahead) = nearest else { return false };
         self.clock.set(ahead);
         self.offset.set(ahead / 1_000);
-        self.tell(ahead);
+        self.log_skew(ahead);
         true
     }
 
     /// Logs when this machine's clock becomes wrong, when the difference changes, and when it is right again.
-    fn tell(&mut self, ahead: i64) {
+    fn log_skew(&mut self, ahead: i64) {
         let is_wrong = ahead.abs() > TOLERATED;
         let seconds = if is_wrong { ahead / 1_000 } else { 0 };
-        if (seconds - self.told).abs() <= TOLERATED / 1_000 {
+        if (seconds - self.logged_seconds).abs() <= TOLERATED / 1_000 {
             return;
         }
-        self.told = seconds;
+        self.logged_seconds = seconds;
         let pod = &self.name;
         if is_wrong {
             let side = if seconds > 0 { "ahead of" } else { "behind" };

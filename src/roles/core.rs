@@ -52,12 +52,12 @@ pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Re
 }
 
 async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error> {
-    let input = until_input_ends.then(input).transpose()?;
+    let input = until_input_ends.then(open_stdin).transpose()?;
     let base = Base::start(config, replica::GATES).await?;
     clock::follow(config, &base).await?;
     let token = base.token(config)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
-    let replica = Replica::among(config, &base, client).await?;
+    let replica = Replica::start_standalone(config, &base, client).await?;
     base.routes.attach(replica.routes(token));
     Ok(Running {
         base,
@@ -67,13 +67,13 @@ async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error
 }
 
 /// Opens standard input, which must be a pipe: the process that started this one holds its other end.
-fn input() -> io::Result<pipe::Receiver> {
+fn open_stdin() -> io::Result<pipe::Receiver> {
     let input = io::stdin().as_fd().try_clone_to_owned()?;
     pipe::Receiver::from_owned_fd(input)
 }
 
 /// Waits until the other end of standard input is closed; for ever if `input` is `None`.
-async fn ended(input: Option<&pipe::Receiver>) {
+async fn stdin_closed(input: Option<&pipe::Receiver>) {
     let Some(input) = input else {
         return std::future::pending().await;
     };
@@ -96,7 +96,7 @@ impl process::Running for Running {
             biased;
             task = self.base.tasks.broken() => Error::Panicked(task),
             error = self.replica.broken() => error,
-            () = ended(self.input.as_ref()) => Error::Orphaned,
+            () = stdin_closed(self.input.as_ref()) => Error::Orphaned,
         }
     }
 
@@ -113,8 +113,10 @@ impl process::Running for Running {
             "{holder} works; peers {}, admin {}\n",
             ready.peer, ready.admin
         );
-        let told = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) = told.and_then(|()| ready::write(config.ready_file.as_deref(), &ready)) {
+        let printed = printer.tell(text).await.map_err(Error::from);
+        if let Err(error) =
+            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
+        {
             return error;
         }
         std::future::pending().await

@@ -168,15 +168,15 @@ impl process::Running for Running {
                 line = self.cores.line() => warn!("{line}"),
             }
         }
-        let told = printer.tell(self.hints(config)).await.map_err(Error::from);
-        if let Err(error) = told.and_then(|()| self.list(config)) {
+        let printed = printer.tell(self.hints(config)).await.map_err(Error::from);
+        if let Err(error) = printed.and_then(|()| self.write_ready_file(config)) {
             return error;
         }
         loop {
             tokio::select! {
                 line = self.cores.line() => printer.line(&line),
                 message = self.chat.message() => printer.line(&message),
-                () = self.cores.changed() => if let Err(error) = self.list(config) {
+                () = self.cores.changed() => if let Err(error) = self.write_ready_file(config) {
                     // The process works on, whether or not the ready file can be written.
                     warn!(%error, "what became of a core can't be told");
                 },
@@ -238,7 +238,7 @@ impl Running {
 
     /// Writes the file that the flag `--ready-file` names, with the addresses of `dev` and the child processes that
     /// run.
-    fn list(&self, config: &Config) -> Result<(), Error> {
+    fn write_ready_file(&self, config: &Config) -> Result<(), Error> {
         let ready = Ready {
             pid: std::process::id(),
             gateway: self.ingress.gateway.url(),

@@ -10,7 +10,7 @@ use super::{
     error::Error,
     ingress::{self, Ingress},
     process, ready, regions,
-    retirement::{self, Leaving},
+    retirement::{self, GatewayRetirement},
 };
 use config::Config;
 use ops::{
@@ -42,7 +42,7 @@ struct Running {
     journal: String,
     /// Address at which gateways of other regions reach this one.
     regions: Option<String>,
-    leaving: Arc<Leaving>,
+    leaving: Arc<GatewayRetirement>,
 }
 
 /// Runs a gateway until a signal.
@@ -79,7 +79,7 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let served = ingress.serve_journal(config, credentials, client.clone(), &base);
     let (journal, _) = served.await?;
     let (regions, shown) = regions::serve(config, regions, (&ingress, client), &base).await?;
-    let leaving = Leaving::of(
+    let leaving = GatewayRetirement::new(
         ingress.gateway.clone(),
         Arc::clone(&ingress.journal),
         (base.readiness.clone(), base.tasks.clone()),
@@ -87,8 +87,8 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
         &dir,
     );
     let leaving = Arc::new(leaving);
-    let open = admin::gateway::open(Arc::<Leaving>::clone(&leaving));
-    let retiring = admin::retire::routes(Arc::<Leaving>::clone(&leaving), token.clone());
+    let open = admin::gateway::open(Arc::<GatewayRetirement>::clone(&leaving));
+    let retiring = admin::retire::routes(Arc::<GatewayRetirement>::clone(&leaving), token.clone());
     base.routes.attach(
         ingress
             .routes(token, page, config, &base)
@@ -127,8 +127,10 @@ impl process::Running for Running {
             "gateway {} accepts events; journal {}, admin {}\n",
             ready.gateway, ready.journal, ready.admin
         );
-        let told = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) = told.and_then(|()| ready::write(config.ready_file.as_deref(), &ready)) {
+        let printed = printer.tell(text).await.map_err(Error::from);
+        if let Err(error) =
+            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
+        {
             return error;
         }
         std::future::pending().await

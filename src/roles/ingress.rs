@@ -48,7 +48,7 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     gate.shut("reading what is stored");
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
-    has_room(&path, config)?;
+    require_volume_size(&path, config)?;
     let (folder, options) = (path.clone(), options::journal(config));
     let clock = Arc::clone(&base.clock);
     // Reading a long log takes time, during which it would hold up other tasks.
@@ -89,7 +89,7 @@ pub(super) fn notice(config: &Config, draining: &Draining) -> Duration {
 const SEGMENTS: u64 = 3;
 
 /// Refuses a volume that is so small that the journal would soon take no more events, for good.
-fn has_room(path: &Path, config: &Config) -> Result<(), Error> {
+fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
     let Ok(volume) = rustix::fs::statvfs(path) else {
         // Whatever is wrong there, opening the journal says it better.
         return Ok(());
@@ -158,7 +158,7 @@ impl Ingress {
         let bound = listener.local_addr()?;
         let newest = map::follow(client, fleet, &base.registry, &self.tasks)?;
         self.show_fleet(newest.clone(), Arc::clone(&base.clock));
-        let view = Arc::new(map::View::of(newest.clone(), &self.tasks));
+        let view = Arc::new(map::View::new(newest.clone(), &self.tasks));
         let source = Arc::new(self.source().of_gateway(super::pod(config).into()));
         let limit = self.gateway.source_limit();
         let service =
@@ -252,12 +252,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_that_is_too_small_for_the_journal_is_refused_with_the_size_that_is_needed() {
+    fn small_volume_is_refused_with_needed_size() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::default();
-        has_room(dir.path(), &config).unwrap();
+        require_volume_size(dir.path(), &config).unwrap();
         config.journal.segment_bytes = Bytes(1 << 50);
-        let told = has_room(dir.path(), &config).unwrap_err().to_string();
-        assert!(told.contains(&Bytes(3 << 50).to_string()), "{told}");
+        let message = require_volume_size(dir.path(), &config)
+            .unwrap_err()
+            .to_string();
+        assert!(message.contains(&Bytes(3 << 50).to_string()), "{message}");
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Task
         let mut why = None;
         let looking = async {
             loop {
-                let now = refuses(&journal.stats(), largest, why.is_some());
+                let now = refusal_reason(&journal.stats(), largest, why.is_some());
                 if now != why {
                     match &now {
                         Some(why) => gate.shut(why.clone()),
@@ -47,7 +47,7 @@ pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Task
 /// Returns why the journal may refuse events, for example because it is almost full; `None` if it has room for
 /// every event. `before` says whether it had no room at the last check: it then needs more free space to count as
 /// having room again.
-fn refuses(stats: &Stats, largest: Bytes, before: bool) -> Option<String> {
+fn refusal_reason(stats: &Stats, largest: Bytes, before: bool) -> Option<String> {
     if let Some(why) = &stats.unavailable {
         return Some(format!("{why}; senders get 503"));
     }
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_journal_is_ready_again_only_with_room_for_many_events() {
+    fn full_journal_needs_headroom_to_be_ready() {
         const MIB: u64 = 1_024 * 1_024;
         let of = |room_bytes| Stats {
             room_bytes,
@@ -85,14 +85,14 @@ mod tests {
             (2 * MIB, true, true),
             (32 * MIB, true, false),
         ] {
-            let why = refuses(&of(room), Bytes(1_024), before);
+            let why = refusal_reason(&of(room), Bytes(1_024), before);
             assert_eq!(why.is_some(), refused, "{room} {before}: {why:?}");
         }
-        assert!(refuses(&of(2 * MIB), Bytes(3 * MIB), false).is_some());
-        let told = refuses(&of(0), Bytes(1_024), false).unwrap();
+        assert!(refusal_reason(&of(2 * MIB), Bytes(3 * MIB), false).is_some());
+        let reason = refusal_reason(&of(0), Bytes(1_024), false).unwrap();
         assert!(
-            told.contains("1GiB") && told.contains("7 waiting events"),
-            "{told}"
+            reason.contains("1GiB") && reason.contains("7 waiting events"),
+            "{reason}"
         );
     }
 
@@ -103,7 +103,10 @@ mod tests {
             unavailable: Some("the journal's disk has no room".to_owned()),
             ..Stats::default()
         };
-        let told = refuses(&stats, Bytes(1_024), false).unwrap();
-        assert!(told.starts_with("the journal's disk has no room"), "{told}");
+        let reason = refusal_reason(&stats, Bytes(1_024), false).unwrap();
+        assert!(
+            reason.starts_with("the journal's disk has no room"),
+            "{reason}"
+        );
     }
 }

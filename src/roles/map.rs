@@ -38,7 +38,7 @@ pub(super) struct View {
 impl View {
     /// Creates the view of which core owns which bucket. `newest` provides each new version of the `ShardMap`, from
     /// which the owners come.
-    pub(super) fn of(newest: Newest, tasks: &Tasks) -> Self {
+    pub(super) fn new(newest: Newest, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
         let mut shown = newest.clone();
         let stop = tasks.token();
@@ -115,7 +115,7 @@ pub(super) fn follow(
                     let wait = trouble.interrupted("ShardMaps", &error, SystemClock.instant());
                     stop.run_until_cancelled(tokio::time::sleep(wait)).await;
                 }
-                Some(Ok(map)) => match hear(&mut follower, &map) {
+                Some(Ok(map)) => match observe(&mut follower, &map) {
                     MapNews::Newer(map) => drop(sender.send_replace(Some(map))),
                     MapNews::Same => {}
                     MapNews::Refused {
@@ -138,7 +138,7 @@ pub(super) fn follow(
     Ok(newest)
 }
 
-fn hear(follower: &mut Follower, map: &DynamicObject) -> MapNews {
+fn observe(follower: &mut Follower, map: &DynamicObject) -> MapNews {
     let stored = match serde_json::to_value(map) {
         Ok(value) => wire::decode(&Object::Map, &value),
         Err(error) => Stored {
@@ -147,7 +147,7 @@ fn hear(follower: &mut Follower, map: &DynamicObject) -> MapNews {
             uid: "".into(),
         },
     };
-    follower.hear(stored)
+    follower.observe(stored)
 }
 
 fn refusals(registry: &Registry) -> prometheus::Result<IntCounterVec> {

@@ -44,15 +44,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_journals_defaults_are_those_of_the_configuration() {
-        let told = journal(&Config::default());
+    fn journal_defaults_match_config() {
+        let options = journal(&Config::default());
         let defaults = wal::Options::default();
-        assert!(told.record_bytes <= defaults.record_bytes);
-        assert_eq!(told.validate(), Ok(()));
-        let told = wal::Options {
+        assert!(options.record_bytes <= defaults.record_bytes);
+        assert_eq!(options.validate(), Ok(()));
+        let options = wal::Options {
             record_bytes: defaults.record_bytes,
-            ..told
+            ..options
         };
-        assert_eq!(told, defaults);
+        assert_eq!(options, defaults);
     }
 }

@@ -37,7 +37,7 @@ pub(super) async fn run<R: Running>(
     start: impl Future<Output = Result<R, Error>>,
     printer: &Printer,
 ) -> Result<(), Error> {
-    ready::forget(config.ready_file.as_deref())?;
+    ready::remove(config.ready_file.as_deref())?;
     let telemetry = Telemetry::install(&config.telemetry)?;
     let mut signals = Signals::of_process()?;
     let started = tokio::select! {

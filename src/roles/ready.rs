@@ -9,7 +9,7 @@ use super::error::{Error, write_failed};
 
 /// Removes the ready file that an earlier process has left, so that the file appears only when this process is
 /// ready.
-pub(super) fn forget(path: Option<&Path>) -> Result<(), Error> {
+pub(super) fn remove(path: Option<&Path>) -> Result<(), Error> {
     let Some(path) = path else { return Ok(()) };
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(write_failed(path)(error)),

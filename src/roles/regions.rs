@@ -117,14 +117,15 @@ async fn follow(
     let marks: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
     let mark = region::mark(&config.fleet.name);
     // A region that is drained must not take events when its gateway restarts.
-    let (asked, told) = watch::channel(ask(&marks, &mark, DrainState::default()).await);
+    let (asked, drain_state) =
+        watch::channel(read_drain_state(&marks, &mark, DrainState::default()).await);
     let stop = base.tasks.token();
     base.tasks.spawn("region: drained", async move {
         let asking = async {
             loop {
                 tokio::time::sleep(ASK_EVERY).await;
                 let before = *asked.borrow();
-                asked.send_replace(ask(&marks, &mark, before).await);
+                asked.send_replace(read_drain_state(&marks, &mark, before).await);
             }
         };
         stop.run_until_cancelled(asking).await;
@@ -135,7 +136,7 @@ async fn follow(
     let mut look = move || {
         let waiting = readiness.waiting().into_iter();
         let mut full = waiting.filter(|(gate, _)| *gate == "journal");
-        let DrainState { api, drained, .. } = *told.borrow();
+        let DrainState { api, drained, .. } = *drain_state.borrow();
         let seen = Seen {
             drained,
             full: full.next().map(|(_, why)| why),
@@ -157,7 +158,7 @@ async fn follow(
 }
 
 /// Asks the API server whether this region is drained. Without a clear answer, the state `before` stays.
-async fn ask(marks: &Api<ConfigMap>, mark: &str, before: DrainState) -> DrainState {
+async fn read_drain_state(marks: &Api<ConfigMap>, mark: &str, before: DrainState) -> DrainState {
     let asked = tokio::time::timeout(ANSWER_WITHIN, marks.get_metadata_opt(mark)).await;
     match asked {
         Ok(Ok(found)) => DrainState {

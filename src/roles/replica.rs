@@ -61,7 +61,7 @@ const FLEET: &str = "fleet";
 #[derive(Debug)]
 pub(super) struct Replica {
     engine: engine::Handle,
-    seen: Arc<Seen>,
+    admin_view: Arc<AdminView>,
     /// Address at which other replicas reach this one.
     peer: String,
     /// Tasks that process events, and that read them from the gateways' journals. They are stopped last.
@@ -83,7 +83,7 @@ struct Clients {
 
 /// Data and parts of the replica that the admin port's routes use.
 #[derive(Debug)]
-struct Seen {
+struct AdminView {
     fleet: edge::Handle,
     engine: engine::Handle,
     readiness: Readiness,
@@ -97,7 +97,11 @@ impl Replica {
     ///
     /// The engine works on threads of its own, with a client of its own: whatever events cost to
     /// decide, heartbeats and answers to challenges don't wait for it.
-    pub(super) async fn among(config: &Config, base: &Base, client: Client) -> Result<Self, Error> {
+    pub(super) async fn start_standalone(
+        config: &Config,
+        base: &Base,
+        client: Client,
+    ) -> Result<Self, Error> {
         let fleet = &config.fleet;
         let pod = (
             fleet.pod_name.as_deref().unwrap_or_default(),
@@ -111,7 +115,7 @@ impl Replica {
             engine: engines,
         };
         let files = peer_files(fleet);
-        let looking = fence::look(clients.own.clone());
+        let looking = fence::warn_if_missing(clients.own.clone());
         let (replica, credentials) =
             Self::start(config, base, clients, Some(threads), pod, files).await?;
         if kubeconfig.is_none() {
@@ -125,13 +129,15 @@ impl Replica {
         let network = Arc::new(resolve::Peers::new(credentials));
         let changes = resolve::follow(gateways, network, &replica.tasks);
         let engine = replica.engine.clone();
-        replica.tasks.spawn("replica: logs", take(changes, engine));
+        replica
+            .tasks
+            .spawn("replica: logs", attach_journals(changes, engine));
         Ok(replica)
     }
 
     /// Starts a replica in the same process as the gateway whose journal it reads. It is the only replica of its
     /// fleet.
-    pub(super) async fn within(
+    pub(super) async fn start_in_process(
         config: &Config,
         base: &Base,
         client: Client,
@@ -172,41 +178,41 @@ impl Replica {
         credentials.follow(&coordination);
         let (listener, bound) = listen(&config.fleet).await?;
         let peer = match &config.fleet.peer_address {
-            Some(told) => told.clone(),
+            Some(address) => address.clone(),
             None => bound.to_string(),
         };
         let ports = edge::Ports {
             client: clients.own,
             credentials: Arc::clone(&credentials),
             listener,
-            work: Arc::new(Worker(engine.clone())),
+            work: Arc::new(EngineWork(engine.clone())),
             clock: Arc::clone(&base.clock),
         };
         let admin = base.admin.to_string();
         // With a kubeconfig this process runs outside the cluster, where no Pod stands for it: the
         // garbage collector would take a Lease whose owner isn't there.
         let owned = config.api.kubeconfig.is_none();
-        let options = taking_part(&config.fleet, (pod, uid), (&peer, &admin), owned);
+        let options = fleet_options(&config.fleet, (pod, uid), (&peer, &admin), owned);
         let fleet =
             edge::start(options, ports, &base.registry, &coordination).map_err(peer_failed)?;
         if let Some(notices) = engine.notices() {
-            coordination.spawn("replica: notices", tell(notices, fleet.clone()));
+            coordination.spawn("replica: notices", forward_notices(notices, fleet.clone()));
         }
-        let seen = Arc::new(Seen {
+        let admin_view = Arc::new(AdminView {
             fleet,
             engine: engine.clone(),
             readiness: base.readiness.clone(),
             pod: pod.to_owned(),
             region: config.fleet.region.clone(),
         });
-        let joining = joining::run(seen.fleet.clone(), engine.clone(), gate);
+        let joining = joining::run(admin_view.fleet.clone(), engine.clone(), gate);
         let stop = coordination.token();
         coordination.spawn("replica: joining", async move {
             stop.run_until_cancelled(joining).await;
         });
         let replica = Self {
             engine,
-            seen,
+            admin_view,
             peer,
             tasks,
             _threads: threads,
@@ -218,7 +224,7 @@ impl Replica {
     /// Returns the name of this run of the replica, `pod#incarnation`. Each start of the process has another
     /// incarnation.
     pub(super) fn holder(&self) -> String {
-        self.seen.fleet.snapshot().holder.unwrap_or_default()
+        self.admin_view.fleet.snapshot().holder.unwrap_or_default()
     }
 
     /// Returns the address at which other replicas reach this one.
@@ -228,8 +234,8 @@ impl Replica {
 
     /// Returns the admin port's routes that show the fleet, and drain and undrain this replica.
     pub(super) fn routes(&self, token: Token) -> Router {
-        let seen: Arc<dyn Fleet> = Arc::<Seen>::clone(&self.seen);
-        fleet::open(Arc::clone(&seen), token.clone()).merge(fleet::guarded(seen, token))
+        let admin_view: Arc<dyn Fleet> = Arc::<AdminView>::clone(&self.admin_view);
+        fleet::open(Arc::clone(&admin_view), token.clone()).merge(fleet::guarded(admin_view, token))
     }
 
     /// Waits until an essential part of the process has failed, and returns why.
@@ -246,7 +252,7 @@ impl Replica {
     /// Stops the replica within `grace`: it gives its buckets (shards) to other replicas if there are any, finishes
     /// the events that it processes, and leaves the fleet.
     pub(super) async fn stop(&self, grace: Duration) {
-        let fleet = &self.seen.fleet;
+        let fleet = &self.admin_view.fleet;
         fleet.input(Input::Drain);
         let ended = fleet.ended();
         let most = grace * 3 / 4;
@@ -278,7 +284,7 @@ impl Replica {
 
 /// Tells the engine, the part of a core that makes Observations of events, to read the journals of gateways that
 /// appear, and to stop reading those of gateways that leave.
-async fn take(mut changes: mpsc::Receiver<Change>, engine: engine::Handle) {
+async fn attach_journals(mut changes: mpsc::Receiver<Change>, engine: engine::Handle) {
     while let Some(change) = changes.recv().await {
         match change {
             Change::Attached(source) => engine.attach(source),
@@ -301,7 +307,7 @@ async fn listen(fleet: &config::Fleet) -> Result<(TcpListener, SocketAddr), Erro
     Ok((listener, bound))
 }
 
-fn taking_part(
+fn fleet_options(
     fleet: &config::Fleet,
     (pod, uid): (&str, &str),
     (peer, admin): (&str, &str),
@@ -334,15 +340,15 @@ fn taking_part(
 
 /// Passes the engine's notices, such as that a bucket (shard) is released, on to the code that coordinates the
 /// replicas.
-async fn tell(mut notices: mpsc::Receiver<Vec<Notice>>, fleet: edge::Handle) {
-    while let Some(told) = notices.recv().await {
-        for input in told.into_iter().filter_map(input) {
+async fn forward_notices(mut notices: mpsc::Receiver<Vec<Notice>>, fleet: edge::Handle) {
+    while let Some(batch) = notices.recv().await {
+        for input in batch.into_iter().filter_map(notice_to_input) {
             fleet.input(input);
         }
     }
 }
 
-fn input(notice: Notice) -> Option<Input> {
+fn notice_to_input(notice: Notice) -> Option<Input> {
     Some(match notice {
         Notice::Released { bucket, epoch } => Input::Released { bucket, epoch },
         Notice::Fenced {
@@ -364,37 +370,37 @@ fn input(notice: Notice) -> Option<Input> {
     })
 }
 
-impl Fleet for Seen {
+impl Fleet for AdminView {
     fn status(&self) -> Status {
-        let seen = self.fleet.snapshot();
-        let leader = seen.leader.as_deref();
-        let me = seen.holder.as_deref();
-        let members = seen.members.iter().map(|member| {
+        let snapshot = self.fleet.snapshot();
+        let leader = snapshot.leader.as_deref();
+        let me = snapshot.holder.as_deref();
+        let members = snapshot.members.iter().map(|member| {
             let mine = Some(&*member.holder) == me;
             Member {
                 pod: member.pod.clone(),
                 holder: member.holder.clone(),
-                state: state(member),
+                state: member_state(member),
                 zone: member.zone.clone(),
                 build: member.build.clone(),
                 leads: Some(&*member.holder) == leader,
                 buckets: member.buckets,
                 epochs: member.epochs.clone(),
                 link: member.link.clone(),
-                gate: mine.then(|| gate(seen.gate_open).to_owned()),
+                gate: mine.then(|| gate(snapshot.gate_open).to_owned()),
                 backlog: mine.then(|| self.engine.backlog()),
             }
         });
         Status {
-            fleet: seen.fleet.clone(),
+            fleet: snapshot.fleet.clone(),
             region: self.region.clone(),
-            answered_by: seen.holder.clone(),
+            answered_by: snapshot.holder.clone(),
             pod: self.pod.clone(),
-            leader: seen.leader.clone(),
-            term: seen.leader_term,
-            version: seen.version,
+            leader: snapshot.leader.clone(),
+            term: snapshot.leader_term,
+            version: snapshot.version,
             buckets: BUCKETS,
-            moving: seen.moves.len(),
+            moving: snapshot.moves.len(),
             members: members.collect(),
             missing: self.engine.missing(),
             observations: self.engine.observations(),
@@ -419,7 +425,7 @@ impl Fleet for Seen {
 
 /// Returns the state of a replica as the `ShardMap` has it. If the replica isn't in the map, the state follows from
 /// its Lease.
-fn state(member: &snapshot::Member) -> String {
+fn member_state(member: &snapshot::Member) -> String {
     match (&member.state, &member.life) {
         (Some(state), _) => state.clone(),
         (None, Some(life)) if life == "Live" => "Joining".to_owned(),
@@ -435,9 +441,9 @@ const fn gate(open: bool) -> &'static str {
 /// Passes the decisions of the code that coordinates the replicas on to this replica's engine, such as which
 /// buckets (shards) it owns.
 #[derive(Debug)]
-struct Worker(engine::Handle);
+struct EngineWork(engine::Handle);
 
-impl Work for Worker {
+impl Work for EngineWork {
     fn became(&self, holder: Holder) {
         self.0.became(Some(base::Holder::from(&holder)));
     }

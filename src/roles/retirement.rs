@@ -44,7 +44,7 @@ const LAST_LOOK: Duration = Duration::from_secs(2);
 
 /// State of a gateway's retirement, after which the gateway can be removed, and the parts that carry it out.
 #[derive(Debug)]
-pub(super) struct Leaving {
+pub(super) struct GatewayRetirement {
     gateway: gateway::Handle,
     journal: Arc<Wal>,
     readiness: Readiness,
@@ -74,10 +74,10 @@ pub fn forget(journal: &Path) -> io::Result<bool> {
     }
 }
 
-impl Leaving {
+impl GatewayRetirement {
     /// Prepares a running gateway for its retirement, after which it accepts no more events and can be removed.
     /// `dir` is the folder of its journal. A gateway that was retired before its restart stays retired.
-    pub(super) fn of(
+    pub(super) fn new(
         gateway: gateway::Handle,
         journal: Arc<Wal>,
         (readiness, tasks): (Readiness, Tasks),
@@ -125,7 +125,7 @@ impl Leaving {
     }
 }
 
-impl Retiring for Leaving {
+impl Retiring for GatewayRetirement {
     fn standing(&self) -> Retirement {
         let stats = self.journal.stats();
         Retirement {
@@ -183,7 +183,7 @@ impl Retiring for Leaving {
     }
 }
 
-impl Gateway for Leaving {
+impl Gateway for GatewayRetirement {
     fn status(&self) -> Status {
         let stats = self.journal.stats();
         let waits = self.readiness.waiting().into_iter();

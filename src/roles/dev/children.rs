@@ -134,7 +134,7 @@ impl Children {
         let count = usize::from(count);
         let tasks = Tasks::new();
         let list = Arc::new(watch::Sender::new(vec![None; count]));
-        let (notices, told) = mpsc::channel(NOTICES);
+        let (notices, notice_receiver) = mpsc::channel(NOTICES);
         let ready = Arc::new(watch::Sender::new(BTreeSet::new()));
         let mut pods = Vec::with_capacity(count);
         for index in 0..count {
@@ -170,7 +170,7 @@ impl Children {
         Ok(Self {
             seen: tokio::sync::Mutex::new(list.subscribe()),
             list,
-            notices: tokio::sync::Mutex::new(told),
+            notices: tokio::sync::Mutex::new(notice_receiver),
             ready,
             count,
             tasks,
@@ -227,9 +227,9 @@ impl Pod {
             match self.spawn() {
                 Ok(mut child) => {
                     let pid = child.id().unwrap_or_default();
-                    self.told(Some(pid));
+                    self.publish_pid(Some(pid));
                     let how = self.follow(&mut child, pid).await;
-                    self.told(None);
+                    self.publish_pid(None);
                     if let Some(how) = how {
                         let notice = Notice::Died {
                             pod: self.name.clone(),
@@ -288,7 +288,7 @@ impl Pod {
                 () = tokio::time::sleep(POLL_INTERVAL), if looking => {
                     if let Some(holder) = self.holder(pid) {
                         looking = false;
-                        self.works(holder, pid);
+                        self.report_recovery(holder, pid);
                     }
                 }
             }
@@ -311,7 +311,7 @@ impl Pod {
 
     /// Reports that a child process works again after a restart. Its first start is not reported: `dev` says that
     /// it is ready.
-    fn works(&self, holder: String, pid: u32) {
+    fn report_recovery(&self, holder: String, pid: u32) {
         if !self
             .ready
             .send_if_modified(|ready| ready.insert(self.index))
@@ -320,7 +320,7 @@ impl Pod {
         }
     }
 
-    fn told(&self, pid: Option<u32>) {
+    fn publish_pid(&self, pid: Option<u32>) {
         let listed = pid.map(|pid| Listed {
             role: core::ROLE,
             name: self.name.to_string(),

@@ -34,13 +34,13 @@ const GATE: &str = "cores";
 pub(super) enum Cores {
     /// The only core, which runs in the same process as the command `zen-fabric dev` itself.
     Within(Box<Replica>),
-    Children(Box<Family>),
+    Children(Box<ChildCores>),
 }
 
 /// Cores that run as child processes, and the messages about them on the terminal.
-pub(super) struct Family {
+pub(super) struct ChildCores {
     children: Children,
-    told: tokio::sync::Mutex<TakeoverMessages>,
+    messages: tokio::sync::Mutex<TakeoverMessages>,
     clock: Arc<dyn Clock>,
     gate: Gate,
 }
@@ -86,7 +86,8 @@ impl Cores {
             let uid = children::uid(&dir.join(&pod))?;
             let files = issue(Role::Core, Some(&pod))?;
             let (client, pod) = (api.client.clone(), (&*pod, &*uid));
-            let replica = Replica::within(config, base, client, pod, files, ingress).await?;
+            let replica =
+                Replica::start_in_process(config, base, client, pod, files, ingress).await?;
             return Ok(Self::Within(Box::new(replica)));
         }
         let gate = base.readiness.gate(GATE);
@@ -117,15 +118,15 @@ impl Cores {
                 format!("--peer-key={}", files.key.display()),
             ])
         })?;
-        let told = TakeoverMessages {
+        let messages = TakeoverMessages {
             takeovers: Takeovers::default(),
             map,
             fleet: Arc::clone(&ingress.fleet),
             lines: VecDeque::new(),
         };
-        Ok(Self::Children(Box::new(Family {
+        Ok(Self::Children(Box::new(ChildCores {
             children,
-            told: tokio::sync::Mutex::new(told),
+            messages: tokio::sync::Mutex::new(messages),
             clock: Arc::clone(&base.clock),
             gate,
         })))
@@ -212,11 +213,11 @@ fn forget_addresses(dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-impl Family {
+impl ChildCores {
     async fn line(&self) -> String {
-        let mut told = self.told.lock().await;
+        let mut messages = self.messages.lock().await;
         loop {
-            if let Some(line) = told.lines.pop_front() {
+            if let Some(line) = messages.lines.pop_front() {
                 return line;
             }
             let TakeoverMessages {
@@ -224,7 +225,7 @@ impl Family {
                 map,
                 fleet,
                 lines,
-            } = &mut *told;
+            } = &mut *messages;
             tokio::select! {
                 notice = self.children.notice() => lines.push_back(match notice {
                     Notice::Died { pod, pid, how, at } => {

@@ -40,7 +40,9 @@ impl Receiver {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let url = format!("http://{}/", listener.local_addr()?);
         let (to, messages) = mpsc::channel(WAITING);
-        let router = Router::new().route("/", post(take)).with_state(to);
+        let router = Router::new()
+            .route("/", post(receive_message))
+            .with_state(to);
         let stop = tasks.token();
         tasks.spawn("dev: chat", async move {
             let serving = axum::serve(listener, router);
@@ -63,11 +65,11 @@ impl Receiver {
     }
 }
 
-async fn take(
+async fn receive_message(
     State(to): State<mpsc::Sender<String>>,
     Json(message): Json<Value>,
 ) -> http::StatusCode {
-    match to.try_send(printed(&message)) {
+    match to.try_send(terminal_text(&message)) {
         Ok(()) => http::StatusCode::OK,
         Err(_full) => http::StatusCode::SERVICE_UNAVAILABLE,
     }
@@ -75,7 +77,7 @@ async fn take(
 
 /// Returns the text of a message in Slack's format. It comes from events, so control characters are replaced:
 /// nothing in it may steer the terminal.
-fn printed(message: &Value) -> String {
+fn terminal_text(message: &Value) -> String {
     let blocks = message.get("blocks").and_then(Value::as_array);
     let texts = blocks.into_iter().flatten();
     let texts = texts.filter_map(|block| block.pointer("/text/text")?.as_str());
@@ -95,12 +97,12 @@ fn printed(message: &Value) -> String {
 mod tests {
     use serde_json::json;
 
-    use super::printed;
+    use super::terminal_text;
 
     #[test]
-    fn texts_of_events_do_not_steer_the_terminal() {
+    fn control_characters_are_not_printed() {
         let text = json!({ "text": { "text": "a\u{1b}[2J\nb" } });
-        let printed = printed(&json!({ "blocks": [text] }));
+        let printed = terminal_text(&json!({ "blocks": [text] }));
         assert_eq!(printed, "the Destination terminal sends:\n  │ a [2J\n  │ b");
     }
 }

@@ -151,10 +151,10 @@ pub(super) fn seed<'a>(
     chat: &'a str,
 ) -> BoxFuture<'a, Result<Option<String>, Error>> {
     // Boxed, since it calls the API for many kinds of objects, whose futures take 17 KiB together.
-    Box::pin(make(client, chat))
+    Box::pin(create_sample(client, chat))
 }
 
-async fn make(client: &Client, chat: &str) -> Result<Option<String>, Error> {
+async fn create_sample(client: &Client, chat: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let found = namespaces
         .get_opt(NAMESPACE)
@@ -185,14 +185,14 @@ async fn make(client: &Client, chat: &str) -> Result<Option<String>, Error> {
         // The namespace is somebody else's, whose Secret must not be printed.
         Some(_) | None => return Ok(None),
     }
-    connect(&destinations, &secrets, chat).await?;
+    point_destination_at(&destinations, &secrets, chat).await?;
     let sample = ingestors.get_opt(NAME).await;
     let Some(sample) = sample.map_err(failed("read the Ingestor", NAME))? else {
         return Ok(None);
     };
     let newest = ingestor()?;
-    if is_earlier(&sample, &newest) {
-        let annotations = json!({ LAST_APPLIED: applied()? });
+    if is_unchanged_older_sample(&sample, &newest) {
+        let annotations = json!({ LAST_APPLIED: last_applied()? });
         let today = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
         ingestors
             .patch(NAME, &PatchParams::default(), &Patch::Merge(today))
@@ -201,12 +201,12 @@ async fn make(client: &Client, chat: &str) -> Result<Option<String>, Error> {
     }
     let secret = secrets.get_opt(SECRET).await;
     let secret = secret.map_err(failed("read the Secret", SECRET))?;
-    Ok(secret.and_then(value_made_here))
+    Ok(secret.and_then(generated_secret_value))
 }
 
 /// Writes the URL `chat`, at which this process receives the messages of the sample Destination, into the
 /// Destination's Secret. The URL's port changes with each start.
-async fn connect(
+async fn point_destination_at(
     destinations: &Api<Destination>,
     secrets: &Api<Secret>,
     chat: &str,
@@ -289,7 +289,7 @@ fn new_namespace() -> Namespace {
 }
 
 /// Returns the value of the sample's Secret, unless a user has replaced the generated one.
-fn value_made_here(secret: Secret) -> Option<String> {
+fn generated_secret_value(secret: Secret) -> Option<String> {
     let digest = secret.annotations().get(DIGEST).cloned()?;
     let value = secret.data?.remove(SECRET_KEY)?;
     let text = String::from_utf8(value.0).ok()?;
@@ -304,7 +304,7 @@ fn digest_of(value: &str) -> String {
 fn ingestor() -> Result<Ingestor, Error> {
     let mut ingestor: Ingestor = read(INGESTOR)?;
     let annotations = ingestor.annotations_mut();
-    annotations.insert(LAST_APPLIED.to_owned(), applied()?);
+    annotations.insert(LAST_APPLIED.to_owned(), last_applied()?);
     Ok(ingestor)
 }
 
@@ -317,7 +317,7 @@ fn destination() -> Result<Destination, Error> {
 }
 
 /// Returns the sample Ingestor's manifest in the form in which `kubectl apply` stores it.
-fn applied() -> Result<String, Error> {
+fn last_applied() -> Result<String, Error> {
     read::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
 }
 
@@ -328,7 +328,7 @@ fn read<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
 /// Returns whether an earlier build has created the sample Ingestor `found`, and no user has changed it since.
 /// Earlier builds didn't set the annotation of `kubectl apply`, and left the endpoint's media type and maximum size
 /// at their defaults.
-fn is_earlier(found: &Ingestor, sample: &Ingestor) -> bool {
+fn is_unchanged_older_sample(found: &Ingestor, sample: &Ingestor) -> bool {
     let mut earlier = sample.spec.clone();
     if let Some(webhook) = &mut earlier.source.webhook {
         webhook.content_types = vec!["application/json".to_owned()];

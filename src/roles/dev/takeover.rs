@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_takeover_is_complete_when_the_last_bucket_has_another_owner() {
+    fn completes_with_the_last_bucket() {
         let start = SystemClock.instant();
         let at = |ms| start + Duration::from_millis(ms);
         let mut takeovers = Takeovers::default();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn its_own_next_life_is_an_heir_and_who_owned_nothing_has_none() {
+    fn restarted_core_counts_as_heir() {
         let start = SystemClock.instant();
         let mut takeovers = Takeovers::default();
         takeovers.seen(&map(1, &["b#1"]), start);

@@ -25,7 +25,7 @@ fn cut(running: &Running) {
 }
 
 #[tokio::test]
-async fn a_part_that_panics_and_an_engine_that_stops_end_the_process() {
+async fn panic_or_stopped_engine_ends_process() {
     let dir = tempfile::tempdir().unwrap();
     let running = Box::pin(running(dir.path())).await;
     tokio::select! {
@@ -48,7 +48,7 @@ async fn a_part_that_panics_and_an_engine_that_stops_end_the_process() {
 }
 
 #[tokio::test]
-async fn an_api_that_can_not_write_any_more_ends_the_process_and_shuts_its_gate() {
+async fn failed_api_log_ends_process() {
     let dir = tempfile::tempdir().unwrap();
     let running = Box::pin(running(dir.path())).await;
     running.base.ready().await;

@@ -21,7 +21,7 @@ pub(super) struct Follower {
     /// UIDs of earlier `ShardMap` objects: an API server that lags may show them again.
     before: VecDeque<Arc<str>>,
     /// Reason why the last received `ShardMap` was refused; `None` if it was not refused.
-    told: Option<MapRejection>,
+    last_rejection: Option<MapRejection>,
 }
 
 /// Maximum number of deleted `ShardMap` objects whose UIDs are remembered. The gateway refuses these objects if an
@@ -70,7 +70,7 @@ impl MapRejection {
 }
 
 impl Follower {
-    pub(super) fn hear(&mut self, stored: Stored) -> MapNews {
+    pub(super) fn observe(&mut self, stored: Stored) -> MapNews {
         let map = match stored.record {
             Record::Map(map) => map,
             Record::Malformed(why) => return self.refuse(MapRejection::Unreadable, why),
@@ -89,7 +89,7 @@ impl Follower {
         match &self.newest {
             Some((uid, newest)) if *uid == stored.uid => {
                 if *newest == map {
-                    self.told = None;
+                    self.last_rejection = None;
                     return MapNews::Same;
                 }
                 if map.version <= newest.version {
@@ -106,13 +106,13 @@ impl Follower {
             }
             None => {}
         }
-        self.told = None;
+        self.last_rejection = None;
         self.newest = Some((stored.uid, Arc::clone(&map)));
         MapNews::Newer(map)
     }
 
     fn refuse(&mut self, why: MapRejection, message: Arc<str>) -> MapNews {
-        let first = self.told.replace(why) != Some(why);
+        let first = self.last_rejection.replace(why) != Some(why);
         MapNews::Refused {
             why,
             message,
@@ -139,8 +139,8 @@ mod tests {
         .unwrap()
     }
 
-    fn refused(heard: MapNews) -> Option<(MapRejection, bool)> {
-        match heard {
+    fn refused(news: MapNews) -> Option<(MapRejection, bool)> {
+        match news {
             MapNews::Refused { why, first, .. } => Some((why, first)),
             MapNews::Newer(_) | MapNews::Same => None,
         }
@@ -155,54 +155,60 @@ mod tests {
     }
 
     #[test]
-    fn of_one_object_only_what_is_newer_is_followed() {
+    fn only_newer_versions_are_followed() {
         let mut follower = Follower::default();
-        let mut hear = |map: ShardMapSpec| follower.hear(of("a", Record::Map(Arc::new(map))));
-        assert_eq!(hear(map(5)), MapNews::Newer(Arc::new(map(5))));
-        assert_eq!(hear(map(5)), MapNews::Same);
+        let mut observe = |map: ShardMapSpec| follower.observe(of("a", Record::Map(Arc::new(map))));
+        assert_eq!(observe(map(5)), MapNews::Newer(Arc::new(map(5))));
+        assert_eq!(observe(map(5)), MapNews::Same);
         let mut other = map(5);
         other.leader = Holder {
             pod: PodName("core-1".into()),
             incarnation: 1,
         };
-        assert_eq!(refused(hear(other)), Some((MapRejection::Older, true)));
-        assert_eq!(refused(hear(map(4))), Some((MapRejection::Older, false)));
-        assert_eq!(hear(map(6)), MapNews::Newer(Arc::new(map(6))));
-        assert_eq!(refused(hear(map(5))), Some((MapRejection::Older, true)));
+        assert_eq!(refused(observe(other)), Some((MapRejection::Older, true)));
+        assert_eq!(refused(observe(map(4))), Some((MapRejection::Older, false)));
+        assert_eq!(observe(map(6)), MapNews::Newer(Arc::new(map(6))));
+        assert_eq!(refused(observe(map(5))), Some((MapRejection::Older, true)));
     }
 
     #[test]
-    fn another_object_is_followed_whatever_its_version_and_a_former_one_no_more() {
+    fn recreated_map_replaces_the_old_one() {
         let mut follower = Follower::default();
-        let mut hear =
-            |uid: &str, version| follower.hear(of(uid, Record::Map(Arc::new(map(version)))));
+        let mut observe =
+            |uid: &str, version| follower.observe(of(uid, Record::Map(Arc::new(map(version)))));
         let newer = |version| MapNews::Newer(Arc::new(map(version)));
-        assert_eq!(hear("a", 900), newer(900));
-        assert_eq!(hear("b", 1), newer(1));
-        assert_eq!(refused(hear("a", 900)), Some((MapRejection::Older, true)));
-        assert_eq!(refused(hear("a", 901)), Some((MapRejection::Older, false)));
-        assert_eq!(hear("b", 2), newer(2));
+        assert_eq!(observe("a", 900), newer(900));
+        assert_eq!(observe("b", 1), newer(1));
+        assert_eq!(
+            refused(observe("a", 900)),
+            Some((MapRejection::Older, true))
+        );
+        assert_eq!(
+            refused(observe("a", 901)),
+            Some((MapRejection::Older, false))
+        );
+        assert_eq!(observe("b", 2), newer(2));
         for n in 0..2 * u64::try_from(FORMER).unwrap() {
-            assert_eq!(hear(&format!("c{n}"), 3), newer(3));
+            assert_eq!(observe(&format!("c{n}"), 3), newer(3));
         }
         assert!(follower.before.len() <= FORMER);
     }
 
     #[test]
-    fn what_cannot_be_read_or_followed_by_another_is_refused() {
+    fn invalid_map_is_rejected() {
         let mut follower = Follower::default();
-        let mut hear = |record| follower.hear(of("a", record));
+        let mut observe = |record| follower.observe(of("a", record));
         let unreadable = || Record::Malformed("spec.buckets: is 7".into());
-        let first = hear(unreadable());
+        let first = observe(unreadable());
         assert_eq!(refused(first), Some((MapRejection::Unreadable, true)));
-        let again = hear(unreadable());
+        let again = observe(unreadable());
         assert_eq!(refused(again), Some((MapRejection::Unreadable, false)));
         // No leader could write a higher version, and nobody would follow what comes after it.
-        let highest = hear(Record::Map(Arc::new(map(REACHABLE))));
+        let highest = observe(Record::Map(Arc::new(map(REACHABLE))));
         assert_eq!(refused(highest), Some((MapRejection::Unreadable, false)));
-        let fine = hear(Record::Map(Arc::new(map(7))));
+        let fine = observe(Record::Map(Arc::new(map(7))));
         assert_eq!(fine, MapNews::Newer(Arc::new(map(7))));
-        let anew = hear(unreadable());
+        let anew = observe(unreadable());
         assert_eq!(refused(anew), Some((MapRejection::Unreadable, true)));
     }
 }

@@ -51,7 +51,7 @@ async fn create(api: &Api<DynamicObject>, version: u64) {
 }
 
 #[tokio::test]
-async fn a_gateway_follows_a_map_that_is_made_anew_and_counts_what_it_cannot_read() {
+async fn follows_recreated_map_and_counts_rejections() {
     let tasks = Tasks::new();
     let client = api(&tasks).await;
     let registry = Registry::new();

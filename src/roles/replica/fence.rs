@@ -12,7 +12,7 @@ use ops::kube::fence;
 /// statuses. This policy lets a core write only the statuses that it owns.
 const ASK_EVERY: Duration = Duration::from_secs(10);
 
-pub(super) async fn look(client: Client) {
+pub(super) async fn warn_if_missing(client: Client) {
     loop {
         match fence::is_there(&client).await {
             Ok(true) => return,

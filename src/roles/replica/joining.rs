@@ -29,7 +29,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
         fleet.input(Input::Ready);
         prepared.store(true, Ordering::Relaxed);
     };
-    let telling = async {
+    let updating_gate = async {
         let mut namesake = fleet.namesake();
         loop {
             let other = namesake.borrow_and_update().clone();
@@ -47,14 +47,15 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::join!(preparing, telling);
+    tokio::join!(preparing, updating_gate);
 }
 
 /// Returns whether the `ShardMap` names this run of the replica.
 fn is_member(fleet: &edge::Handle) -> bool {
-    let seen = fleet.snapshot();
-    let me = seen.holder.as_deref();
-    seen.members
+    let snapshot = fleet.snapshot();
+    let me = snapshot.holder.as_deref();
+    snapshot
+        .members
         .iter()
         .any(|member| Some(&*member.holder) == me && member.state.is_some())
 }

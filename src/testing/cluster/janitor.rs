@@ -68,16 +68,16 @@ impl Janitor {
     /// Tells the shell that cleans up after the test that the program with the id `pid` runs. The shell ends the
     /// program when the test's process is gone.
     pub(super) fn runs(&self, pid: u32) -> Result<(), Error> {
-        self.tell("run", pid)
+        self.send_line("run", pid)
     }
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` has ended and is about to
     /// be reaped. Another process may get the same id afterwards, and the shell must not kill that one.
     pub(super) fn ends(&self, pid: u32) -> Result<(), Error> {
-        self.tell("end", pid)
+        self.send_line("end", pid)
     }
 
-    fn tell(&self, verb: &str, pid: u32) -> Result<(), Error> {
+    fn send_line(&self, verb: &str, pid: u32) -> Result<(), Error> {
         self.pipe
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_pipe_kills_what_runs_and_removes_the_folder() {
+    fn closed_pipe_kills_programs_and_removes_folder() {
         let dir = tempfile::tempdir().unwrap().keep();
         let (mut left, mut ended) = (sleeper(), sleeper());
         let janitor = Janitor::start(&dir).unwrap();

@@ -173,12 +173,12 @@ impl Process {
             return Ok(());
         };
         // Told first: once the child is reaped its id may be another's.
-        let told = self.janitor.ends(ended.id());
+        let notified = self.janitor.ends(ended.id());
         ended
             .kill()
             .and_then(|()| ended.wait())
             .map_err(Error::io(format!("kill {}", self.program.display())))?;
-        told
+        notified
     }
 
     fn child(&self) -> MutexGuard<'_, Option<Child>> {

@@ -50,21 +50,21 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_sample_is_made_once_and_told_at_every_start() {
+async fn sample_is_created_once() {
     let world = World::new().await;
-    let told = world.seed().await.unwrap();
-    assert_eq!(told, world.stored().await);
-    assert_eq!(world.seed().await, Some(told));
+    let secret_value = world.seed().await.unwrap();
+    assert_eq!(secret_value, world.stored().await);
+    assert_eq!(world.seed().await, Some(secret_value));
 }
 
 #[tokio::test]
-async fn what_was_deleted_or_changed_stays_so_and_is_no_error() {
+async fn user_changes_are_kept() {
     let world = World::new().await;
-    let told = world.seed().await.unwrap();
+    let secret_value = world.seed().await.unwrap();
     world.put_secret("somebody's real secret").await;
     assert_eq!(world.seed().await, None, "it is not printed");
-    world.put_secret(&told).await;
-    assert_eq!(world.seed().await, Some(told));
+    world.put_secret(&secret_value).await;
+    assert_eq!(world.seed().await, Some(secret_value));
     let delete = DeleteParams::default();
     world.secrets().delete(SECRET, &delete).await.unwrap();
     assert_eq!(world.seed().await, None);
@@ -75,7 +75,7 @@ async fn what_was_deleted_or_changed_stays_so_and_is_no_error() {
 }
 
 #[tokio::test]
-async fn a_sample_that_was_left_half_made_is_completed() {
+async fn partial_sample_is_completed() {
     let post = PostParams::default();
     for secret_made in [false, true] {
         let world = World::new().await;
@@ -84,16 +84,16 @@ async fn a_sample_that_was_left_half_made_is_completed() {
         if secret_made {
             world.secrets().create(&post, &secret).await.unwrap();
         }
-        let told = world.seed().await.unwrap();
-        assert_eq!(told, world.stored().await);
-        let made = secret.string_data.unwrap()[SECRET_KEY] == told;
+        let secret_value = world.seed().await.unwrap();
+        assert_eq!(secret_value, world.stored().await);
+        let made = secret.string_data.unwrap()[SECRET_KEY] == secret_value;
         assert_eq!(made, secret_made, "what was there stays");
         assert!(world.ingestors().get_opt(NAME).await.unwrap().is_some());
     }
 }
 
 #[tokio::test]
-async fn somebody_elses_namespace_is_left_alone_and_its_secret_is_not_told() {
+async fn foreign_namespace_is_left_alone() {
     let world = World::new().await;
     let post = PostParams::default();
     let mut namespace = new_namespace();
@@ -109,7 +109,7 @@ async fn somebody_elses_namespace_is_left_alone_and_its_secret_is_not_told() {
 }
 
 #[tokio::test]
-async fn the_sample_of_an_earlier_build_is_brought_up_to_date() {
+async fn older_sample_is_updated() {
     let world = World::new().await;
     world.seed().await;
     let earlier = |path: Option<&str>| {
