@@ -23,12 +23,12 @@ pub struct CrdFile {
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
     vec![
-        finished(Destination::crd()),
-        finished(Ingestor::crd()),
-        finished(Observation::crd()),
-        finished(RemediationRule::crd()),
-        finished(ShardMap::crd()),
-        finished(ZenAgentRemediation::crd()),
+        without_unknown_keywords(Destination::crd()),
+        without_unknown_keywords(Ingestor::crd()),
+        without_unknown_keywords(Observation::crd()),
+        without_unknown_keywords(RemediationRule::crd()),
+        without_unknown_keywords(ShardMap::crd()),
+        without_unknown_keywords(ZenAgentRemediation::crd()),
     ]
 }
 
@@ -52,7 +52,7 @@ fn file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Er
 
 /// Returns a CRD without the schema keywords that API servers warn about. A CRD that can't be converted to JSON and
 /// back is returned unchanged; a test shows that this never happens.
-fn finished(crd: CustomResourceDefinition) -> CustomResourceDefinition {
+fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let tidied = serde_json::to_value(&crd).and_then(|mut value| {
         let schemas = value
             .pointer_mut("/spec/versions")

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_the_server_or_the_reader_would_take_otherwise() {
+    fn refuses_ambiguous_durations() {
         for text in [
             "",
             "10",

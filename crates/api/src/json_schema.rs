@@ -14,7 +14,7 @@ pub const OBSERVATION_SCHEMA: &str = "urn:zen-fabric:schema:observation:v1";
 pub fn observation_schema() -> Value {
     let crd = serde_json::to_value(Observation::crd()).unwrap_or_default();
     let schema = crd.pointer("/spec/versions/0/schema/openAPIV3Schema");
-    let mut schema = plain(schema.cloned().unwrap_or_default());
+    let mut schema = strip_kubernetes_keywords(schema.cloned().unwrap_or_default());
     let metadata = json!({
         "type": "object",
         "description": "Kubernetes' metadata of the object.",
@@ -51,15 +51,16 @@ pub fn observation_schema() -> Value {
 }
 
 /// Removes the keywords that only API servers know from a JSON Schema. No field of an Observation has such a name.
-fn plain(schema: Value) -> Value {
+fn strip_kubernetes_keywords(schema: Value) -> Value {
     match schema {
         Value::Object(entries) => {
             let entries = entries.into_iter();
             let is_foreign = |name: &str| name.starts_with("x-kubernetes-") || name == "nullable";
             let ours = entries.filter(|(name, _)| !is_foreign(name));
-            ours.map(|(name, value)| (name, plain(value))).collect()
+            ours.map(|(name, value)| (name, strip_kubernetes_keywords(value)))
+                .collect()
         }
-        Value::Array(items) => items.into_iter().map(plain).collect(),
+        Value::Array(items) => items.into_iter().map(strip_kubernetes_keywords).collect(),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => schema,
     }
 }

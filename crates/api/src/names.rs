@@ -28,7 +28,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_code_takes_what_the_pattern_takes(text in "[a-cA0-1.\\-_#]{0,8}") {
+        fn agrees_with_the_schema_pattern(text in "[a-cA0-1.\\-_#]{0,8}") {
             let pattern = regex::Regex::new(DNS_SUBDOMAIN).unwrap();
             prop_assert_eq!(is_subdomain(&text), pattern.is_match(&text));
         }

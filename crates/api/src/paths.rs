@@ -192,7 +192,7 @@ impl Claims {
         };
         let had_it = claims.first() == Some(&owner);
         claims.remove(&owner);
-        let told = if had_it {
+        let message = if had_it {
             others(claims, &owner)
         } else {
             Vec::new()
@@ -200,7 +200,7 @@ impl Claims {
         if claims.is_empty() {
             self.by_path.remove(&path);
         }
-        told
+        message
     }
 
     /// Returns the other Ingestor that owns the webhook path of `ingestor`; `None` if `ingestor` owns it itself.
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_keeps_the_path_whatever_the_order() {
+    fn oldest_ingestor_owns_the_path() {
         let old = ingestor("b", "team", "2026-01-01T00:00:00Z", Some("hook"));
         let young = ingestor("a", "team", "2026-01-02T00:00:00Z", Some("hook"));
         for order in [[&old, &young], [&young, &old]] {
@@ -274,14 +274,14 @@ mod tests {
     }
 
     #[test]
-    fn of_two_made_in_the_same_second_the_first_name_wins() {
+    fn name_breaks_ties() {
         let a = ingestor("a", "team", "2026-01-01T00:00:00Z", Some("hook"));
         let b = ingestor("b", "team", "2026-01-01T00:00:00Z", Some("hook"));
         assert_eq!(owners([&b, &a]).owner("team", "hook"), Some("uid-team-a"));
     }
 
     #[test]
-    fn the_path_defaults_to_the_name_and_namespaces_do_not_meet() {
+    fn path_defaults_to_name_per_namespace() {
         let a = ingestor("hook", "one", "2026-01-01T00:00:00Z", None);
         let b = ingestor("x", "two", "2026-01-01T00:00:00Z", Some("hook"));
         let owners = owners([&a, &b]);
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_everybody_has_lets_everybody_in() {
+    fn common_claims_restrict_nobody() {
         const GITHUB: &str = "https://token.actions.githubusercontent.com";
         const GOOGLE: &str = "https://accounts.google.com";
         let asks = |issuer: &str, claims: &[&str]| {

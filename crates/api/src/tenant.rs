@@ -24,7 +24,7 @@ pub const MOST: RateLimit = RateLimit {
 };
 
 /// Maximum length of an invalid annotation's value in an error message, in characters. Longer values are cut.
-const TOLD: usize = 40;
+const EXCERPT_CHARS: usize = 40;
 
 /// Limits of a tenant, which is a namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -122,8 +122,8 @@ impl Allowance {
 fn number(text: &str, most: u32) -> Result<u32, String> {
     let number = text.parse().ok().filter(|number| *number <= most);
     number.ok_or_else(|| {
-        let told: String = text.chars().take(TOLD).collect();
-        format!("{told:?} is not a whole number from 0 to {most}")
+        let excerpt: String = text.chars().take(EXCERPT_CHARS).collect();
+        format!("{excerpt:?} is not a whole number from 0 to {most}")
     })
 }
 
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_namespace_says_takes_the_place_of_what_is_usual() {
+    fn annotations_override_defaults() {
         for (annotations, per_second, burst) in [
             (&[][..], 100, 300),
             (&[("other", "x"), (BURST, "7")], 100, 7),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_used_changes_nothing_and_says_why() {
+    fn invalid_annotation_is_ignored_and_reported() {
         let annotations = [(RATE, "many"), (BURST, "-1"), (WINDOW, "3d")];
         let (allowance, unusable) = read(USUAL, &annotations);
         assert_eq!(allowance, USUAL);

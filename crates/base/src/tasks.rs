@@ -25,7 +25,7 @@ pub struct Tasks {
 #[derive(Debug, Default)]
 struct Broken {
     by: OnceLock<&'static str>,
-    told: CancellationToken,
+    signal: CancellationToken,
 }
 
 /// Error with the number of tasks that did not end in time.
@@ -64,7 +64,7 @@ impl Tasks {
         let broken = Arc::clone(&self.broken);
         self.run(name, task, move || {
             if broken.by.set(name).is_ok() {
-                broken.told.cancel();
+                broken.signal.cancel();
             }
         });
     }
@@ -98,7 +98,7 @@ impl Tasks {
 
     /// Waits until a task of [`Tasks::spawn`] has panicked, and returns its name.
     pub async fn broken(&self) -> &'static str {
-        self.broken.told.cancelled().await;
+        self.broken.signal.cancelled().await;
         self.broken.by.get().copied().unwrap_or_default()
     }
 
@@ -128,7 +128,7 @@ mod tests {
     const LONG: Duration = Duration::from_hours(1);
 
     #[tokio::test(start_paused = true)]
-    async fn a_panic_of_a_task_is_told_by_its_name() {
+    async fn panic_reports_the_task_name() {
         let tasks = Tasks::new();
         tasks.spawn("lives", std::future::pending());
         tasks.spawn("ends", async {});

@@ -27,9 +27,9 @@ impl Flags {
         self
     }
 
-    fn take(&mut self, matches: &ArgMatches, whose: impl Fn(&Setting) -> bool) {
+    fn take(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
         let flags = SETTINGS.iter().filter(|setting| setting.flag);
-        for setting in flags.filter(|setting| whose(setting)) {
+        for setting in flags.filter(|setting| is_wanted(setting)) {
             if let Some(value) = matches.get_one::<String>(setting.name) {
                 self.0.insert(setting.name, value.clone());
             }
@@ -65,11 +65,11 @@ impl<const ROLE: u8> FromArgMatches for Of<ROLE> {
     }
 }
 
-fn augment(command: Command, whose: impl Fn(&Setting) -> bool) -> Command {
+fn augment(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
     let mut config = Config::default();
     SETTINGS
         .iter()
-        .filter(|setting| setting.flag && whose(setting))
+        .filter(|setting| setting.flag && is_wanted(setting))
         .fold(command, |command, setting| {
             command.arg(argument(setting, &mut config))
         })

@@ -79,7 +79,7 @@ pub const ENV_PREFIX: &str = "ZEN_FABRIC_";
 
 /// Names of the settings that each process on a machine needs for itself, such as its data directory. `dev` doesn't
 /// pass its own values of them on to its cores.
-const OWN: [&str; 5] = [
+const PER_PROCESS: [&str; 5] = [
     "data-dir",
     "ready-file",
     "admin-bind",
@@ -149,8 +149,8 @@ impl Loaded {
                 }
             }
         }
-        problems.extend(variables.into_keys().map(unknown));
-        problems.extend(relations::broken(&config, &|name| {
+        problems.extend(variables.into_keys().map(unknown_variable));
+        problems.extend(relations::contradictions(&config, &|name| {
             origins.contains_key(name)
         }));
         if problems.is_empty() {
@@ -169,7 +169,7 @@ impl Loaded {
             .iter()
             .filter(|setting| setting.roles.any(role) && setting.roles.any(Roles::DEV))
             // Each process has its own value of these.
-            .filter(|setting| !OWN.contains(&setting.name))
+            .filter(|setting| !PER_PROCESS.contains(&setting.name))
             .filter(|setting| self.origins.get(setting.name) == Some(&Origin::Flag))
             .map(|setting| format!("--{}={}", setting.name, (setting.place)(&mut config).show()))
             .collect()
@@ -213,7 +213,7 @@ fn is_service_link(name: &str, value: &str) -> bool {
     link || part || name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
 }
 
-fn unknown(variable: String) -> Problem {
+fn unknown_variable(variable: String) -> Problem {
     Problem {
         place: variable,
         message: "names no setting; `zen-fabric config` lists them all".to_owned(),

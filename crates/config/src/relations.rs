@@ -15,30 +15,30 @@ use api::{
 use coordination::timing::Timing;
 use wire::MEMBER;
 
-/// Returns an error for every pair or group of settings that contradict each other. `given` says whether somebody
+/// Returns an error for every pair or group of settings that contradict each other. `is_set` says whether somebody
 /// set a value.
-pub(super) fn broken(config: &Config, given: &dyn Fn(&str) -> bool) -> Vec<Problem> {
-    let mut found = Found(Vec::new());
-    timeouts(config, given, &mut found);
-    positive(config, &mut found);
-    requests(config, &mut found);
-    tenant::check(config, &mut found);
-    exposure(config, &mut found);
-    api(config, given, &mut found);
-    journal(config, &mut found);
-    urls(config, &mut found);
-    fleet(config, &mut found);
-    threads(config, &mut found);
-    found.0
+pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> Vec<Problem> {
+    let mut problems = Problems(Vec::new());
+    check_timeouts(config, is_set, &mut problems);
+    check_positive(config, &mut problems);
+    check_request_limits(config, &mut problems);
+    tenant::check(config, &mut problems);
+    check_exposure(config, &mut problems);
+    check_api(config, is_set, &mut problems);
+    check_journal(config, &mut problems);
+    check_urls(config, &mut problems);
+    check_fleet(config, &mut problems);
+    check_threads(config, &mut problems);
+    problems.0
 }
 
 /// Returns an error for each setting that a process of `role` needs and was not given.
-pub(super) fn missing(role: Roles, config: &Config, given: &dyn Fn(&str) -> bool) -> Vec<Problem> {
-    let mut found = Found(Vec::new());
+pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> bool) -> Vec<Problem> {
+    let mut problems = Problems(Vec::new());
     if role == Roles::DEV {
-        return found.0;
+        return problems.0;
     }
-    found.unless(given("data-dir"), "data-dir", || {
+    problems.require(is_set("data-dir"), "data-dir", || {
         "is needed: the process keeps its own files there".to_owned()
     });
     let fleet = &config.fleet;
@@ -48,18 +48,18 @@ pub(super) fn missing(role: Roles, config: &Config, given: &dyn Fn(&str) -> bool
         ("peer-key", &fleet.peer_key),
     ];
     for (name, file) in files {
-        found.unless(file.is_some(), name, || {
+        problems.require(file.is_some(), name, || {
             "is needed: cores and gateways connect by mutual TLS".to_owned()
         });
     }
     if role == Roles::CORE {
-        found.unless(fleet.pod_name.is_some(), "pod-name", || {
+        problems.require(fleet.pod_name.is_some(), "pod-name", || {
             "is needed: the name of this core's Pod (metadata.name, by the downward API)".to_owned()
         });
-        found.unless(fleet.pod_uid.is_some(), "pod-uid", || {
+        problems.require(fleet.pod_uid.is_some(), "pod-uid", || {
             "is needed: the UID of this core's Pod (metadata.uid, by the downward API)".to_owned()
         });
-        found.unless(
+        problems.require(
             !fleet.peer_bind.is_unspecified() || fleet.peer_address.is_some(),
             "peer-address",
             || {
@@ -70,20 +70,20 @@ pub(super) fn missing(role: Roles, config: &Config, given: &dyn Fn(&str) -> bool
         );
         // Of the last quarter, half is for what the engine has in flight, and half for goodbyes.
         let drain = Timing::default();
-        found.below(
+        problems.require_below(
             ("what a drain takes", drain.drain + drain.late),
             ("3/4 of grace-period", config.gateway.grace_period * 3 / 4),
             "a core must give its buckets away before it is killed",
         );
-        found.unless(fleet.gateways.is_some(), "gateways", || {
+        problems.require(fleet.gateways.is_some(), "gateways", || {
             "is needed: where events come from, such as zen-fabric-journal:8084".to_owned()
         });
     }
-    found.0
+    problems.0
 }
 
 /// Checks the settings of the fleet. They become parts of the names of objects and of certificates.
-fn fleet(config: &Config, found: &mut Found) {
+fn check_fleet(config: &Config, problems: &mut Problems) {
     let fleet = &config.fleet;
     let names = [
         ("fleet", Some(&fleet.name)),
@@ -93,31 +93,31 @@ fn fleet(config: &Config, found: &mut Found) {
         ("zone", Some(&fleet.zone).filter(|zone| !zone.is_empty())),
     ];
     for (name, text) in names {
-        found.unless(text.is_none_or(|text| is_name(text)), name, || {
+        problems.require(text.is_none_or(|text| is_name(text)), name, || {
             "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most"
                 .to_owned()
         });
     }
     let pod = fleet.pod_name.as_ref();
-    found.unless(pod.is_none_or(|pod| is_subdomain(pod)), "pod-name", || {
+    problems.require(pod.is_none_or(|pod| is_subdomain(pod)), "pod-name", || {
         "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most"
             .to_owned()
     });
     let lease = pod.map_or(0, |pod| fleet.name.len() + MEMBER.len() + pod.len());
-    found.unless(lease <= SUBDOMAIN, "pod-name", || {
+    problems.require(lease <= SUBDOMAIN, "pod-name", || {
         format!(
             "must leave room for the name of its Lease, {}{MEMBER}POD, which has \
              {SUBDOMAIN} characters at most",
             fleet.name
         )
     });
-    found.unless(WEIGHT.contains(&fleet.weight), "weight", || {
+    problems.require(WEIGHT.contains(&fleet.weight), "weight", || {
         let (least, most) = (WEIGHT.start(), WEIGHT.end());
         format!("must be from {least} to {most}; 100 is usual")
     });
     // The `ShardMap` and the rate of Lease writes are bounded for a fleet of 25. More cores would
     // test the fabric, and not run it on one machine.
-    found.unless((1..=25).contains(&fleet.replicas), "replicas", || {
+    problems.require((1..=25).contains(&fleet.replicas), "replicas", || {
         "must be from 1 to 25".to_owned()
     });
     for (name, addresses) in [
@@ -131,15 +131,15 @@ fn fleet(config: &Config, found: &mut Found) {
                 let port = address.trim().rsplit_once(':').map(|(_, port)| port);
                 port.is_none_or(|port| port.parse::<u16>().is_err())
             });
-        found.unless(wrong.is_none(), name, || {
+        problems.require(wrong.is_none(), name, || {
             format!("`{}` is no HOST:PORT", wrong.unwrap_or_default())
         });
     }
 }
 
-fn threads(config: &Config, found: &mut Found) {
+fn check_threads(config: &Config, problems: &mut Problems) {
     let right = bounds::THREADS.contains(&config.engine.threads);
-    found.unless(right, "worker-threads", || {
+    problems.require(right, "worker-threads", || {
         let (least, most) = (bounds::THREADS.start(), bounds::THREADS.end());
         format!("must be from {least} to {most}; 1 is usual")
     });
@@ -149,10 +149,10 @@ fn is_name(text: &str) -> bool {
     text.len() <= LABEL && is_subdomain(text)
 }
 
-struct Found(Vec<Problem>);
+struct Problems(Vec<Problem>);
 
-impl Found {
-    fn unless(&mut self, holds: bool, place: &str, message: impl FnOnce() -> String) {
+impl Problems {
+    fn require(&mut self, holds: bool, place: &str, message: impl FnOnce() -> String) {
         if !holds {
             self.0.push(Problem {
                 place: place.to_owned(),
@@ -161,8 +161,8 @@ impl Found {
         }
     }
 
-    fn below(&mut self, lower: (&str, Duration), upper: (&str, Duration), why: &str) {
-        self.unless(
+    fn require_below(&mut self, lower: (&str, Duration), upper: (&str, Duration), why: &str) {
+        self.require(
             lower.1 < upper.1,
             &format!("{}, {}", lower.0, upper.0),
             || {
@@ -175,11 +175,11 @@ impl Found {
     }
 }
 
-fn timeouts(config: &Config, given: &dyn Fn(&str) -> bool, found: &mut Found) {
+fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let gateway = &config.gateway;
     // By default the delay gives way to shorter drains.
-    found.unless(
-        !given("shutdown-delay") || gateway.notice() == gateway.shutdown_delay,
+    problems.require(
+        !is_set("shutdown-delay") || gateway.notice() == gateway.shutdown_delay,
         "shutdown-delay, drain-timeout",
         || {
             format!(
@@ -189,19 +189,19 @@ fn timeouts(config: &Config, given: &dyn Fn(&str) -> bool, found: &mut Found) {
             )
         },
     );
-    found.below(
+    problems.require_below(
         ("body-timeout + max-wait", gateway.longest_request()),
         ("drain-timeout", gateway.drain_timeout),
         "a drain must outlast the requests that are open when it begins",
     );
-    found.below(
+    problems.require_below(
         ("drain-timeout", gateway.drain_timeout),
         ("grace-period", gateway.grace_period),
         "the drain must end before the supervisor kills the process",
     );
 }
 
-fn positive(config: &Config, found: &mut Found) {
+fn check_positive(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
     let engine = &config.engine;
     let times = [
@@ -212,7 +212,7 @@ fn positive(config: &Config, found: &mut Found) {
         ("journal-letter-age", config.journal.letter_age),
     ];
     for (name, time) in times {
-        found.unless(!time.is_zero(), name, || "must be above zero".to_owned());
+        problems.require(!time.is_zero(), name, || "must be above zero".to_owned());
     }
     let counts = [
         ("max-connections", gateway.max_connections == 0),
@@ -234,32 +234,32 @@ fn positive(config: &Config, found: &mut Found) {
         ("journal-keys", config.journal.keys == 0),
     ];
     for (name, zero) in counts {
-        found.unless(!zero, name, || "must be above zero".to_owned());
+        problems.require(!zero, name, || "must be above zero".to_owned());
     }
 }
 
 /// Checks the limits for requests. The gateway checks the same bounds when it starts.
-fn requests(config: &Config, found: &mut Found) {
+fn check_request_limits(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
     let (least, most) = (bounds::HEADERS.start(), bounds::HEADERS.end());
-    found.unless(
+    problems.require(
         bounds::HEADERS.contains(&gateway.max_headers),
         "max-headers",
         || format!("must be from {least} to {most}, the most that the HTTP/1 parser reads"),
     );
     let bytes = gateway.max_header_bytes.as_usize();
-    found.unless(
+    problems.require(
         bounds::HEADER_BYTES.contains(&bytes),
         "max-header-bytes",
         || "must be from 1KiB to 64KiB".to_owned(),
     );
-    found.unless(
+    problems.require(
         gateway.max_waiters <= bounds::WAITERS,
         "max-waiters",
         || format!("must not be above {}", bounds::WAITERS),
     );
     // An idle timeout of zero has its own message.
-    found.unless(
+    problems.require(
         gateway.idle_timeout.is_zero() || gateway.header_timeout <= gateway.idle_timeout,
         "header-timeout, idle-timeout",
         || {
@@ -271,15 +271,15 @@ fn requests(config: &Config, found: &mut Found) {
     );
 }
 
-fn exposure(config: &Config, found: &mut Found) {
+fn check_exposure(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
-    found.unless(
+    problems.require(
         gateway.tls_cert.is_some() == gateway.tls_key.is_some(),
         "tls-cert, tls-key",
         || "TLS needs both files; only one is given".to_owned(),
     );
     let plain = gateway.tls_cert.is_none() && gateway.tls_key.is_none();
-    found.unless(
+    problems.require(
         !plain || gateway.allow_plain_http || is_loopback(gateway.bind),
         "gateway-bind",
         || {
@@ -291,12 +291,12 @@ fn exposure(config: &Config, found: &mut Found) {
         },
     );
     let header = gateway.client_cert_header.as_deref();
-    found.unless(
+    problems.require(
         header.is_none_or(|name| name.parse::<http::HeaderName>().is_ok()),
         "client-cert-header",
         || "must be the name of a header, such as Client-Cert".to_owned(),
     );
-    found.unless(
+    problems.require(
         header.is_none() || !gateway.trusted_proxies.is_empty(),
         "client-cert-header, trusted-proxies",
         || {
@@ -304,11 +304,11 @@ fn exposure(config: &Config, found: &mut Found) {
                 .to_owned()
         },
     );
-    ports(config, found);
+    check_ports(config, problems);
 }
 
 /// Checks that no two sockets have the same port where their addresses overlap.
-fn ports(config: &Config, found: &mut Found) {
+fn check_ports(config: &Config, problems: &mut Problems) {
     let gateway = ("gateway-port", config.gateway.bind, config.gateway.port);
     let admin = ("admin-port", config.admin.bind, config.admin.port);
     // The embedded API listens on the loopback alone; a cluster's is elsewhere.
@@ -331,7 +331,7 @@ fn ports(config: &Config, found: &mut Found) {
             continue;
         };
         let meet = port == other_port && overlap(bind, other_bind);
-        found.unless(port == 0 || !meet, &format!("{one}, {other}"), || {
+        problems.require(port == 0 || !meet, &format!("{one}, {other}"), || {
             format!("both are {port}")
         });
     }
@@ -350,13 +350,13 @@ fn is_loopback(address: IpAddr) -> bool {
     address.to_canonical().is_loopback()
 }
 
-fn api(config: &Config, given: &dyn Fn(&str) -> bool, found: &mut Found) {
+fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let cluster = config.api.kubeconfig.is_some();
-    found.unless(cluster || !config.api.install_crds, "install-crds", || {
+    problems.require(cluster || !config.api.install_crds, "install-crds", || {
         "only with kubeconfig: the embedded API always has the CRDs".to_owned()
     });
-    found.unless(
-        !(cluster && given("api-port")),
+    problems.require(
+        !(cluster && is_set("api-port")),
         "api-port, kubeconfig",
         || "give one: with a kubeconfig there is no embedded API".to_owned(),
     );
@@ -374,10 +374,10 @@ const SEGMENT: (Bytes, Bytes) = (Bytes::kib(4), Bytes::gib(1));
 /// a key.
 const KEYS: u64 = 1 << 26;
 
-fn journal(config: &Config, found: &mut Found) {
+fn check_journal(config: &Config, problems: &mut Problems) {
     let journal = &config.journal;
     let share = config.journal_share();
-    found.unless(
+    problems.require(
         share <= journal.total_bytes,
         "journal-share-bytes, journal-total-bytes",
         || {
@@ -387,7 +387,7 @@ fn journal(config: &Config, found: &mut Found) {
             )
         },
     );
-    found.unless(
+    problems.require(
         journal.segment_bytes.0.saturating_mul(SEGMENTS_IN_TOTAL) <= journal.total_bytes.0,
         "journal-segment-bytes, journal-total-bytes",
         || {
@@ -397,15 +397,15 @@ fn journal(config: &Config, found: &mut Found) {
             )
         },
     );
-    found.unless(
+    problems.require(
         (SEGMENT.0..=SEGMENT.1).contains(&journal.segment_bytes),
         "journal-segment-bytes",
         || format!("must be from {} to {}", SEGMENT.0, SEGMENT.1),
     );
-    found.unless(journal.keys <= KEYS, "journal-keys", || {
+    problems.require(journal.keys <= KEYS, "journal-keys", || {
         format!("must not be above {KEYS}")
     });
-    found.unless(
+    problems.require(
         journal.letter_bytes.0 <= journal.total_bytes.0 / 2,
         "journal-letter-bytes, journal-total-bytes",
         || {
@@ -417,11 +417,11 @@ fn journal(config: &Config, found: &mut Found) {
     );
     let largest = config.gateway.max_body_bytes;
     let most = largest_body();
-    found.unless(largest <= most, "max-body-bytes", || {
+    problems.require(largest <= most, "max-body-bytes", || {
         format!("is {largest}, and no Ingestor may ask for more than {most}")
     });
     let record = config.largest_record();
-    found.unless(
+    problems.require(
         record.0 <= journal.segment_bytes.0 / 16 * 15,
         "max-body-bytes, journal-segment-bytes",
         || {
@@ -431,38 +431,38 @@ fn journal(config: &Config, found: &mut Found) {
             )
         },
     );
-    found.unless(
+    problems.require(
         record <= share,
         "max-body-bytes, journal-share-bytes",
         || format!("the record of the largest request ({record}) must fit a share ({share})"),
     );
 }
 
-fn urls(config: &Config, found: &mut Found) {
+fn check_urls(config: &Config, problems: &mut Problems) {
     if let Some(url) = &config.gateway.public_url {
         let problem = url_problem(url);
-        found.unless(problem.is_none(), "public-url", || {
+        problems.require(problem.is_none(), "public-url", || {
             problem.unwrap_or_default().to_owned()
         });
     }
     if let Some(url) = &config.telemetry.otlp_endpoint {
         let problem = url_problem(url);
-        found.unless(problem.is_none(), "otlp-endpoint", || {
+        problems.require(problem.is_none(), "otlp-endpoint", || {
             problem.unwrap_or_default().to_owned()
         });
     }
-    found.unless(
+    problems.require(
         config.telemetry.otlp_headers.is_none() || config.telemetry.otlp_endpoint.is_some(),
         "otlp-headers",
         || "only with otlp-endpoint".to_owned(),
     );
-    found.unless(
+    problems.require(
         (0.0..=1.0).contains(&config.telemetry.otlp_sample_ratio),
         "otlp-sample-ratio",
         || "must be from 0 to 1".to_owned(),
     );
     let filter = tracing_subscriber::EnvFilter::builder().parse(&config.telemetry.log_filter);
-    found.unless(filter.is_ok(), "log-filter", || {
+    problems.require(filter.is_ok(), "log-filter", || {
         format!("`{}` is no filter", config.telemetry.log_filter)
     });
 }

@@ -23,7 +23,7 @@ fn problems(pairs: &[(&str, &str)], flags: &Flags) -> Vec<String> {
 }
 
 #[test]
-fn a_flag_beats_the_environment_which_beats_the_default() {
+fn flag_beats_variable_beats_default() {
     let flags = Flags::default().with("gateway-port", "3");
     let loaded = Loaded::of(
         env(&[
@@ -46,7 +46,7 @@ fn a_flag_beats_the_environment_which_beats_the_default() {
 }
 
 #[test]
-fn every_problem_is_reported_at_once_and_by_name() {
+fn all_problems_are_reported_by_name() {
     let flags = Flags::default()
         .with("header-timeout", "soon")
         .with("journal-total-bytes", "8GB");
@@ -195,7 +195,7 @@ fn plain_http_for_others_needs_to_be_asked_for() {
 }
 
 #[test]
-fn running_without_fdatasync_takes_a_variable_that_says_what_it_does() {
+fn disabling_sync_needs_the_long_value() {
     for short in ["off", "none", "unsafe", "false"] {
         assert_eq!(
             problems(&[("ZEN_FABRIC_JOURNAL_SYNC", short)], &Flags::default()),
@@ -211,7 +211,7 @@ fn running_without_fdatasync_takes_a_variable_that_says_what_it_does() {
 }
 
 #[test]
-fn what_is_shown_can_be_given_again() {
+fn shown_values_parse_again() {
     let mut shown = Config::default();
     for setting in SETTINGS {
         let text = (setting.place)(&mut shown).show();
@@ -323,7 +323,7 @@ fn each_role_has_its_flags_and_no_others() {
 }
 
 #[test]
-fn what_a_role_can_not_be_without_is_named() {
+fn missing_required_settings_are_named() {
     let missing = |role, flags: &Flags| -> Vec<String> {
         let problems = Loaded::of_role(role, env(&[]), flags).err();
         let problems = problems.map(|invalid| invalid.0).unwrap_or_default();
@@ -352,8 +352,8 @@ fn what_a_role_can_not_be_without_is_named() {
     assert_eq!(missing(Roles::CORE, &all), Vec::<String>::new());
     let everywhere = all.clone().with("peer-bind", "0.0.0.0");
     assert_eq!(missing(Roles::CORE, &everywhere), ["peer-address"]);
-    let told = everywhere.with("peer-address", "10.0.0.7:8083");
-    assert_eq!(missing(Roles::CORE, &told), Vec::<String>::new());
+    let given = everywhere.with("peer-address", "10.0.0.7:8083");
+    assert_eq!(missing(Roles::CORE, &given), Vec::<String>::new());
     let hasty = all.with("grace-period", "35s").with("drain-timeout", "30s");
     assert_eq!(
         missing(Roles::CORE, &hasty),
@@ -404,7 +404,7 @@ fn names_of_the_fleet_are_names_of_objects() {
 }
 
 #[test]
-fn what_flags_let_through_the_map_has_a_place_for() {
+fn flag_bounds_match_shardmap_schema() {
     let weights = [0, 1, 100, 10_000, 10_001];
     let pods = ["core-0", "a.b", "a..b", "a.-b", "A", "a_b", "core-0#1"];
     let crds = serde_json::to_value(crds()).unwrap();
@@ -431,21 +431,21 @@ fn what_flags_let_through_the_map_has_a_place_for() {
 }
 
 #[test]
-fn a_child_is_told_by_flags_what_its_parent_was_told_by_flags() {
+fn child_inherits_flags() {
     let flags = Flags::default()
         .with("status-writes-per-second", "5")
         .with("gateway-port", "0")
         .with("core-dumps", "true");
     let pairs = [("ZEN_FABRIC_SWEEP_INTERVAL", "30s")];
     let loaded = Loaded::of(env(&pairs), &flags).unwrap();
-    let mut told = loaded.flags(Roles::CORE);
-    told.sort();
+    let mut given = loaded.flags(Roles::CORE);
+    given.sort();
     // A child inherits the environment, and has a ready file and a data directory of its own.
-    assert_eq!(told, ["--core-dumps=true", "--status-writes-per-second=5"]);
+    assert_eq!(given, ["--core-dumps=true", "--status-writes-per-second=5"]);
 }
 
 #[test]
-fn variables_that_kubernetes_makes_of_services_are_none_of_ours() {
+fn service_link_variables_are_ignored() {
     let pairs = [
         ("ZEN_FABRIC_GATEWAY_PORT", "tcp://10.0.0.1:8084"),
         ("ZEN_FABRIC_GATEWAY_SERVICE_HOST", "10.0.0.1"),

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// Names, scope, table columns and schema from which a built-in kind, such as `ConfigMap`, is made.
-struct Plan {
+struct BuiltInKind {
     built_in: BuiltIn,
     group: &'static str,
     plural: &'static str,
@@ -28,8 +28,8 @@ struct Plan {
     raw: fn() -> Value,
 }
 
-const PLANS: [Plan; 12] = [
-    Plan {
+const BUILT_IN_KINDS: [BuiltInKind; 12] = [
+    BuiltInKind {
         built_in: BuiltIn::Namespace,
         group: "",
         plural: "namespaces",
@@ -37,10 +37,16 @@ const PLANS: [Plan; 12] = [
         short: &["ns"],
         namespaced: false,
         status: true,
-        columns: || vec![name(), path("Status", ".status.phase"), age()],
+        columns: || {
+            vec![
+                name_column(),
+                path_column("Status", ".status.phase"),
+                age_column(),
+            ]
+        },
         raw: raw::<core::Namespace>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::ConfigMap,
         group: "",
         plural: "configmaps",
@@ -48,10 +54,16 @@ const PLANS: [Plan; 12] = [
         short: &["cm"],
         namespaced: true,
         status: false,
-        columns: || vec![name(), count("Data", &[".data", ".binaryData"]), age()],
+        columns: || {
+            vec![
+                name_column(),
+                count_column("Data", &[".data", ".binaryData"]),
+                age_column(),
+            ]
+        },
         raw: raw::<core::ConfigMap>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::Secret,
         group: "",
         plural: "secrets",
@@ -61,15 +73,15 @@ const PLANS: [Plan; 12] = [
         status: false,
         columns: || {
             vec![
-                name(),
-                path("Type", ".type"),
-                count("Data", &[".data"]),
-                age(),
+                name_column(),
+                path_column("Type", ".type"),
+                count_column("Data", &[".data"]),
+                age_column(),
             ]
         },
         raw: raw::<core::Secret>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::ServiceAccount,
         group: "",
         plural: "serviceaccounts",
@@ -77,10 +89,16 @@ const PLANS: [Plan; 12] = [
         short: &["sa"],
         namespaced: true,
         status: false,
-        columns: || vec![name(), count("Secrets", &[".secrets"]), age()],
+        columns: || {
+            vec![
+                name_column(),
+                count_column("Secrets", &[".secrets"]),
+                age_column(),
+            ]
+        },
         raw: raw::<core::ServiceAccount>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::CoreEvent,
         group: "",
         plural: "events",
@@ -91,7 +109,7 @@ const PLANS: [Plan; 12] = [
         columns: event_columns,
         raw: raw::<core::Event>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::Event,
         group: "events.k8s.io",
         plural: "events",
@@ -102,7 +120,7 @@ const PLANS: [Plan; 12] = [
         columns: event_columns,
         raw: raw::<events::Event>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::Lease,
         group: "coordination.k8s.io",
         plural: "leases",
@@ -110,10 +128,16 @@ const PLANS: [Plan; 12] = [
         short: &[],
         namespaced: true,
         status: false,
-        columns: || vec![name(), path("Holder", ".spec.holderIdentity"), age()],
+        columns: || {
+            vec![
+                name_column(),
+                path_column("Holder", ".spec.holderIdentity"),
+                age_column(),
+            ]
+        },
         raw: raw::<coordination::Lease>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::Role,
         group: "rbac.authorization.k8s.io",
         plural: "roles",
@@ -121,10 +145,10 @@ const PLANS: [Plan; 12] = [
         short: &[],
         namespaced: true,
         status: false,
-        columns: || vec![name(), created()],
+        columns: || vec![name_column(), created_column()],
         raw: raw::<rbac::Role>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::RoleBinding,
         group: "rbac.authorization.k8s.io",
         plural: "rolebindings",
@@ -132,10 +156,10 @@ const PLANS: [Plan; 12] = [
         short: &[],
         namespaced: true,
         status: false,
-        columns: || vec![name(), role(), age()],
+        columns: || vec![name_column(), role_column(), age_column()],
         raw: raw::<rbac::RoleBinding>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::ClusterRole,
         group: "rbac.authorization.k8s.io",
         plural: "clusterroles",
@@ -143,10 +167,10 @@ const PLANS: [Plan; 12] = [
         short: &[],
         namespaced: false,
         status: false,
-        columns: || vec![name(), created()],
+        columns: || vec![name_column(), created_column()],
         raw: raw::<rbac::ClusterRole>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::ClusterRoleBinding,
         group: "rbac.authorization.k8s.io",
         plural: "clusterrolebindings",
@@ -154,10 +178,10 @@ const PLANS: [Plan; 12] = [
         short: &[],
         namespaced: false,
         status: false,
-        columns: || vec![name(), role(), age()],
+        columns: || vec![name_column(), role_column(), age_column()],
         raw: raw::<rbac::ClusterRoleBinding>,
     },
-    Plan {
+    BuiltInKind {
         built_in: BuiltIn::Definition,
         group: "apiextensions.k8s.io",
         plural: "customresourcedefinitions",
@@ -171,19 +195,19 @@ const PLANS: [Plan; 12] = [
 ];
 
 pub(super) fn kinds() -> Vec<Kind> {
-    PLANS.iter().map(Plan::kind).collect()
+    BUILT_IN_KINDS.iter().map(BuiltInKind::kind).collect()
 }
 
 /// Returns the `OpenAPI` schema of a built-in kind, with the descriptions that `kubectl explain`
 /// shows. It is made on demand, because it is large and few ask for it.
 pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
-    PLANS
+    BUILT_IN_KINDS
         .iter()
-        .find(|plan| plan.built_in == built_in)
-        .map_or(Value::Null, |plan| (plan.raw)())
+        .find(|entry| entry.built_in == built_in)
+        .map_or(Value::Null, |entry| (entry.raw)())
 }
 
-impl Plan {
+impl BuiltInKind {
     fn kind(&self) -> Kind {
         let resource = if self.built_in == BuiltIn::Event || self.group.is_empty() {
             self.plural.to_owned()
@@ -227,7 +251,7 @@ fn raw<T: JsonSchema>() -> Value {
     T::json_schema(&mut generator).to_value()
 }
 
-pub(super) fn name() -> Column {
+pub(super) fn name_column() -> Column {
     Column {
         format: "name".to_owned(),
         description: "Name must be unique within a namespace.".to_owned(),
@@ -235,7 +259,7 @@ pub(super) fn name() -> Column {
     }
 }
 
-pub(super) fn age() -> Column {
+pub(super) fn age_column() -> Column {
     column("Age", "string", Source::Age)
 }
 
@@ -250,7 +274,7 @@ fn column(name: &str, type_: &str, source: Source) -> Column {
     }
 }
 
-fn path(name: &str, path: &str) -> Column {
+fn path_column(name: &str, path: &str) -> Column {
     column(name, "string", Source::Path(JsonPath::fields(path)))
 }
 
@@ -259,25 +283,25 @@ fn wide(mut column: Column) -> Column {
     column
 }
 
-fn count(name: &str, paths: &[&str]) -> Column {
+fn count_column(name: &str, paths: &[&str]) -> Column {
     let paths = paths.iter().map(|path| JsonPath::fields(path)).collect();
     column(name, "string", Source::Count(paths))
 }
 
-fn created() -> Column {
-    path("Created At", ".metadata.creationTimestamp")
+fn created_column() -> Column {
+    path_column("Created At", ".metadata.creationTimestamp")
 }
 
 /// Returns the columns of `kubectl get crd`.
 fn definition_columns() -> Vec<Column> {
     let computed = |name: &str, type_: &str, value| column(name, type_, Source::Computed(value));
     vec![
-        name(),
-        path("Scope", ".spec.scope"),
+        name_column(),
+        path_column("Scope", ".spec.scope"),
         computed("Versions", "string", served_versions),
-        created(),
-        wide(path("Group", ".spec.group")),
-        wide(path("Kind", ".spec.names.kind")),
+        created_column(),
+        wide(path_column("Group", ".spec.group")),
+        wide(path_column("Kind", ".spec.names.kind")),
         wide(computed("ShortNames", "string", |definition| {
             let names = list(definition, "/spec/names/shortNames").filter_map(Value::as_str);
             names.collect::<Vec<_>>().join(",").into()
@@ -316,7 +340,7 @@ fn served_versions(definition: &Value) -> Value {
     names.join(",").into()
 }
 
-fn role() -> Column {
+fn role_column() -> Column {
     let joined = Source::Joined(
         JsonPath::fields(".roleRef.kind"),
         JsonPath::fields(".roleRef.name"),
@@ -345,13 +369,13 @@ fn event_columns() -> Vec<Column> {
                 ".firstTimestamp",
             ],
         ),
-        path("Type", ".type"),
-        path("Reason", ".reason"),
+        path_column("Type", ".type"),
+        path_column("Reason", ".reason"),
         column("Object", "string", object),
-        wide(path("Source", ".source.component")),
-        path("Message", ".message"),
+        wide(path_column("Source", ".source.component")),
+        path_column("Message", ".message"),
         wide(since("First Seen", &[".firstTimestamp", ".eventTime"])),
-        wide(path("Count", ".count")),
-        wide(name()),
+        wide(path_column("Count", ".count")),
+        wide(name_column()),
     ]
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Value, json};
 
-pub(super) use self::status::{settle, taken, terminating};
+pub(super) use self::status::{conflicting_name, terminating, write_status};
 use super::{
     builtin, discovery,
     jsonpath::JsonPath,
@@ -219,7 +219,7 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
             "should be a domain with at least one dot",
         ));
     }
-    errors.extend(unapproved(definition, group));
+    errors.extend(check_approval(definition, group));
     let scope = text("/spec/scope");
     if !scope.is_empty() && !matches!(scope, "Namespaced" | "Cluster") {
         let allowed = ["Cluster".to_owned(), "Namespaced".to_owned()];
@@ -234,7 +234,7 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
 
 /// Refuses a CRD in an API group of Kubernetes itself if the approval annotation is missing. Such a group may have
 /// been chosen by mistake.
-fn unapproved(definition: &Value, group: &str) -> Option<FieldError> {
+fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
     let protected = ["k8s.io", "kubernetes.io"]
         .iter()
         .any(|domain| group == *domain || group.ends_with(&format!(".{domain}")));
@@ -278,7 +278,10 @@ fn version_kind(
         .unwrap_or_default()
         .to_owned();
     let schema = version_schema(spec, version, path)?;
-    let (columns, selectable) = (columns(version, path)?, selectable(version, &schema, path)?);
+    let (columns, selectable) = (
+        columns(version, path)?,
+        selectable_fields(version, &schema, path)?,
+    );
     Ok(Kind {
         shelf: format!("{}.{group}", text("plural")).into(),
         group,
@@ -300,14 +303,14 @@ fn version_kind(
         traits: Traits::Custom,
         columns,
         selectable,
-        deprecation: deprecation(spec, version),
+        deprecation: deprecation_warning(spec, version),
         epoch,
     })
 }
 
 /// Returns the version of a CRD that clients of its deprecated version `name` are told to use instead. It is the
 /// highest served version above `name` that isn't deprecated; `None` if there is none.
-fn successor<'v>(spec: &'v Value, name: &str) -> Option<&'v str> {
+fn successor_version<'v>(spec: &'v Value, name: &str) -> Option<&'v str> {
     spec.get("versions")?
         .as_array()?
         .iter()
@@ -318,7 +321,7 @@ fn successor<'v>(spec: &'v Value, name: &str) -> Option<&'v str> {
         .max_by_key(|newer| discovery::priority(newer))
 }
 
-fn deprecation(spec: &Value, version: &Value) -> Option<String> {
+fn deprecation_warning(spec: &Value, version: &Value) -> Option<String> {
     if version.get("deprecated") != Some(&json!(true)) {
         return None;
     }
@@ -335,7 +338,7 @@ fn deprecation(spec: &Value, version: &Value) -> Option<String> {
     Some(given.map_or_else(
         || {
             let (group, kind) = (text("/group"), text("/names/kind"));
-            let instead = successor(spec, name)
+            let instead = successor_version(spec, name)
                 .map(|newer| format!("; use {group}/{newer} {kind}"))
                 .unwrap_or_default();
             format!("{group}/{name} {kind} is deprecated{instead}")
@@ -371,12 +374,12 @@ fn version_schema(spec: &Value, version: &Value, path: &str) -> Result<Schema, V
 }
 
 fn columns(version: &Value, path: &str) -> Result<Vec<Column>, Vec<FieldError>> {
-    let mut columns = vec![builtin::name()];
+    let mut columns = vec![builtin::name_column()];
     let declared = version
         .get("additionalPrinterColumns")
         .and_then(Value::as_array);
     let Some(declared) = declared.filter(|declared| !declared.is_empty()) else {
-        columns.push(builtin::age());
+        columns.push(builtin::age_column());
         return Ok(columns);
     };
     for (at, raw) in declared.iter().enumerate() {
@@ -405,7 +408,7 @@ fn columns(version: &Value, path: &str) -> Result<Vec<Column>, Vec<FieldError>> 
     Ok(columns)
 }
 
-fn selectable(
+fn selectable_fields(
     version: &Value,
     schema: &Schema,
     path: &str,

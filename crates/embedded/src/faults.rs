@@ -109,7 +109,7 @@ impl On {
         self
     }
 
-    fn meets(&self, verb: Verb, resource: &str, name: &str) -> bool {
+    fn matches(&self, verb: Verb, resource: &str, name: &str) -> bool {
         self.verb.is_none_or(|wanted| wanted == verb)
             && self
                 .resource
@@ -156,7 +156,7 @@ impl Faults {
         let mut planned = self.planned.lock();
         let met = planned
             .iter_mut()
-            .find(|one| one.on.meets(verb, resource, name))?;
+            .find(|one| one.on.matches(verb, resource, name))?;
         met.left = met.left.saturating_sub(1);
         let fault = met.fault;
         planned.retain(|one| one.left > 0);

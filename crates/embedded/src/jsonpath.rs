@@ -36,7 +36,7 @@ impl JsonPath {
     pub(super) fn parse(text: &str) -> Result<Self, BadPath> {
         let inner = text.trim().trim_start_matches('{').trim_end_matches('}');
         let inner = inner.strip_prefix('$').unwrap_or(inner);
-        steps(inner).map(Self).map_err(|why| BadPath {
+        parse_steps(inner).map(Self).map_err(|why| BadPath {
             path: text.to_owned(),
             why,
         })
@@ -112,17 +112,17 @@ impl Step {
     }
 }
 
-fn steps(text: &str) -> Result<Vec<Step>, &'static str> {
+fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
     let mut steps = Vec::new();
     let mut rest = text;
     while !rest.is_empty() {
         if let Some(after) = rest.strip_prefix('[') {
-            let (inside, behind) = bracket(after)?;
-            steps.push(bracketed(inside)?);
+            let (inside, behind) = split_bracket(after)?;
+            steps.push(parse_bracketed(inside)?);
             rest = behind;
         } else {
             let after = rest.strip_prefix('.').unwrap_or(rest);
-            let (name, behind) = field(after);
+            let (name, behind) = split_field(after);
             if name.is_empty() {
                 if behind.starts_with('[') || (behind.is_empty() && steps.is_empty()) {
                     rest = behind;
@@ -141,7 +141,7 @@ fn steps(text: &str) -> Result<Vec<Step>, &'static str> {
     Ok(steps)
 }
 
-fn field(text: &str) -> (String, &str) {
+fn split_field(text: &str) -> (String, &str) {
     let mut name = String::new();
     let mut chars = text.char_indices();
     while let Some((at, char)) = chars.next() {
@@ -160,7 +160,7 @@ fn field(text: &str) -> (String, &str) {
 
 /// Splits the text behind an opening bracket of a `JSONPath` at the closing one, and returns the parts before and
 /// behind it.
-fn bracket(text: &str) -> Result<(&str, &str), &'static str> {
+fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
     let mut quote = None;
     let mut depth = 0_u32;
     for (at, char) in text.char_indices() {
@@ -181,7 +181,7 @@ fn bracket(text: &str) -> Result<(&str, &str), &'static str> {
     Err("a bracket that is not closed")
 }
 
-fn bracketed(inside: &str) -> Result<Step, &'static str> {
+fn parse_bracketed(inside: &str) -> Result<Step, &'static str> {
     let inside = inside.trim();
     if inside == "*" {
         return Ok(Step::All);
@@ -215,7 +215,7 @@ fn bracketed(inside: &str) -> Result<Step, &'static str> {
         .or_else(|| serde_json::from_str(right).ok())
         .ok_or("a filter that compares with neither text nor number")?;
     Ok(Step::Filter {
-        path: JsonPath(steps(path)?),
+        path: JsonPath(parse_steps(path)?),
         equal,
         value,
     })
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused() {
+    fn unsupported_syntax_is_refused() {
         for bad in [".a[", ".a[?(x)]", ".a[?(b==1)]", "..a"] {
             assert!(JsonPath::parse(bad).is_err(), "{bad}");
         }

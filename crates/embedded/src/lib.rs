@@ -119,7 +119,7 @@ pub struct Server;
 pub struct Handle {
     api: Arc<Api>,
     /// The server's address, certificate and token; `None`: it doesn't listen, and only this process can call it.
-    reach: Option<Arc<server::Reach>>,
+    reach: Option<Arc<server::Endpoint>>,
 }
 
 impl Server {
@@ -143,7 +143,7 @@ impl Server {
     pub fn in_memory(clock: Arc<dyn Clock>, tasks: &Tasks) -> Handle {
         Handle {
             api: Api::new(
-                fresh(&*clock),
+                empty_store(&*clock),
                 clock,
                 Box::new(rand::random),
                 None,
@@ -163,7 +163,7 @@ impl Server {
     ) -> Handle {
         Handle {
             api: Api::new(
-                fresh(&*clock),
+                empty_store(&*clock),
                 clock,
                 Box::new(entropy),
                 None,
@@ -188,13 +188,13 @@ impl Server {
         let mut store = Store::new(Limits::default());
         let opened = log::Opened::on(disk, Path::new("disk"), settings, &mut store)?;
         Ok(Handle {
-            api: go_on(store, opened, clock, tasks)?,
+            api: resume(store, opened, clock, tasks)?,
             reach: None,
         })
     }
 }
 
-fn moment(clock: &dyn Clock) -> At {
+fn request_time(clock: &dyn Clock) -> At {
     At {
         now: clock.now(),
         entropy: rand::random(),
@@ -202,12 +202,12 @@ fn moment(clock: &dyn Clock) -> At {
 }
 
 /// Returns an empty object store in memory, which has no history yet.
-fn fresh(clock: &dyn Clock) -> Store {
+fn empty_store(clock: &dyn Clock) -> Store {
     let mut store = Store::new(Limits::default());
-    store.prepare(&moment(clock));
+    store.prepare(&request_time(clock));
     drop(store.take_changes());
     let revision = store.revision();
-    store.opened(&moment(clock), revision);
+    store.opened(&request_time(clock), revision);
     store
 }
 
@@ -218,7 +218,7 @@ fn open(
 ) -> Result<Arc<Api>, Error> {
     let Some(folder) = data_dir else {
         return Ok(Api::new(
-            fresh(&*clock),
+            empty_store(&*clock),
             clock,
             Box::new(rand::random),
             None,
@@ -227,18 +227,18 @@ fn open(
     };
     let mut store = Store::new(Limits::default());
     let opened = log::Opened::open(&folder, &mut store)?;
-    go_on(store, opened, clock, tasks)
+    resume(store, opened, clock, tasks)
 }
 
 /// Starts an API server with an object store that was read from disk.
-fn go_on(
+fn resume(
     mut store: Store,
     (mut opened, revision): (log::Opened, u64),
     clock: Arc<dyn Clock>,
     tasks: &Tasks,
 ) -> Result<Arc<Api>, Error> {
-    store.opened(&moment(&*clock), revision);
-    store.prepare(&moment(&*clock));
+    store.opened(&request_time(&*clock), revision);
+    store.prepare(&request_time(&*clock));
     let changes = store.take_changes();
     if !changes.is_empty() {
         opened.write(&changes)?;

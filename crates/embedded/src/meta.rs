@@ -50,7 +50,7 @@ pub(super) fn text<'v>(object: &'v Value, field: &str) -> &'v str {
 }
 
 /// Returns an object's metadata, adding it if absent.
-pub(super) fn of(object: &mut Value) -> Option<&mut Map<String, Value>> {
+pub(super) fn metadata_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
     object
         .as_object_mut()?
         .entry("metadata")
@@ -60,14 +60,14 @@ pub(super) fn of(object: &mut Value) -> Option<&mut Map<String, Value>> {
 
 /// Sets a field of an object's metadata.
 pub(super) fn set(object: &mut Value, field: &str, value: Value) {
-    if let Some(metadata) = of(object) {
+    if let Some(metadata) = metadata_mut(object) {
         metadata.insert(field.to_owned(), value);
     }
 }
 
 /// Removes a field of an object's metadata.
 pub(super) fn clear(object: &mut Value, field: &str) {
-    if let Some(metadata) = of(object) {
+    if let Some(metadata) = metadata_mut(object) {
         metadata.remove(field);
     }
 }
@@ -93,7 +93,7 @@ pub(super) fn is_terminating(object: &Value) -> bool {
 /// # Errors
 /// A field of the metadata has the wrong type (400).
 pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, Refusal> {
-    let Some(metadata) = of(object) else {
+    let Some(metadata) = metadata_mut(object) else {
         return Err(Refusal::bad_request("metadata must be an object"));
     };
     let mut unknown = Vec::new();

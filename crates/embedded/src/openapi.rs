@@ -34,8 +34,8 @@ const TWO_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1
 pub(super) fn document(store: &Store, which: &OpenApi) -> Result<Bytes, Refusal> {
     let document = match which {
         OpenApi::Index => index(store),
-        OpenApi::Three(group, version) => three(store, group, version)?,
-        OpenApi::Two => two(store),
+        OpenApi::Three(group, version) => v3_document(store, group, version)?,
+        OpenApi::Two => v2_document(store),
         OpenApi::TwoInProtobuf => return Ok(Bytes::from_static(TWO_IN_PROTOBUF)),
     };
     Ok(Bytes::from(document.to_string()))
@@ -55,7 +55,7 @@ fn index(store: &Store) -> Value {
     json!({"paths": paths})
 }
 
-fn three(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
+fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut schemas = Map::new();
     let mut paths = Map::new();
     schemas.insert(META.to_owned(), meta_schema());
@@ -87,7 +87,7 @@ fn three(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
     }))
 }
 
-fn two(store: &Store) -> Value {
+fn v2_document(store: &Store) -> Value {
     let mut definitions = Map::new();
     let mut paths = Map::new();
     definitions.insert(META.to_owned(), meta_schema());

@@ -40,7 +40,7 @@ impl Refusal {
         }
     }
 
-    fn about(mut self, kind: &Kind, name: &str, more: Value) -> Self {
+    fn about_object(mut self, kind: &Kind, name: &str, more: Value) -> Self {
         let mut details = Map::new();
         if !name.is_empty() {
             details.insert("name".to_owned(), json!(name));
@@ -66,7 +66,7 @@ impl Refusal {
     #[must_use]
     pub fn not_found(kind: &Kind, name: &str) -> Self {
         let message = format!("{} {name:?} not found", kind.qualified());
-        Self::plain(404, "NotFound", message).about(kind, name, Value::Null)
+        Self::plain(404, "NotFound", message).about_object(kind, name, Value::Null)
     }
 
     /// Creates a 404: the namespace for a new object doesn't exist.
@@ -85,7 +85,7 @@ impl Refusal {
     #[must_use]
     pub fn already_exists(kind: &Kind, name: &str) -> Self {
         let message = format!("{} {name:?} already exists", kind.qualified());
-        Self::plain(409, "AlreadyExists", message).about(kind, name, Value::Null)
+        Self::plain(409, "AlreadyExists", message).about_object(kind, name, Value::Null)
     }
 
     /// Creates a 409: a precondition of the change does not hold.
@@ -95,7 +95,7 @@ impl Refusal {
             "Operation cannot be fulfilled on {} {name:?}: {why}",
             kind.qualified()
         );
-        Self::plain(409, "Conflict", message).about(kind, name, Value::Null)
+        Self::plain(409, "Conflict", message).about_object(kind, name, Value::Null)
     }
 
     /// Creates a 409: a precondition of a deletion does not hold. This message names the kind, not the resource.
@@ -105,7 +105,7 @@ impl Refusal {
             "Operation cannot be fulfilled on {} {name:?}: {why}",
             kind.qualified_kind()
         );
-        Self::plain(409, "Conflict", message).about(kind, name, json!({"kind": kind.kind}))
+        Self::plain(409, "Conflict", message).about_object(kind, name, json!({"kind": kind.kind}))
     }
 
     /// Creates a 409: the `resourceVersion` of the change is not the latest.
@@ -127,7 +127,7 @@ impl Refusal {
         } else {
             json!({"causes": causes})
         };
-        Self::plain(403, "Forbidden", message).about(kind, name, more)
+        Self::plain(403, "Forbidden", message).about_object(kind, name, more)
     }
 
     /// Creates a 422: fields of the object are invalid.
@@ -200,7 +200,7 @@ impl Refusal {
     /// Creates a 404: the objects of a kind don't have this subresource.
     #[must_use]
     pub fn no_part(kind: &Kind, name: &str) -> Self {
-        Self::no_resource("").about(kind, name, Value::Null)
+        Self::no_resource("").about_object(kind, name, Value::Null)
     }
 
     /// Returns the error answer as plain text, or `None` if it is a `Status`.

@@ -46,13 +46,13 @@ pub(super) struct Schema {
     list: List,
     rules: Vec<Rule>,
     /// Which CEL rules this node or anything below it has. It shows which parts of the schema needn't be checked.
-    ruled: Ruled,
+    ruled: RuleKinds,
 }
 
 /// Whether a node of a CRD's schema, or anything below it, has CEL rules, and whether any of these rules compares
 /// the new value with the old one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Ruled {
+enum RuleKinds {
     /// There are no CEL rules.
     #[default]
     Not,
@@ -169,11 +169,11 @@ impl Schema {
     /// The schema is unusable. Each error has the path of a wrong field.
     pub(super) fn parse(raw: &Value, path: &str) -> Result<Self, Vec<FieldError>> {
         let mut errors = Vec::new();
-        let place = parse::Place {
+        let position = parse::NodePosition {
             depth: 0,
             form: parse::Form::Structural,
         };
-        let schema = parse::node(raw, path, place, &mut errors);
+        let schema = parse::node(raw, path, position, &mut errors);
         if errors.is_empty() {
             Ok(schema)
         } else {
@@ -185,11 +185,11 @@ impl Schema {
     /// that must be refused, and not all of its nodes name their type.
     #[must_use]
     pub(super) fn generated(raw: &Value) -> Self {
-        let place = parse::Place {
+        let position = parse::NodePosition {
             depth: 0,
             form: parse::Form::Loose,
         };
-        parse::node(raw, "", place, &mut Vec::new())
+        parse::node(raw, "", position, &mut Vec::new())
     }
 
     /// Returns the schema of the field `name`, if this schema declares the field.
@@ -201,7 +201,7 @@ impl Schema {
     /// Returns whether there is a CEL rule at this node or anywhere below it.
     #[must_use]
     pub(super) const fn has_rules(&self) -> bool {
-        !matches!(self.ruled, Ruled::Not)
+        !matches!(self.ruled, RuleKinds::Not)
     }
 
     fn bounds(&self) -> Option<&Bounds> {

@@ -40,12 +40,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Address of the API, and the certificate and token that clients need.
 #[derive(Debug)]
-pub(super) struct Reach {
+pub(super) struct Endpoint {
     address: SocketAddr,
     identity: Identity,
 }
 
-impl Reach {
+impl Endpoint {
     pub(super) fn address(&self) -> SocketAddr {
         self.address
     }
@@ -75,7 +75,7 @@ pub(super) async fn start(
     identity: Identity,
     api: &Arc<Api>,
     tasks: &Tasks,
-) -> Result<Reach, Error> {
+) -> Result<Endpoint, Error> {
     let config = identity.server_config()?;
     let listen = |source| Error::Listen {
         address: bind,
@@ -93,7 +93,7 @@ pub(super) async fn start(
     tasks.spawn("embedded-accept", async move {
         server.accept(&listener, &owned).await;
     });
-    Ok(Reach { address, identity })
+    Ok(Endpoint { address, identity })
 }
 
 struct Listening {
@@ -179,7 +179,7 @@ impl Listening {
         let public = matches!(path, "/version" | "/healthz")
             || path.starts_with("/livez")
             || path.starts_with("/readyz");
-        if !public && !self.authenticated(&request) {
+        if !public && !self.is_authenticated(&request) {
             let refusal = Refusal::plain(401, "Unauthorized", "Unauthorized");
             return Ok(service::refused(&refusal));
         }
@@ -195,7 +195,7 @@ impl Listening {
         self.api.handle(Request::from_parts(parts, body)).await
     }
 
-    fn authenticated(&self, request: &Request<Incoming>) -> bool {
+    fn is_authenticated(&self, request: &Request<Incoming>) -> bool {
         let shown = request
             .headers()
             .get(header::AUTHORIZATION)

@@ -30,7 +30,7 @@ use super::{
     openapi,
     refusal::Refusal,
     store::{AsOf, At, Change, List, Request, Ring, Store, Watch},
-    wire::{As, Ask, OpenApi, WatchAsk},
+    wire::{OpenApi, ParsedRequest, ResponseForm, WatchRequest},
 };
 use base::{tasks::Tasks, time::Clock};
 
@@ -172,7 +172,7 @@ impl Api {
         self: &Arc<Self>,
         request: http::Request<Bytes>,
     ) -> Result<Response<Content>, Broken> {
-        let mut answer = self.found(request).await?;
+        let mut answer = self.handle_authenticated(request).await?;
         // By the clock that also dates objects, whatever the transport's shows.
         if let Some(date) = render::date(self.clock.now()) {
             answer.headers_mut().insert(http::header::DATE, date);
@@ -180,17 +180,17 @@ impl Api {
         Ok(answer)
     }
 
-    async fn found(
+    async fn handle_authenticated(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
     ) -> Result<Response<Content>, Broken> {
         let (parts, body) = request.into_parts();
-        let ask = match Ask::read(&parts.method, &parts.uri, &parts.headers, &body) {
+        let ask = match ParsedRequest::read(&parts.method, &parts.uri, &parts.headers, &body) {
             Ok(ask) => ask,
             Err(refusal) => return Ok(render::refusal(&refusal)),
         };
         drop(body);
-        let fault = ask.aim().and_then(|(verb, resource, name)| {
+        let fault = ask.fault_target().and_then(|(verb, resource, name)| {
             let fault = self.faults.take(verb, resource, name)?;
             Some((fault, fault.refusal(resource, name)))
         });
@@ -210,15 +210,15 @@ impl Api {
         Ok(answer.unwrap_or_else(|refusal| render::refusal(&refusal)))
     }
 
-    async fn answer(self: &Arc<Self>, ask: Ask) -> Result<Response<Content>, Refusal> {
+    async fn answer(self: &Arc<Self>, ask: ParsedRequest) -> Result<Response<Content>, Refusal> {
         match ask {
-            Ask::Store(request, shown) => self.act(*request, shown).await,
-            Ask::Watch(ask, shown) => self.watch(&ask, shown),
-            Ask::Discovery(which) => {
+            ParsedRequest::Store(request, shown) => self.apply_request(*request, shown).await,
+            ParsedRequest::Watch(ask, shown) => self.watch(&ask, shown),
+            ParsedRequest::Discovery(which) => {
                 let value = discovery::document(self.store.lock().registry(), &which)?;
                 Ok(render::discovery(&which, &value))
             }
-            Ask::OpenApi(which) => {
+            ParsedRequest::OpenApi(which) => {
                 let document = openapi::document(&self.store.lock(), &which)?;
                 Ok(if which == OpenApi::TwoInProtobuf {
                     render::open_api(document)
@@ -226,8 +226,10 @@ impl Api {
                     render::json(200, document)
                 })
             }
-            Ask::Version => Ok(render::json(200, discovery::version().to_string().into())),
-            Ask::Health => Ok(self.health()),
+            ParsedRequest::Version => {
+                Ok(render::json(200, discovery::version().to_string().into()))
+            }
+            ParsedRequest::Health => Ok(self.health()),
         }
     }
 
@@ -238,7 +240,11 @@ impl Api {
         }
     }
 
-    async fn act(&self, request: Request, shown: As) -> Result<Response<Content>, Refusal> {
+    async fn apply_request(
+        &self,
+        request: Request,
+        shown: ResponseForm,
+    ) -> Result<Response<Content>, Refusal> {
         let _permit = self
             .in_flight
             .try_acquire()
@@ -323,7 +329,11 @@ impl Api {
         self.bells.listen(&watch.kind().shelf, &watch.scope())
     }
 
-    fn watch(self: &Arc<Self>, ask: &WatchAsk, shown: As) -> Result<Response<Content>, Refusal> {
+    fn watch(
+        self: &Arc<Self>,
+        ask: &WatchRequest,
+        shown: ResponseForm,
+    ) -> Result<Response<Content>, Refusal> {
         let permit = Arc::clone(&self.watches)
             .try_acquire_owned()
             .map_err(|_full| faults::too_many_requests(1))?;

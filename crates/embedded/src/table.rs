@@ -84,7 +84,7 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
         }
         Source::Path(path) => match path.first(object) {
             None | Some(Value::Null) => Value::Null,
-            Some(value) => typed(&column.type_, value, now),
+            Some(value) => typed_cell(&column.type_, value, now),
         },
         Source::Count(paths) => {
             let count: usize = paths
@@ -120,7 +120,7 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
     }
 }
 
-fn typed(type_: &str, value: &Value, now: Millis) -> Value {
+fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
     match type_ {
         "integer" => value
             .as_i64()
@@ -144,10 +144,10 @@ fn since(value: &Value, now: Millis) -> Value {
         return json!("<invalid>");
     };
     let seconds = now.0.div_euclid(1000).saturating_sub(then.as_second());
-    json!(human(seconds))
+    json!(human_duration(seconds))
 }
 
-fn human(seconds: i64) -> String {
+fn human_duration(seconds: i64) -> String {
     // A time slightly in the future is fine: clocks differ a little.
     if seconds < -1 {
         return "<invalid>".to_owned();
@@ -184,10 +184,10 @@ fn human(seconds: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::human;
+    use super::human_duration;
 
     #[test]
-    fn ages_are_shortened_as_kubectl_does() {
+    fn ages_match_kubectl() {
         for (seconds, shown) in [
             (-5, "<invalid>"),
             (0, "0s"),
@@ -202,7 +202,7 @@ mod tests {
             (400 * 86_400, "400d"),
             (800 * 86_400, "2y70d"),
         ] {
-            assert_eq!(human(seconds), shown, "{seconds}");
+            assert_eq!(human_duration(seconds), shown, "{seconds}");
         }
     }
 }

@@ -21,11 +21,11 @@ use super::{
 
 /// A parsed HTTP request to the embedded Kubernetes API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub(super) enum ParsedRequest {
     /// A request to read or write objects in the store.
-    Store(Box<Request>, As),
+    Store(Box<Request>, ResponseForm),
     /// A request to watch the changes of objects.
-    Watch(Box<WatchAsk>, As),
+    Watch(Box<WatchRequest>, ResponseForm),
     /// A discovery document: `/api`, `/apis` and below.
     Discovery(Discovery),
     OpenApi(OpenApi),
@@ -65,7 +65,7 @@ pub(super) enum OpenApi {
 
 /// The form in which the client wants to get objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum As {
+pub(super) enum ResponseForm {
     /// Whole objects in JSON.
     Object,
     /// Whole objects in YAML.
@@ -89,7 +89,7 @@ pub(super) enum Rows {
 
 /// The options of a watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct WatchAsk {
+pub(super) struct WatchRequest {
     pub(super) target: Target,
     pub(super) labels: String,
     pub(super) fields: String,
@@ -102,7 +102,7 @@ pub(super) struct WatchAsk {
     pub(super) timeout: Option<u64>,
 }
 
-impl Ask {
+impl ParsedRequest {
     /// Parses an HTTP request to the embedded API.
     ///
     /// # Errors
@@ -147,7 +147,7 @@ impl Ask {
     }
 
     /// Returns the request's verb, resource and object name, by which a test can select it to fail.
-    pub(super) fn aim(&self) -> Option<(Verb, &str, &str)> {
+    pub(super) fn fault_target(&self) -> Option<(Verb, &str, &str)> {
         match self {
             Self::Store(request, _) => {
                 let named = request.target.name.as_deref().unwrap_or_default();
@@ -234,7 +234,7 @@ fn target(parts: &[&str]) -> Result<Target, Refusal> {
     })
 }
 
-fn watch(target: Target, query: &Query) -> Result<WatchAsk, Refusal> {
+fn watch(target: Target, query: &Query) -> Result<WatchRequest, Refusal> {
     let version = query.number("resourceVersion")?;
     let initial = query.flag("sendInitialEvents");
     let matched = query.get("resourceVersionMatch");
@@ -247,7 +247,7 @@ fn watch(target: Target, query: &Query) -> Result<WatchAsk, Refusal> {
             ),
         ));
     }
-    Ok(WatchAsk {
+    Ok(WatchRequest {
         target,
         labels: query.text("labelSelector"),
         fields: query.text("fieldSelector"),
@@ -269,11 +269,11 @@ fn action(
         ("GET", Some(_)) => Ok(Action::Get(query.number("resourceVersion")?)),
         ("GET", None) => list(query).map(Action::List),
         ("POST", _) => {
-            let (object, write) = written(query, "CreateOptions", (headers, body))?;
+            let (object, write) = parse_write(query, "CreateOptions", (headers, body))?;
             Ok(Action::Create(object, write))
         }
         ("PUT", Some(_)) => {
-            let (object, write) = written(query, "UpdateOptions", (headers, body))?;
+            let (object, write) = parse_write(query, "UpdateOptions", (headers, body))?;
             Ok(Action::Update(object, write))
         }
         ("PATCH", Some(_)) => {
@@ -335,7 +335,7 @@ fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
         Some("Strict") => Fields::Strict,
         Some("Ignore") => Fields::Ignore,
         Some(other) => {
-            return Err(unknown_word(
+            return Err(unsupported_option(
                 options,
                 "fieldValidation",
                 other,
@@ -350,7 +350,7 @@ fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
     })
 }
 
-fn unknown_word(options: &str, option: &str, found: &str, known: &[&str]) -> Refusal {
+fn unsupported_option(options: &str, option: &str, found: &str, known: &[&str]) -> Refusal {
     let known: Vec<String> = known.iter().map(|one| (*one).to_owned()).collect();
     // This option can be repeated, so the message shows its value as a list.
     let found = if option == "dryRun" {
@@ -366,7 +366,7 @@ fn dry_run(query: &Query, options: &str) -> Result<bool, Refusal> {
     match query.get("dryRun") {
         None | Some("") => Ok(false),
         Some("All") => Ok(true),
-        Some(other) => Err(unknown_word(options, "dryRun", other, &["All"])),
+        Some(other) => Err(unsupported_option(options, "dryRun", other, &["All"])),
     }
 }
 
@@ -389,7 +389,7 @@ fn delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Ref
 }
 
 /// Returns the object in a write request's body, and the options of the write.
-fn written(
+fn parse_write(
     query: &Query,
     options: &str,
     (headers, body): (&HeaderMap, &[u8]),

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_that_used_to_accept_is_missed_and_a_new_one_only_if_none_is_open() {
+    fn new_closed_endpoint_counts_only_if_none_is_open() {
         let open = endpoint("open", 1, ("True", "AsExpected"), "DeadLetters");
         let full = endpoint("full", 1, ("True", "AsExpected"), "BacklogFull");
         let shut = endpoint("shut", 1, ("False", "SecretForbidden"), "AsExpected");

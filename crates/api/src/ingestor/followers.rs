@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn those_come_first_of_which_somebody_should_know() {
+    fn sources_in_trouble_come_first() {
         let (one, two) = ("2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z");
         let informer = json!({ "informer": { "version": "v1", "resource": "events" } });
         let with = |name: &str, seen: i64, other: Value| {

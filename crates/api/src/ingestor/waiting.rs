@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_is_added_up_by_gateway() {
+    fn missing_events_are_summed_by_gateway() {
         let waits = |gateway: &str, log: &str, events, since: Option<&str>| Waiting {
             gateway: gateway.into(),
             log: log.into(),

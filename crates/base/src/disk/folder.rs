@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_level_that_is_made_is_synced_in_the_one_above_it() {
+    fn each_new_level_is_synced() {
         let temporary = tempfile::tempdir().unwrap();
         let base = temporary.path();
         let synced = |dir: &Path| {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_in_a_folder_s_place_is_not_touched() {
+    fn file_in_the_way_is_not_touched() {
         let base = tempfile::tempdir().unwrap();
         let file = base.path().join("a");
         fs::write(&file, "someone else's").unwrap();

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manual_clock_moves_when_told_and_its_clones_with_it() {
+    fn manual_clock_moves_with_its_clones() {
         let clock = ManualClock::at(Millis(1_000));
         let (other, before) = (clock.clone(), clock.instant());
         clock.advance(Duration::from_millis(250));

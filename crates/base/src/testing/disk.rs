@@ -84,16 +84,16 @@ impl Entry {
 struct File {
     current: Vec<u8>,
     durable: Vec<u8>,
-    unsynced: Vec<Change>,
+    unsynced: Vec<PendingWrite>,
 }
 
 #[derive(Clone, Debug)]
-enum Change {
+enum PendingWrite {
     Write { offset: usize, bytes: Vec<u8> },
     Truncate { len: usize },
 }
 
-impl Change {
+impl PendingWrite {
     fn apply(&self, to: &mut Vec<u8>) {
         match self {
             Self::Write { offset, bytes } => {
@@ -414,7 +414,7 @@ impl DiskFile for SimFile {
             } else {
                 sim.choices.index(bytes.len())
             };
-            let change = Change::Write {
+            let change = PendingWrite::Write {
                 offset: size(offset),
                 bytes: bytes.get(..written).unwrap_or_default().to_vec(),
             };
@@ -465,7 +465,7 @@ impl DiskFile for SimFile {
 
     fn truncate(&self, len: u64) -> io::Result<()> {
         self.with(|sim, id| {
-            let change = Change::Truncate { len: size(len) };
+            let change = PendingWrite::Truncate { len: size(len) };
             let file = file(sim, id)?;
             change.apply(&mut file.current);
             file.unsynced.push(change);

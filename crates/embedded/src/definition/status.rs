@@ -7,7 +7,7 @@ use crate::registry::Registry;
 
 /// Writes the CRD's status as a real server's controllers would, with the conditions `NamesAccepted` and
 /// `Established`. `taken` is a name of the CRD that another resource uses already; both conditions are then false.
-pub(crate) fn settle(definition: &mut Value, taken: Option<&str>, now: &str) {
+pub(crate) fn write_status(definition: &mut Value, taken: Option<&str>, now: &str) {
     let names = definition
         .pointer("/spec/names")
         .cloned()
@@ -105,7 +105,7 @@ fn set_condition(
 }
 
 /// Returns the first name of this CRD that another resource of the group uses already.
-pub(crate) fn taken(definition: &Value, registry: &Registry) -> Option<String> {
+pub(crate) fn conflicting_name(definition: &Value, registry: &Registry) -> Option<String> {
     let group = definition.pointer("/spec/group")?.as_str()?;
     let own = shelf(definition)?;
     let names = definition.pointer("/spec/names")?;

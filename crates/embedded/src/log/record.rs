@@ -97,7 +97,7 @@ pub(super) fn replay(bytes: &Bytes, store: &mut Store) -> Result<(u64, usize), U
     if let Some(format) = format(bytes).filter(|format| *format != FORMAT) {
         return Err(Unreadable::Newer(format));
     }
-    let (mut rest, mut revision) = begin(bytes).ok_or(Unreadable::Foreign)?;
+    let (mut rest, mut revision) = read_header(bytes).ok_or(Unreadable::Foreign)?;
     let mut whole = total.saturating_sub(rest.len());
     loop {
         if is_mark(&rest, whole) {
@@ -134,7 +134,7 @@ fn format(bytes: &[u8]) -> Option<u8> {
     }
 }
 
-fn begin(bytes: &Bytes) -> Option<(Bytes, u64)> {
+fn read_header(bytes: &Bytes) -> Option<(Bytes, u64)> {
     let mut rest = bytes
         .strip_prefix(MAGIC.as_slice())
         .map(|rest| bytes.slice_ref(rest))?;

@@ -60,7 +60,7 @@ fn open(folder: &Path) -> (Opened, Store) {
 }
 
 #[test]
-fn what_was_written_is_there_again_with_its_versions() {
+fn objects_and_versions_survive_reopen() {
     let folder = tempdir().unwrap();
     let (mut log, mut store) = open(folder.path());
     log.write(&store.take_changes()).unwrap();
@@ -76,7 +76,7 @@ fn what_was_written_is_there_again_with_its_versions() {
 }
 
 #[test]
-fn a_rewritten_file_holds_the_same_and_less() {
+fn compaction_keeps_objects_and_shrinks() {
     let folder = tempdir().unwrap();
     let (mut log, mut store) = open(folder.path());
     let mut written = store.take_changes();
@@ -104,7 +104,7 @@ fn a_rewritten_file_holds_the_same_and_less() {
 }
 
 #[test]
-fn a_folder_is_of_one_process_at_a_time() {
+fn folder_is_locked() {
     let folder = tempdir().unwrap();
     let (log, _store) = open(folder.path());
     let second = Opened::open(folder.path(), &mut Store::new(Limits::default()));
@@ -117,7 +117,7 @@ fn a_folder_is_of_one_process_at_a_time() {
 }
 
 #[test]
-fn a_file_of_something_else_is_not_touched() {
+fn foreign_file_is_not_touched() {
     let folder = tempdir().unwrap();
     fs::write(folder.path().join(NAME), "someone else's").unwrap();
     let refused = Opened::open(folder.path(), &mut Store::new(Limits::default()));
@@ -127,7 +127,7 @@ fn a_file_of_something_else_is_not_touched() {
 }
 
 #[test]
-fn a_newer_format_is_refused_and_left_as_it_is() {
+fn newer_format_is_refused_untouched() {
     let folder = tempdir().unwrap();
     let newer = b"zen-fabric-api2\nwhatever comes then".as_slice();
     fs::write(folder.path().join(NAME), newer).unwrap();
@@ -181,7 +181,7 @@ proptest! {
     /// A crash may cut the file with the API server's objects anywhere in the unsynced data, and leave arbitrary
     /// bytes behind the cut. All changes before the cut are still there.
     #[test]
-    fn a_torn_tail_costs_only_what_was_torn(cut in 0_usize..2000, garbage in proptest::collection::vec(any::<u8>(), 0..40)) {
+    fn torn_tail_loses_only_the_tail(cut in 0_usize..2000, garbage in proptest::collection::vec(any::<u8>(), 0..40)) {
         let folder = tempdir().unwrap();
         let (mut log, mut store) = open(folder.path());
         log.write(&store.take_changes()).unwrap();
@@ -211,7 +211,7 @@ proptest! {
 }
 
 #[test]
-fn the_folder_s_files_are_their_owner_s_alone() {
+fn files_are_private() {
     use std::os::unix::fs::PermissionsExt as _;
     let folder = tempdir().unwrap();
     let data = folder.path().join("data");

@@ -60,21 +60,21 @@ impl FieldError {
         } else {
             format!("Required value: {detail}")
         };
-        Self::of(path, Fault::Required, body)
+        Self::new(path, Fault::Required, body)
     }
 
     /// Reports a value that is not allowed: `path: Invalid value: <value>: detail`.
     #[must_use]
     pub fn invalid(path: impl Into<String>, value: &Value, detail: impl AsRef<str>) -> Self {
         let body = format!("Invalid value: {}: {}", go_value(value), detail.as_ref());
-        Self::of(path, Fault::Invalid, body)
+        Self::new(path, Fault::Invalid, body)
     }
 
     /// Reports a value that is not allowed, as [`FieldError::invalid`] does. `shown` is the value's text as
     /// Kubernetes writes it in such errors, for example a string with its quotes.
     #[must_use]
     pub fn invalid_shown(path: impl Into<String>, shown: &str, detail: impl AsRef<str>) -> Self {
-        Self::of(
+        Self::new(
             path,
             Fault::Invalid,
             format!("Invalid value: {shown}: {}", detail.as_ref()),
@@ -84,7 +84,7 @@ impl FieldError {
     /// Reports a value of the wrong type; `shown` is the value's text.
     #[must_use]
     pub fn type_invalid(path: impl Into<String>, shown: &str, detail: impl AsRef<str>) -> Self {
-        Self::of(
+        Self::new(
             path,
             Fault::TypeInvalid,
             format!("Invalid value: {shown:?}: {}", detail.as_ref()),
@@ -99,7 +99,7 @@ impl FieldError {
             .map(|one| format!("{one:?}"))
             .collect::<Vec<_>>()
             .join(", ");
-        Self::of(
+        Self::new(
             path,
             Fault::NotSupported,
             format!(
@@ -112,7 +112,7 @@ impl FieldError {
     /// Reports a field that may not be set or changed.
     #[must_use]
     pub fn forbidden(path: impl Into<String>, detail: impl AsRef<str>) -> Self {
-        Self::of(
+        Self::new(
             path,
             Fault::Forbidden,
             format!("Forbidden: {}", detail.as_ref()),
@@ -122,13 +122,13 @@ impl FieldError {
     /// Reports a value that occurs twice; `shown` is its text in Go's form.
     #[must_use]
     pub fn duplicate(path: impl Into<String>, shown: &str) -> Self {
-        Self::of(path, Fault::Duplicate, format!("Duplicate value: {shown}"))
+        Self::new(path, Fault::Duplicate, format!("Duplicate value: {shown}"))
     }
 
     /// Reports a string longer than `max` bytes.
     #[must_use]
     pub fn too_long(path: impl Into<String>, max: u64) -> Self {
-        Self::of(
+        Self::new(
             path,
             Fault::TooLong,
             format!("Too long: may not be more than {max} bytes"),
@@ -138,14 +138,14 @@ impl FieldError {
     /// Reports a list or map with more than `max` items.
     #[must_use]
     pub fn too_many(path: impl Into<String>, actual: usize, max: u64) -> Self {
-        Self::of(
+        Self::new(
             path,
             Fault::TooMany,
             format!("Too many: {actual}: must have at most {max} items"),
         )
     }
 
-    fn of(path: impl Into<String>, fault: Fault, body: String) -> Self {
+    fn new(path: impl Into<String>, fault: Fault, body: String) -> Self {
         Self {
             path: path.into(),
             fault,

@@ -32,10 +32,10 @@ pub(super) fn part_to_cel(
                 }
                 let child = match (schema.properties.get(name), &schema.additional) {
                     // Of an object's metadata, rules see only the name.
-                    (_, Additional::None) if root && name == "metadata" => named(child),
+                    (_, Additional::None) if root && name == "metadata" => name_fields(child),
                     (Some(below), _) => to_cel(child, below, false),
                     (None, Additional::Each(each)) => to_cel(child, each, false),
-                    (None, Additional::None | Additional::Any) => free(child),
+                    (None, Additional::None | Additional::Any) => untyped_to_cel(child),
                 };
                 cel.push((Key::String(key.into()), child));
             }
@@ -44,30 +44,30 @@ pub(super) fn part_to_cel(
         Value::Array(list) => {
             let convert = |item| match &schema.items {
                 Some(items) => to_cel(item, items, false),
-                None => free(item),
+                None => untyped_to_cel(item),
             };
             Cel::list(list.iter().map(convert).collect())
         }
         Value::String(text) => {
             let format = schema.bounds().and_then(|bounds| bounds.format.as_deref());
             format
-                .and_then(|format| formatted(format, text))
-                .unwrap_or_else(|| free(value))
+                .and_then(|format| formatted_to_cel(format, text))
+                .unwrap_or_else(|| untyped_to_cel(value))
         }
         Value::Number(number) if schema.kind == Some(Json::Number) => {
             Cel::Double(number.as_f64().unwrap_or(f64::NAN))
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => free(value),
+        Value::Null | Value::Bool(_) | Value::Number(_) => untyped_to_cel(value),
     }
 }
 
-fn named(metadata: &Value) -> Cel {
+fn name_fields(metadata: &Value) -> Cel {
     let names = ["name", "generateName"].into_iter();
-    let found = names.filter_map(|name| Some((name, free(metadata.get(name)?))));
+    let found = names.filter_map(|name| Some((name, untyped_to_cel(metadata.get(name)?))));
     Cel::record(found.collect())
 }
 
-fn formatted(format: &str, text: &str) -> Option<Cel> {
+fn formatted_to_cel(format: &str, text: &str) -> Option<Cel> {
     match format {
         "date-time" => times::rfc3339(text).map(Cel::Timestamp),
         "duration" => times::duration(text).map(Cel::Duration),
@@ -80,7 +80,7 @@ fn formatted(format: &str, text: &str) -> Option<Cel> {
 }
 
 /// Converts a JSON value for which there is no schema to a CEL value.
-fn free(value: &Value) -> Cel {
+fn untyped_to_cel(value: &Value) -> Cel {
     match value {
         Value::Null => Cel::Null,
         Value::Bool(flag) => Cel::Bool(*flag),
@@ -90,12 +90,12 @@ fn free(value: &Value) -> Cel {
             .or_else(|| number.as_u64().map(Cel::Uint))
             .unwrap_or_else(|| Cel::Double(number.as_f64().unwrap_or(f64::NAN))),
         Value::String(text) => Cel::text(text),
-        Value::Array(list) => Cel::list(list.iter().map(free).collect()),
+        Value::Array(list) => Cel::list(list.iter().map(untyped_to_cel).collect()),
         Value::Object(map) => {
             let entries = map.iter();
             Cel::record(
                 entries
-                    .map(|(name, child)| (name.as_str(), free(child)))
+                    .map(|(name, child)| (name.as_str(), untyped_to_cel(child)))
                     .collect(),
             )
         }

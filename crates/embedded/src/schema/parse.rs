@@ -3,14 +3,14 @@
 use serde_json::Value;
 
 use super::{
-    Additional, Bounds, Json, Limit, List, MAX_DEPTH, Range, Ruled, Schema, join,
+    Additional, Bounds, Json, Limit, List, MAX_DEPTH, Range, RuleKinds, Schema, join,
     rules::{self, Rule},
 };
 use crate::refusal::FieldError;
 
 /// Place of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct NodePosition {
     pub(super) depth: usize,
     pub(super) form: Form,
 }
@@ -25,7 +25,7 @@ pub(super) enum Form {
     Loose,
 }
 
-impl Place {
+impl NodePosition {
     fn below(self) -> Self {
         Self {
             depth: self.depth.saturating_add(1),
@@ -42,8 +42,13 @@ impl Place {
 }
 
 /// Reads a node of a CRD's schema and everything below it.
-pub(super) fn node(raw: &Value, path: &str, place: Place, errors: &mut Vec<FieldError>) -> Schema {
-    if place.depth > MAX_DEPTH {
+pub(super) fn node(
+    raw: &Value,
+    path: &str,
+    position: NodePosition,
+    errors: &mut Vec<FieldError>,
+) -> Schema {
+    if position.depth > MAX_DEPTH {
         errors.push(FieldError::invalid_shown(
             path,
             "\"\"",
@@ -56,8 +61,8 @@ pub(super) fn node(raw: &Value, path: &str, place: Place, errors: &mut Vec<Field
         return Schema::anything();
     }
     let flag = |name: &str| flag(raw, name);
-    let kind = node_type(raw, path, place.form, errors);
-    let below = place.below();
+    let kind = node_type(raw, path, position.form, errors);
+    let below = position.below();
     let properties = raw
         .get("properties")
         .and_then(Value::as_object)
@@ -83,7 +88,7 @@ pub(super) fn node(raw: &Value, path: &str, place: Place, errors: &mut Vec<Field
         bounds: node_bounds(raw, path, below, errors).map(Box::new),
         list: node_list(raw, path, errors),
         rules: rules::parse(raw, path, errors),
-        ruled: Ruled::Not,
+        ruled: RuleKinds::Not,
     };
     let below = schema.properties.values().chain(schema.items.as_deref());
     let below = below.chain(match &schema.additional {
@@ -95,7 +100,7 @@ pub(super) fn node(raw: &Value, path: &str, place: Place, errors: &mut Vec<Field
         .chain(schema.rules.iter().map(Rule::ruled))
         .max()
         .unwrap_or_default();
-    rules::verify(&schema, place.depth == 0, path, errors);
+    rules::verify(&schema, position.depth == 0, path, errors);
     check_default(&schema, path, errors);
     schema
 }
@@ -104,7 +109,12 @@ fn flag(raw: &Value, name: &str) -> bool {
     raw.get(name).and_then(Value::as_bool).unwrap_or(false)
 }
 
-fn additional(raw: &Value, path: &str, below: Place, errors: &mut Vec<FieldError>) -> Additional {
+fn additional(
+    raw: &Value,
+    path: &str,
+    below: NodePosition,
+    errors: &mut Vec<FieldError>,
+) -> Additional {
     match raw.get("additionalProperties") {
         None | Some(Value::Bool(false)) => Additional::None,
         Some(each) if each.as_object().is_some_and(|map| !map.is_empty()) => {
@@ -118,7 +128,7 @@ fn additional(raw: &Value, path: &str, below: Place, errors: &mut Vec<FieldError
 fn items(
     raw: &Value,
     path: &str,
-    (kind, below): (Option<Json>, Place),
+    (kind, below): (Option<Json>, NodePosition),
     errors: &mut Vec<FieldError>,
 ) -> Option<Box<Schema>> {
     let items = raw.get("items").filter(|items| items.is_object());
@@ -220,7 +230,7 @@ const NAMES: [&str; 18] = [
 fn node_bounds(
     raw: &Value,
     path: &str,
-    place: Place,
+    position: NodePosition,
     errors: &mut Vec<FieldError>,
 ) -> Option<Bounds> {
     if !NAMES.iter().any(|name| raw.get(name).is_some()) {
@@ -234,7 +244,7 @@ fn node_bounds(
             .enumerate()
             .map(|(at, child)| {
                 let path = format!("{path}.{name}[{at}]");
-                node(child, &path, place.branch(), errors)
+                node(child, &path, position.branch(), errors)
             })
             .collect()
     };
@@ -242,7 +252,7 @@ fn node_bounds(
     let not = raw
         .get("not")
         .filter(|not| not.is_object())
-        .map(|not| Box::new(node(not, &format!("{path}.not"), place.branch(), errors)));
+        .map(|not| Box::new(node(not, &format!("{path}.not"), position.branch(), errors)));
     Some(Bounds {
         required: texts(raw, "required"),
         enumeration: raw

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use cel::{Budget, Inputs, Program, Scope, Value as Cel, Variable};
 use serde_json::Value;
 
-use super::{Additional, Json, Ruled, Schema, convert::part_to_cel, join, types};
+use super::{Additional, Json, RuleKinds, Schema, convert::part_to_cel, join, types};
 use crate::refusal::{Fault, FieldError, go_value};
 
 #[derive(Debug)]
@@ -91,7 +91,7 @@ fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
         } else {
             ""
         };
-        uncompiled(path, source, &format!("{error}{hint}"))
+        compile_error(path, source, &format!("{error}{hint}"))
     })
 }
 
@@ -101,13 +101,13 @@ pub(super) fn verify(schema: &Schema, root: bool, path: &str, errors: &mut Vec<F
         let path = format!("{path}.x-kubernetes-validations[{at}]");
         let optional = rule.optional_old_self;
         if let Err(why) = types::check_rule(schema, root, optional, &rule.program) {
-            errors.push(uncompiled(&format!("{path}.rule"), &rule.text, &why));
+            errors.push(compile_error(&format!("{path}.rule"), &rule.text, &why));
         }
         let message = rule.message_program.as_ref();
         if let Some(Err(why)) =
             message.map(|message| types::check_message(schema, root, optional, message))
         {
-            errors.push(uncompiled(
+            errors.push(compile_error(
                 &format!("{path}.messageExpression"),
                 &rule.text,
                 &why,
@@ -116,7 +116,7 @@ pub(super) fn verify(schema: &Schema, root: bool, path: &str, errors: &mut Vec<F
     }
 }
 
-fn uncompiled(path: &str, source: &str, why: &str) -> FieldError {
+fn compile_error(path: &str, source: &str, why: &str) -> FieldError {
     FieldError::invalid(
         path,
         &Value::from(source),
@@ -156,7 +156,7 @@ impl Walk {
         path: &str,
     ) {
         let unchanged = same || old == Some(value);
-        if value.is_null() || (unchanged && schema.ruled < Ruled::Transitions) {
+        if value.is_null() || (unchanged && schema.ruled < RuleKinds::Transitions) {
             return;
         }
         if !schema.rules.is_empty() {
@@ -204,7 +204,13 @@ impl Walk {
         let root = path.is_empty();
         // Convert only the fields that some rule names, because an object may have a large part
         // that none does, such as a map of shards.
-        let seen = |field: &str| schema.rules.iter().filter(due).any(|rule| rule.sees(field));
+        let seen = |field: &str| {
+            schema
+                .rules
+                .iter()
+                .filter(due)
+                .any(|rule| rule.reads_field(field))
+        };
         let shown = |value| part_to_cel(value, schema, root, seen);
         let mut inputs = Inputs::default();
         inputs.set(Variable::This, shown(value));
@@ -264,16 +270,16 @@ impl Walk {
 }
 
 impl Rule {
-    fn sees(&self, field: &str) -> bool {
+    fn reads_field(&self, field: &str) -> bool {
         let fields = self.fields.as_ref();
         fields.is_none_or(|fields| fields.contains(field))
     }
 
-    pub(super) const fn ruled(&self) -> Ruled {
+    pub(super) const fn ruled(&self) -> RuleKinds {
         if self.transition {
-            Ruled::Transitions
+            RuleKinds::Transitions
         } else {
-            Ruled::Values
+            RuleKinds::Values
         }
     }
 

@@ -44,7 +44,7 @@ fn widget() -> Schema {
 }
 
 #[test]
-fn faults_of_structure_in_kubernetes_words() {
+fn structural_errors_match_kubernetes() {
     let object = json!({"spec": {
         "size": "x", "color": "blue", "name": "UPPER", "port": 1.5, "when": "today",
         "tags": ["a", "a"], "list": [{"id": "1"}, {"id": "1"}]}});
@@ -70,7 +70,7 @@ fn faults_of_structure_in_kubernetes_words() {
 }
 
 #[test]
-fn what_an_update_does_not_touch_is_let_pass() {
+fn unchanged_fields_are_ratcheted() {
     let old = json!({"spec": {"size": 1, "name": "UPPER"}});
     let new = json!({"spec": {"size": 2, "name": "UPPER"}});
     assert!(widget().check(&new, Some(&old)).is_empty());
@@ -78,7 +78,7 @@ fn what_an_update_does_not_touch_is_let_pass() {
 }
 
 #[test]
-fn rules_speak_on_create_and_transition_rules_on_update() {
+fn transition_rules_run_only_on_update() {
     let bad = json!({"spec": {"size": 7, "name": "bad"}});
     assert_eq!(
         shown(&widget().check_rules(&bad, None)),
@@ -97,7 +97,7 @@ fn rules_speak_on_create_and_transition_rules_on_update() {
 }
 
 #[test]
-fn what_did_not_change_is_held_to_transition_rules_alone() {
+fn unchanged_values_get_only_transition_rules() {
     let old = json!({"spec": {"size": 7, "name": "bad", "color": "red"}});
     let mut new = old.clone();
     new["status"] = json!({});
@@ -134,7 +134,7 @@ fn optional_old_self_and_message_expressions() {
 
 /// A CEL rule sees every field that it names. Other fields are not converted for it.
 #[test]
-fn rules_see_every_field_that_they_look_at() {
+fn rules_get_all_fields_they_read() {
     let verdict = |rules: &Value| {
         let schema = schema(&json!({"type": "object", "x-kubernetes-validations": rules,
             "properties": {"a": {"type": "integer"}, "b-c": {"type": "integer"},
@@ -184,7 +184,7 @@ fn functions_of_kubernetes() {
 }
 
 #[test]
-fn a_broken_schema_is_refused_with_its_place() {
+fn broken_schema_error_has_its_path() {
     let errors = Schema::parse(
         &json!({"type": "object", "properties": {
             "a": {"type": "strnig"}, "b": {"type": "array"},

@@ -8,7 +8,7 @@ use super::{Additional, Json, Schema, convert::escape};
 
 /// Schema of the object that a CEL rule checks, or of a part of it.
 #[derive(Clone, Copy)]
-struct Part<'s> {
+struct SchemaNode<'s> {
     schema: &'s Schema,
     /// Whether this is the whole object. It has metadata, although its schema doesn't declare them.
     root: bool,
@@ -51,17 +51,17 @@ fn infer<'s>(
     root: bool,
     optional: bool,
     program: &Program,
-) -> Result<Type<Part<'s>>, String> {
+) -> Result<Type<SchemaNode<'s>>, String> {
     program.check(|variable| {
         if optional && variable == Variable::Old {
             Type::Unknown
         } else {
-            Type::Described(Part { schema, root })
+            Type::Described(SchemaNode { schema, root })
         }
     })
 }
 
-impl cel::Schema for Part<'_> {
+impl cel::Schema for SchemaNode<'_> {
     fn field(self, name: &str) -> Result<Type<Self>, String> {
         let schema = self.schema;
         match &schema.additional {
@@ -86,8 +86,8 @@ impl cel::Schema for Part<'_> {
     }
 }
 
-const fn below(schema: &Schema) -> Type<Part<'_>> {
-    Type::Described(Part {
+const fn below(schema: &Schema) -> Type<SchemaNode<'_>> {
+    Type::Described(SchemaNode {
         schema,
         root: false,
     })

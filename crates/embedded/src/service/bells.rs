@@ -128,7 +128,7 @@ mod tests {
     /// A watch that sleeps until a change wakes it sees the same changes as one that reads the history all the
     /// time. This holds also if the history is short and other objects change far more often.
     #[test]
-    fn whoever_sleeps_until_the_bell_misses_nothing() {
+    fn no_wakeup_is_lost() {
         let mut random = StdRng::seed_from_u64(23);
         let limits = Limits {
             events: 16,

@@ -17,7 +17,7 @@ use crate::{
     store::{Answer, Body, Page},
     table,
     view::{list_metadata, partial, untyped},
-    wire::{As, Discovery},
+    wire::{Discovery, ResponseForm},
 };
 use base::Millis;
 
@@ -98,19 +98,19 @@ pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Respo
 pub(super) fn answer(
     kind: &Arc<Kind>,
     answer: &Answer,
-    shown: As,
+    shown: ResponseForm,
     now: Millis,
 ) -> Response<Content> {
     let body = match &answer.body {
         Body::Object(object) => match shown {
-            As::Object | As::Yaml => object.clone(),
-            As::Table(with) => table::of_objects(kind, &only(object), with, now),
-            As::Metadata => Bytes::from(partial(object).to_string()),
+            ResponseForm::Object | ResponseForm::Yaml => object.clone(),
+            ResponseForm::Table(with) => table::of_objects(kind, &only(object), with, now),
+            ResponseForm::Metadata => Bytes::from(partial(object).to_string()),
         },
         Body::List(page) => list(kind, page, shown, now),
         Body::Status(status) => Bytes::from(status.to_string()),
     };
-    let mut response = if shown == As::Yaml {
+    let mut response = if shown == ResponseForm::Yaml {
         respond(answer.code, "application/yaml", yaml(&body))
     } else {
         json(answer.code, body)
@@ -124,11 +124,11 @@ pub(super) fn answer(
     response
 }
 
-fn list(kind: &Kind, page: &Page, shown: As, now: Millis) -> Bytes {
+fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
     let (list_kind, api_version) = match shown {
-        As::Object | As::Yaml => (kind.list_kind.as_str(), kind.api_version()),
-        As::Metadata => ("PartialObjectMetadataList", "meta.k8s.io/v1".to_owned()),
-        As::Table(with) => return table::of_objects(kind, page, with, now),
+        ResponseForm::Object | ResponseForm::Yaml => (kind.list_kind.as_str(), kind.api_version()),
+        ResponseForm::Metadata => ("PartialObjectMetadataList", "meta.k8s.io/v1".to_owned()),
+        ResponseForm::Table(with) => return table::of_objects(kind, page, with, now),
     };
     let head = format!(
         "{{\"kind\":{},\"apiVersion\":{},\"metadata\":{},\"items\":[",
@@ -147,7 +147,7 @@ fn list(kind: &Kind, page: &Page, shown: As, now: Millis) -> Bytes {
         if at > 0 {
             body.push(b',');
         }
-        if shown == As::Metadata {
+        if shown == ResponseForm::Metadata {
             body.extend_from_slice(partial(item).to_string().as_bytes());
         } else if !kind.is_custom() {
             // Items of built-in kinds have no type of their own: the list's type tells it.
@@ -179,10 +179,16 @@ fn yaml(body: &Bytes) -> Bytes {
 }
 
 /// Returns an object in the form in which a watch sends it to the client.
-pub(super) fn watched(kind: &Kind, object: &Bytes, shown: As, first: bool, now: Millis) -> Bytes {
+pub(super) fn watched(
+    kind: &Kind,
+    object: &Bytes,
+    shown: ResponseForm,
+    first: bool,
+    now: Millis,
+) -> Bytes {
     match shown {
-        As::Object | As::Yaml => object.clone(),
-        As::Metadata => Bytes::from(partial(object).to_string()),
-        As::Table(with) => table::of_change(kind, object, with, first, now),
+        ResponseForm::Object | ResponseForm::Yaml => object.clone(),
+        ResponseForm::Metadata => Bytes::from(partial(object).to_string()),
+        ResponseForm::Table(with) => table::of_change(kind, object, with, first, now),
     }
 }

@@ -23,7 +23,7 @@ use super::{Api, render};
 use crate::{
     refusal::Refusal,
     store::{Seen, Watch, What},
-    wire::{As, WatchAsk},
+    wire::{ResponseForm, WatchRequest},
 };
 
 /// Maximum number of changes that a watch sends in one chunk. This bounds the memory of a chunk, and how long the
@@ -60,8 +60,8 @@ pub(super) fn events(
     api: Arc<Api>,
     watch: Watch,
     begin: Begin,
-    ask: &WatchAsk,
-    (shown, permit): (As, OwnedSemaphorePermit),
+    ask: &WatchRequest,
+    (shown, permit): (ResponseForm, OwnedSemaphorePermit),
 ) -> impl Stream<Item = Bytes> + Send + use<> {
     let (initial, bookmarks) = (ask.initial, ask.bookmarks);
     let mut timers = Timers::new(ask.timeout);
@@ -90,7 +90,7 @@ pub(super) fn events(
             }
         };
         // Whether to send a bookmark once all changes are sent.
-        let mut tell = false;
+        let mut bookmark_due = false;
         loop {
             bell.rung.mark_unchanged();
             lines.now = api.clock.now();
@@ -112,12 +112,12 @@ pub(super) fn events(
                     return;
                 }
             }
-            if std::mem::take(&mut tell) && bookmarks {
+            if std::mem::take(&mut bookmark_due) && bookmarks {
                 yield lines.bookmark(cursor, false);
             }
             match timers.wait(&mut bell.rung, &api.stop).await {
                 Woken::Changed => {}
-                Woken::Tick => tell = true,
+                Woken::Tick => bookmark_due = true,
                 Woken::Over => return,
             }
         }
@@ -201,7 +201,7 @@ fn error(refusal: &Refusal) -> Bytes {
 
 struct Lines {
     watch: Watch,
-    shown: As,
+    shown: ResponseForm,
     /// Whether the client hasn't been sent a table yet. Only the first table of a watch names the columns.
     first: bool,
     now: base::Millis,
@@ -250,12 +250,12 @@ impl Lines {
             );
         }
         let object = match self.shown {
-            As::Object | As::Yaml => {
+            ResponseForm::Object | ResponseForm::Yaml => {
                 json!({"kind": kind.kind, "apiVersion": kind.api_version(), "metadata": metadata})
             }
-            As::Metadata => json!({"kind": "PartialObjectMetadata",
+            ResponseForm::Metadata => json!({"kind": "PartialObjectMetadata",
                 "apiVersion": "meta.k8s.io/v1", "metadata": metadata}),
-            As::Table(_) => json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1",
+            ResponseForm::Table(_) => json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1",
                 "metadata": {"resourceVersion": version.to_string()}, "columnDefinitions": null,
                 "rows": [{"cells": [], "object": {"kind": "PartialObjectMetadata",
                     "apiVersion": "meta.k8s.io/v1", "metadata": metadata}}]}),

@@ -36,10 +36,10 @@ impl Store {
             .stored(kind, &key)
             .ok_or_else(|| Refusal::not_found(kind, name))?;
         let object = storage_form(kind, stored);
-        preconditions(kind, name, &object, delete)?;
+        check_preconditions(kind, name, &object, delete)?;
         let uid = meta::text(&object, "uid").to_owned();
         if !delete.dry_run {
-            self.leave(at, kind, &key, object);
+            self.remove_or_terminate(at, kind, &key, object);
         }
         if let Some(stored) = self.stored(kind, &key).filter(|_| !delete.dry_run) {
             return Ok(Answer::object(200, shown(kind, stored)));
@@ -83,7 +83,7 @@ impl Store {
         let next = page.next;
         if !delete.dry_run {
             for (key, object) in found {
-                self.leave(at, kind, &key, object);
+                self.remove_or_terminate(at, kind, &key, object);
             }
         }
         Ok(Answer {
@@ -99,23 +99,23 @@ impl Store {
     }
 
     /// Removes an object or, if it has finalizers, marks it as terminating.
-    fn leave(&mut self, at: &At, kind: &Kind, key: &str, object: Value) {
+    fn remove_or_terminate(&mut self, at: &At, kind: &Kind, key: &str, object: Value) {
         if kind.is(BuiltIn::Namespace) {
-            self.mark(at, kind, key, object);
+            self.mark_terminating(at, kind, key, object);
             self.leaving.insert(key.into());
-            self.settle_leaving(at);
+            self.finalize_terminating(at);
         } else if kind.is(BuiltIn::Definition) {
-            self.leave_definition(at, kind, key, object);
+            self.terminate_definition(at, kind, key, object);
         } else if meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
-            self.settle_leaving(at);
+            self.finalize_terminating(at);
         } else {
-            self.mark(at, kind, key, object);
+            self.mark_terminating(at, kind, key, object);
         }
     }
 
     /// Marks an object as terminating, unless it is marked already.
-    fn mark(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
+    fn mark_terminating(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
         if meta::is_terminating(&object) {
             return;
         }
@@ -141,7 +141,7 @@ impl Store {
         self.put(kind, key, object);
     }
 
-    fn leave_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
+    fn terminate_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
         let empty = self.shelves.get(key).is_none_or(|shelf| shelf.len() == 0);
         if empty && meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
@@ -153,13 +153,13 @@ impl Store {
             meta::set(&mut object, "finalizers", json!(finalizers));
             definition::terminating(&mut object, &strategy::timestamp(at.now));
         }
-        self.mark(at, kind, key, object);
+        self.mark_terminating(at, kind, key, object);
         self.leaving.insert(key.into());
-        self.settle_leaving(at);
+        self.finalize_terminating(at);
     }
 
     /// Continues to delete namespaces and CRDs whose deletion began before a restart.
-    pub(super) fn resume_leaving(&mut self, at: &At) {
+    pub(super) fn resume_deletions(&mut self, at: &At) {
         for shelf in [NAMESPACES, DEFINITIONS] {
             let terminating: Vec<Box<str>> = self
                 .shelves
@@ -171,12 +171,12 @@ impl Store {
                 .collect();
             self.leaving.extend(terminating);
         }
-        self.settle_leaving(at);
+        self.finalize_terminating(at);
     }
 
     /// Does what the controllers of a real cluster do for terminating namespaces and CRDs: deletes their objects,
     /// and then removes them.
-    pub(super) fn settle_leaving(&mut self, at: &At) {
+    pub(super) fn finalize_terminating(&mut self, at: &At) {
         // A definition is named `plural.group`, while a namespace has no dot in its name.
         for name in self.leaving.clone() {
             if !self.leaving.remove(&name) {
@@ -184,9 +184,9 @@ impl Store {
                 continue;
             }
             let stays = if name.contains('.') {
-                self.settle_definition(at, &name)
+                self.finalize_definition(at, &name)
             } else {
-                self.settle_namespace(at, &name)
+                self.finalize_namespace(at, &name)
             };
             if stays {
                 self.leaving.insert(name);
@@ -194,14 +194,14 @@ impl Store {
         }
     }
 
-    fn settle_namespace(&mut self, at: &At, name: &str) -> bool {
+    fn finalize_namespace(&mut self, at: &At, name: &str) -> bool {
         let Some(kind) = self.registry.get("", "v1", NAMESPACES).cloned() else {
             return false;
         };
         let prefix = format!("{name}/");
         for kind in self.registry.shelves() {
             if kind.namespaced {
-                self.empty(at, &kind, &prefix);
+                self.delete_all(at, &kind, &prefix);
             }
         }
         let empty = self
@@ -219,14 +219,14 @@ impl Store {
         true
     }
 
-    fn settle_definition(&mut self, at: &At, name: &str) -> bool {
+    fn finalize_definition(&mut self, at: &At, name: &str) -> bool {
         let kind = self
             .registry
             .iter()
             .find(|kind| &*kind.shelf == name)
             .cloned();
         if let Some(kind) = kind {
-            self.empty(at, &kind, "");
+            self.delete_all(at, &kind, "");
         }
         let Some(definitions) = self
             .registry
@@ -259,7 +259,7 @@ impl Store {
 
     /// Deletes the objects of a kind whose key begins with `prefix`. Those with finalizers are only marked as
     /// terminating.
-    fn empty(&mut self, at: &At, kind: &Arc<Kind>, prefix: &str) {
+    fn delete_all(&mut self, at: &At, kind: &Arc<Kind>, prefix: &str) {
         let found: Vec<(Box<str>, Value)> = self
             .shelves
             .get(&kind.shelf)
@@ -271,13 +271,18 @@ impl Store {
             if meta::finalizers(&object).is_empty() {
                 self.remove(kind, &key, object);
             } else {
-                self.mark(at, kind, &key, object);
+                self.mark_terminating(at, kind, &key, object);
             }
         }
     }
 }
 
-fn preconditions(kind: &Kind, name: &str, object: &Value, delete: &Delete) -> Result<(), Refusal> {
+fn check_preconditions(
+    kind: &Kind,
+    name: &str,
+    object: &Value,
+    delete: &Delete,
+) -> Result<(), Refusal> {
     let found = meta::text(object, "uid");
     if let Some(uid) = delete.uid.as_deref().filter(|uid| *uid != found) {
         let why = format!(

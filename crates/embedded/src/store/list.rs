@@ -97,16 +97,16 @@ impl Store {
         if let Some(key) = one {
             let found = objects.range(&key, &from.start).take(1);
             let found = found.filter(|(found, _)| *found == key);
-            return Ok(cut(kind, &selector, list.limit, from, found));
+            return Ok(take_page(kind, &selector, list.limit, from, found));
         }
         let now = objects.range(&prefix, &from.start);
         if version >= self.revision {
-            return Ok(cut(kind, &selector, list.limit, from, now));
+            return Ok(take_page(kind, &selector, list.limit, from, now));
         }
         let mut then = objects.undo(version);
         then.retain(|key, _| key.starts_with(&prefix) && *key >= &*from.start);
-        let as_was = as_it_was(now, then);
-        Ok(cut(kind, &selector, list.limit, from, as_was))
+        let as_was = objects_at(now, then);
+        Ok(take_page(kind, &selector, list.limit, from, as_was))
     }
 
     fn snapshot_of(&self, list: &List) -> Result<Token, Refusal> {
@@ -148,7 +148,7 @@ pub(super) struct Found<'s> {
 
 /// Returns the objects of a list as they were at an earlier `resourceVersion`: those of `now`, but with the states
 /// in `then` for objects that have changed since.
-fn as_it_was<'s>(
+fn objects_at<'s>(
     now: impl Iterator<Item = (&'s str, &'s Stored)>,
     then: BTreeMap<&'s str, Option<&'s Stored>>,
 ) -> impl Iterator<Item = (&'s str, &'s Stored)> {
@@ -174,7 +174,7 @@ fn as_it_was<'s>(
     })
 }
 
-fn cut<'s>(
+fn take_page<'s>(
     kind: &Kind,
     selector: &Selector,
     limit: usize,

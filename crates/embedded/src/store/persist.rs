@@ -94,9 +94,9 @@ impl Store {
         self.revision = self.revision.max(revision);
         self.opened = self.revision;
         for shelf in self.shelves.values_mut() {
-            shelf.cut(self.opened);
+            shelf.clear_history(self.opened);
         }
         self.restore_events(at);
-        self.resume_leaving(at);
+        self.resume_deletions(at);
     }
 }

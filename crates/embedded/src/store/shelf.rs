@@ -152,7 +152,7 @@ impl Shelf {
 
     /// Deletes the history of changes. New watches can then begin only at the `resourceVersion` `revision` or
     /// later.
-    pub(super) fn cut(&mut self, revision: u64) {
+    pub(super) fn clear_history(&mut self, revision: u64) {
         self.history.clear();
         self.weight = 0;
         self.floor = revision;

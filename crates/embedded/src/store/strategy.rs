@@ -110,7 +110,7 @@ fn drop_nulls(kind: &Kind, object: &mut Value) {
 
 fn label_namespace(object: &mut Value) {
     let name = meta::text(object, "name").to_owned();
-    if let Some(metadata) = meta::of(object) {
+    if let Some(metadata) = meta::metadata_mut(object) {
         let labels = metadata.entry("labels").or_insert_with(|| json!({}));
         if let Some(labels) = labels.as_object_mut() {
             labels.insert("kubernetes.io/metadata.name".to_owned(), json!(name));
@@ -144,7 +144,7 @@ fn prepare_secret(object: &mut Value) {
 
 /// Undoes changes in parts of `object` that a request for the subresource `part` must not change, such as the spec
 /// in a request for the status. `old` is the object before the request.
-pub(super) fn keep_what_is_not_meant(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
+pub(super) fn restore_other_subresources(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
     let keep = |object: &mut Map<String, Value>, field: &str| match old.get(field) {
         Some(value) => {
             object.insert(field.to_owned(), value.clone());
@@ -219,7 +219,7 @@ pub(super) fn is_finished(kind: &Kind, object: &Value) -> bool {
     if !meta::is_terminating(object) || !meta::finalizers(object).is_empty() {
         return false;
     }
-    // A namespace is removed once it is empty, which `settle_leaving` finds out.
+    // A namespace is removed once it is empty, which `finalize_terminating` finds out.
     let held = object
         .pointer("/spec/finalizers")
         .and_then(Value::as_array)

@@ -73,7 +73,7 @@ fn value(object: &Bytes) -> Value {
 }
 
 #[test]
-fn the_same_requests_at_the_same_moments_give_the_same_store() {
+fn store_is_deterministic() {
     let run = || {
         let mut store = store(Limits::default());
         create(&mut store, "a").unwrap();
@@ -88,7 +88,7 @@ fn the_same_requests_at_the_same_moments_give_the_same_store() {
 }
 
 #[test]
-fn a_history_that_has_moved_on_is_told_410() {
+fn expired_history_gives_410() {
     let limits = Limits {
         events: 4,
         bytes: usize::MAX,
@@ -161,7 +161,7 @@ fn a_watch_by_label_sees_objects_come_and_go() {
 }
 
 #[test]
-fn events_go_an_hour_after_they_were_last_touched() {
+fn events_expire_after_an_hour() {
     let mut store = store(Limits::default());
     let minutes = |minutes: i64| At {
         now: Millis(at(1).now.0 + minutes * 60_000),
@@ -256,7 +256,7 @@ proptest! {
 
     /// A client that lists and then watches ends with what is in the store, whenever it begins.
     #[test]
-    fn a_list_and_the_changes_since_give_the_present(steps in steps(), from in 0_usize..60) {
+    fn list_plus_changes_equals_current_state(steps in steps(), from in 0_usize..60) {
         let mut store = store(Limits::default());
         let from = from % (steps.len() + 1);
         for step in &steps[..from] {
@@ -302,7 +302,7 @@ proptest! {
 
     /// A store that is rebuilt from the changes of another one has the same objects.
     #[test]
-    fn changes_make_the_same_store_again(steps in steps()) {
+    fn replayed_changes_rebuild_the_store(steps in steps()) {
         let mut store = store(Limits::default());
         for step in &steps {
             act(&mut store, step);

@@ -40,7 +40,7 @@ impl Watch {
     }
 
     /// Returns the watch event for a change of an object, or `None` if the watch doesn't select the object.
-    fn see(&self, event: &Event) -> Option<Seen> {
+    fn event_for(&self, event: &Event) -> Option<Seen> {
         let name = event.key.strip_prefix(&*self.prefix)?;
         let name = name.rsplit('/').next();
         if self.only.is_some() && self.only.as_deref() != name {
@@ -154,7 +154,7 @@ impl Store {
             if seen.len() >= max {
                 return Ok((seen, event.revision.saturating_sub(1)));
             }
-            seen.extend(watch.see(event));
+            seen.extend(watch.event_for(event));
         }
         Ok((seen, until.max(after)))
     }

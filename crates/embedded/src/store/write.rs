@@ -25,7 +25,7 @@ const GENERATED_BASE: usize = 58;
 const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
 /// An update of an existing object, before it is checked.
-struct Change<'s> {
+struct Update<'s> {
     stored: &'s Stored,
     write: Write,
     warnings: Vec<String>,
@@ -74,7 +74,7 @@ impl Store {
         } else {
             self.write(at, kind, &key, object)
         };
-        Ok(Self::written(kind, 201, stored, warnings))
+        Ok(Self::write_answer(kind, 201, stored, warnings))
     }
 
     pub(super) fn update(
@@ -117,7 +117,7 @@ impl Store {
             kind,
             target,
             object,
-            Change {
+            Update {
                 stored: &stored,
                 write,
                 warnings,
@@ -150,7 +150,7 @@ impl Store {
             kind,
             target,
             object,
-            Change {
+            Update {
                 stored: &stored,
                 write,
                 warnings,
@@ -166,9 +166,9 @@ impl Store {
         kind: &Kind,
         target: &Target,
         mut object: Value,
-        change: Change<'_>,
+        change: Update<'_>,
     ) -> Result<Answer, Refusal> {
-        let Change {
+        let Update {
             stored,
             write,
             mut warnings,
@@ -179,7 +179,7 @@ impl Store {
         check_identity(kind, name, (&object, &old), patched)?;
         // Normalize the old object too, so that both are compared in canonical form.
         meta::normalize(kind, &mut old)?;
-        strategy::keep_what_is_not_meant(kind, target.part, &mut object, &old);
+        strategy::restore_other_subresources(kind, target.part, &mut object, &old);
         strategy::prepare_update(kind, &mut object, &old);
         strategy::bump_generation(kind, &mut object, &old);
         check(kind, &object, Some(&old), name)?;
@@ -199,7 +199,7 @@ impl Store {
             object == storage_form(kind, stored)
         };
         if write.dry_run || unchanged {
-            return Ok(Self::written(kind, 200, encode(&object), warnings));
+            return Ok(Self::write_answer(kind, 200, encode(&object), warnings));
         }
         let bytes = if strategy::is_finished(kind, &object) {
             self.remove(kind, &key, object)
@@ -208,8 +208,8 @@ impl Store {
         };
         // This may have removed the last object that a terminating namespace or
         // definition waited for.
-        self.settle_leaving(at);
-        Ok(Self::written(kind, 200, bytes, warnings))
+        self.finalize_terminating(at);
+        Ok(Self::write_answer(kind, 200, bytes, warnings))
     }
 
     fn write(&mut self, at: &At, kind: &Kind, key: &str, object: Value) -> Bytes {
@@ -221,7 +221,7 @@ impl Store {
     }
 
     /// Returns the answer to a write, with the object in its storage version.
-    fn written(kind: &Kind, code: u16, bytes: Bytes, warnings: Vec<String>) -> Answer {
+    fn write_answer(kind: &Kind, code: u16, bytes: Bytes, warnings: Vec<String>) -> Answer {
         let stored = Stored {
             bytes,
             epoch: kind.epoch,
@@ -266,8 +266,8 @@ impl Store {
                 &errors,
             )
         })?;
-        let taken = definition::taken(object, &self.registry);
-        definition::settle(object, taken.as_deref(), &strategy::timestamp(at.now));
+        let taken = definition::conflicting_name(object, &self.registry);
+        definition::write_status(object, taken.as_deref(), &strategy::timestamp(at.now));
         Ok(definition::warnings(object))
     }
 }
@@ -324,7 +324,7 @@ fn name_and_stamp(at: &At, kind: &Kind, namespace: Option<&str>, object: &mut Va
     }
     let base = meta::text(object, "generateName").to_owned();
     if meta::text(object, "name").is_empty() && !base.is_empty() {
-        meta::set(object, "name", json!(generated(&base, at.entropy)));
+        meta::set(object, "name", json!(generate_name(&base, at.entropy)));
     }
     if let Some(namespace) = namespace {
         meta::set(object, "namespace", json!(namespace));
@@ -341,7 +341,7 @@ fn name_and_stamp(at: &At, kind: &Kind, namespace: Option<&str>, object: &mut Va
     }
 }
 
-fn generated(base: &str, entropy: u128) -> String {
+fn generate_name(base: &str, entropy: u128) -> String {
     let mut name: String = base.chars().take(GENERATED_BASE).collect();
     let mut rest = entropy;
     for _ in 0..5 {

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeated_fields_are_named_and_the_last_counts() {
+    fn repeated_fields_are_named_and_last_wins() {
         let text = br#"{"a":{"b":1,"b":2},"c":[{"d":1},{"d":1,"d":null}],"a":{"b":3}}"#;
         let (value, repeated) = read(text).unwrap();
         assert_eq!(value, json!({"a": {"b": 3}, "c": [{"d": 1}, {"d": null}]}));
@@ -132,7 +132,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_reads_what_serde_json_reads(text in "[\\[\\]{}:,\"a-c0-9.e+ -]{0,40}") {
+        fn agrees_with_serde_json(text in "[\\[\\]{}:,\"a-c0-9.e+ -]{0,40}") {
             let plain: Result<Value, _> = serde_json::from_str(&text);
             let tracked = read(text.as_bytes());
             prop_assert_eq!(plain.ok(), tracked.ok().map(|(value, _)| value));

@@ -4,7 +4,7 @@
 use http::{HeaderMap, header};
 use serde_json::Value;
 
-use super::{As, Rows, json};
+use super::{ResponseForm, Rows, json};
 use crate::{protobuf, refusal::Refusal};
 
 /// Reads a body as JSON, and returns the paths of the fields that it has more than once.
@@ -59,14 +59,14 @@ pub(super) fn accept(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 
 /// Returns the first form in the client's `Accept` header in which the API can answer: whole objects as JSON or
 /// YAML, a table, or only the objects' metadata.
-pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<As, Refusal> {
+pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<ResponseForm, Refusal> {
     let mut asked = false;
     for one in accept(headers).filter(|one| !one.is_empty()) {
         asked = true;
         let mut parts = one.split(';').map(str::trim);
         match parts.next() {
             Some("application/json" | "*/*" | "application/*") => {}
-            Some("application/yaml") => return Ok(As::Yaml),
+            Some("application/yaml") => return Ok(ResponseForm::Yaml),
             Some(_) | None => continue,
         }
         let param = |name: &str| {
@@ -74,12 +74,12 @@ pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<As, Refusal> {
                 .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
         };
         match param("as") {
-            None => return Ok(As::Object),
-            Some("Table") if param("v") == Some("v1") => return Ok(As::Table(rows)),
+            None => return Ok(ResponseForm::Object),
+            Some("Table") if param("v") == Some("v1") => return Ok(ResponseForm::Table(rows)),
             Some("PartialObjectMetadata" | "PartialObjectMetadataList")
                 if param("v") == Some("v1") =>
             {
-                return Ok(As::Metadata);
+                return Ok(ResponseForm::Metadata);
             }
             Some(_) => {}
         }
@@ -91,6 +91,6 @@ pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<As, Refusal> {
             "only the following media types are accepted: application/json, application/yaml",
         ))
     } else {
-        Ok(As::Object)
+        Ok(ResponseForm::Object)
     }
 }

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn what_was_synced_survives_and_what_was_not_may_not() {
+fn only_synced_data_surely_survives() {
     let mut lost = 0;
     for seed in 0..50 {
         let disk = SimDisk::new(seed);
@@ -20,7 +20,7 @@ fn what_was_synced_survives_and_what_was_not_may_not() {
 }
 
 #[test]
-fn a_file_whose_directory_was_not_synced_may_be_gone() {
+fn unsynced_creation_may_be_lost() {
     let gone = (0..50).filter(|seed| {
         let disk = SimDisk::new(*seed);
         disk.create("a", 0).unwrap().sync().unwrap();
@@ -31,7 +31,7 @@ fn a_file_whose_directory_was_not_synced_may_be_gone() {
 }
 
 #[test]
-fn a_removed_file_may_be_back_with_what_was_synced_in_it() {
+fn unsynced_removal_may_be_undone() {
     let back = (0..50).filter(|seed| {
         let disk = SimDisk::new(*seed);
         let file = disk.create("a", 0).unwrap();
@@ -46,7 +46,7 @@ fn a_removed_file_may_be_back_with_what_was_synced_in_it() {
 }
 
 #[test]
-fn a_failed_sync_of_the_directory_may_have_done_its_work() {
+fn failed_directory_sync_may_persist() {
     let there = (0..50).filter(|seed| {
         let disk = SimDisk::new(*seed);
         disk.create("a", 0).unwrap();
@@ -65,7 +65,7 @@ fn a_failed_sync_of_the_directory_may_have_done_its_work() {
 }
 
 #[test]
-fn a_failed_sync_loses_what_the_next_one_says_is_durable() {
+fn failed_sync_loses_data_silently() {
     let mut lost = 0;
     for seed in 0..50 {
         let disk = SimDisk::new(seed);
