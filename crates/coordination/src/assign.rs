@@ -67,7 +67,7 @@ pub fn assign(wanted: &Wanted) -> Layout {
     let slots = Slots::new(wanted);
     let mut layout = Layout::new();
     for mut deal in deals(&slots, wanted) {
-        deal.place_homeless();
+        deal.assign_unowned();
         match wanted.balance {
             Balance::Free => deal.balance(wanted.gain_percent),
             Balance::Held => {}

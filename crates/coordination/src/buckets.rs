@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn text_and_set_are_one() {
+    fn text_round_trips() {
         let buckets = set("0-3,9,17-20,1023");
         let numbers: Vec<u16> = buckets.iter().map(|b| b.0).collect();
         assert_eq!(numbers, [0, 1, 2, 3, 9, 17, 18, 19, 20, 1023]);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_set_is_refused_with_its_part() {
+    fn invalid_text_names_the_bad_part() {
         let wrong = |text: &str| text.parse::<Buckets>().unwrap_err();
         assert_eq!(wrong(""), NotBuckets::Empty);
         for text in [
@@ -330,14 +330,14 @@ mod tests {
         }
 
         #[test]
-        fn what_is_read_is_written_as_it_was(text in "[0-9,-]{0,24}|\\PC{0,24}") {
+        fn parsed_text_is_canonical(text in "[0-9,-]{0,24}|\\PC{0,24}") {
             if let Ok(buckets) = text.parse::<Buckets>() {
                 prop_assert_eq!(buckets.to_string(), text);
             }
         }
 
         #[test]
-        fn it_is_a_set(a in sets(), b in sets()) {
+        fn behaves_like_a_set(a in sets(), b in sets()) {
             let both = a.intersection(&b);
             prop_assert_eq!(a.union(&b).len() + both.len(), a.len() + b.len());
             prop_assert_eq!(a.minus(&b).union(&both), a);

@@ -16,7 +16,7 @@ impl Chance {
 
     pub(super) const fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mixed(self.0)
+        mix_bits(self.0)
     }
 
     /// Returns a random time between half of `whole` and `whole`.
@@ -29,7 +29,7 @@ impl Chance {
 
 /// Mixes the bits of a number with the finalizer of SplitMix64: each bit of the input flips about half of the
 /// output's.
-pub(super) const fn mixed(seed: u64) -> u64 {
+pub(super) const fn mix_bits(seed: u64) -> u64 {
     let z = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_their_bound_and_begin_anew() {
+    fn backoff_grows_to_its_cap_and_resets() {
         let mut chance = Chance::new(1);
         let (first, most) = (Duration::from_millis(50), Duration::from_secs(1));
         let mut backoff = Backoff::new(first, most);

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_runs_from_the_change_while_renewals_are_confirmed() {
+    fn timer_runs_while_renewals_are_confirmed() {
         let mut contact = contact();
         let lease = Timing::default().lease;
         assert_eq!(contact.due(secs(0), secs(0), lease), None);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_begins_it_anew() {
+    fn gap_restarts_the_timer() {
         let mut contact = contact();
         let lease = Timing::default().lease;
         contact.confirmed(secs(0), secs(0));
@@ -111,7 +111,7 @@ mod tests {
         /// whole Lease duration. Otherwise the API server may have been away, so that the other replica couldn't
         /// renew its Lease either.
         #[test]
-        fn nothing_is_due_without_cover(steps in prop::collection::vec(1_u64..12, 1..40)) {
+        fn nothing_is_due_without_contact(steps in prop::collection::vec(1_u64..12, 1..40)) {
             let mut contact = contact();
             let lease = Timing::default().lease;
             let (mut now, mut confirmed) = (0, Vec::new());

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_doubles_to_its_bound_and_decays_in_quiet() {
+    fn penalty_doubles_and_decays() {
         let (first, most) = (Duration::from_secs(15), Duration::from_secs(600));
         let mut damping = Damping::new(first, most);
         let mut now = Moment(1);

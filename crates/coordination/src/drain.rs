@@ -76,7 +76,7 @@ impl Drain {
     pub(super) fn step(&mut self, now: Moment, parts: Parts<'_>) {
         let Some(since) = self.since else {
             if parts.view.stays {
-                lead_no_more(now, parts);
+                step_down(now, parts);
             }
             return;
         };
@@ -126,7 +126,7 @@ impl Drain {
             state,
             None | Some(MemberState::Draining | MemberState::Down)
         );
-        let given = owner.held() == 0 && !granted && passed_over && register.tells_drain();
+        let given = owner.held() == 0 && !granted && passed_over && register.lease_shows_drain();
         let done = given || (alone && owner.idle()) || planted!(view.protocol, EarlyGoodbye);
         if !done && !overdue {
             out.wake_at(deadline);
@@ -134,7 +134,7 @@ impl Drain {
         }
         if !done {
             let left = owner.held();
-            out.tell(Event::DrainOverdue { left });
+            out.emit(Event::DrainOverdue { left });
         }
         if elector.term().is_some() && !overdue {
             elector.release(now, view, None, out);
@@ -149,7 +149,7 @@ impl Drain {
 }
 
 /// Gives up the leadership if another replica can take it, because a pod without buckets shouldn't lead the fleet.
-fn lead_no_more(now: Moment, parts: Parts<'_>) {
+fn step_down(now: Moment, parts: Parts<'_>) {
     let heir = heir(parts.view);
     if parts.view.holder.is_some() && parts.elector.term().is_some() && heir.is_some() {
         parts.elector.release(now, parts.view, heir, parts.out);

@@ -80,7 +80,7 @@ impl Elector {
     /// the leader is declared dead. `None`: it has no penalty, or there are no other replicas.
     pub(super) fn damped(&self, view: &View, now: Moment) -> Option<Moment> {
         // Where nobody else lives, nobody's lead is disturbed.
-        let alone = !view.has_company();
+        let alone = !view.may_have_peers();
         if alone || planted!(view.protocol, NoDamping) {
             return None;
         }
@@ -106,7 +106,7 @@ impl Elector {
     pub(super) fn died(&mut self, now: Moment, out: &mut Out) {
         if self.leading.take().is_some() {
             self.damping.deposed(now);
-            out.tell(Event::Deposed(Deposed::Died));
+            out.emit(Event::Deposed(Deposed::Died));
         }
         self.bump = false;
     }
@@ -170,13 +170,13 @@ impl Elector {
             return;
         }
         match self.leading.take() {
-            Some(leading) => self.keep(now, view, leading, out),
-            None => self.run(now, view, out),
+            Some(leading) => self.renew_if_due(now, view, leading, out),
+            None => self.campaign(now, view, out),
         }
     }
 
     /// Renews the leader Lease if that is due, or writes it with a higher number of the leadership (term).
-    fn keep(&mut self, now: Moment, view: &View, leading: Leading, out: &mut Out) {
+    fn renew_if_due(&mut self, now: Moment, view: &View, leading: Leading, out: &mut Out) {
         if self.bump || now >= leading.renew_at {
             let term = if self.bump {
                 self.next_term(view, leading.record.term)
@@ -202,7 +202,7 @@ impl Elector {
     }
 
     /// Takes the leader Lease if it is free and it is this replica's turn.
-    fn run(&mut self, now: Moment, view: &View, out: &mut Out) {
+    fn campaign(&mut self, now: Moment, view: &View, out: &mut Out) {
         let Some(observed) = &view.leader else {
             out.ask(now, Object::Leader, Purpose::Read, Op::Read);
             return;
@@ -227,7 +227,7 @@ impl Elector {
         let mut turn = opening.turn(view);
         if let Some(until) = self.damped(view, now).filter(|_| opening.early) {
             if !self.damped {
-                out.tell(Event::Damped);
+                out.emit(Event::Damped);
             }
             self.damped = true;
             turn = turn.max(until);
@@ -300,11 +300,11 @@ impl Elector {
         match answer {
             Answer::Done(_) | Answer::Absent => {
                 self.backoff.reset();
-                self.stands(now, asked, view, out);
+                self.adopt_stored_lease(now, asked, view, out);
             }
             Answer::Conflict | Answer::Exists => self.unsure = true,
             Answer::Refused(why) => {
-                out.tell(Event::WriteRefused(Arc::clone(why)));
+                out.emit(Event::WriteRefused(Arc::clone(why)));
                 self.unsure = true;
                 self.backoff.failed(now, chance);
             }
@@ -316,7 +316,13 @@ impl Elector {
     }
 
     /// Decides from the stored leader Lease whether this replica leads.
-    fn stands(&mut self, now: Moment, asked: (&Purpose, Moment), view: &View, out: &mut Out) {
+    fn adopt_stored_lease(
+        &mut self,
+        now: Moment,
+        asked: (&Purpose, Moment),
+        view: &View,
+        out: &mut Out,
+    ) {
         let (purpose, sent) = asked;
         let found = view.leader.as_ref().and_then(|observed| {
             let record = observed.record.clone()?;
@@ -342,7 +348,7 @@ impl Elector {
                     sent.after(view.timing.renew_leader)
                 };
                 if before.is_none_or(|before| before.record.term != term) {
-                    out.tell(Event::Leads { term });
+                    out.emit(Event::Leads { term });
                 }
                 self.opening = None;
                 self.leading = Some(Leading {
@@ -354,14 +360,14 @@ impl Elector {
             None if before.is_some() => {
                 self.bump = false;
                 if *purpose == Purpose::Release {
-                    out.tell(Event::Deposed(Deposed::Released));
+                    out.emit(Event::Deposed(Deposed::Released));
                 } else {
                     // Damping is for a leader that another one replaced, not for one whose Lease
                     // was deleted by hand.
                     if view.leading().is_some() {
                         self.damping.deposed(now);
                     }
-                    out.tell(Event::Deposed(Deposed::Lost));
+                    out.emit(Event::Deposed(Deposed::Lost));
                 }
             }
             None => {}

@@ -101,7 +101,7 @@ impl Evidence {
         if Some(&vote.suspect) == view.holder.as_ref() || vote.age > view.timing.vote {
             return;
         }
-        let known = view.named().contains(&vote.suspect);
+        let known = view.listed_holders().contains(&vote.suspect);
         if known {
             let at = now.before(vote.age);
             let entry = self.suspects.entry(vote.suspect.clone()).or_default();
@@ -132,7 +132,7 @@ impl Evidence {
             (true, since) => since,
             (false, _) => None,
         };
-        let named = view.named();
+        let named = view.listed_holders();
         self.suspects.retain(|holder, _| {
             (named.contains(holder) || view.links.contains_key(holder))
                 && view.fate(holder) != Fate::Dead
@@ -164,17 +164,17 @@ impl Evidence {
         let suspect = self.suspects.entry(holder.clone()).or_default();
         match (answer, purpose) {
             (Answer::Done(_), Purpose::Mark(_, why)) => {
-                out.tell(Event::Marked(holder.clone(), *why));
-                suspect.settled();
+                out.emit(Event::Marked(holder.clone(), *why));
+                suspect.request_answered();
             }
             (Answer::Done(stored), Purpose::Challenge(_)) => {
-                out.tell(Event::Challenged(holder.clone()));
+                out.emit(Event::Challenged(holder.clone()));
                 suspect.challenged(sent, now, timing, Arc::clone(&stored.resource_version));
             }
-            (Answer::Done(_) | Answer::Absent, _) => suspect.settled(),
-            (Answer::Conflict | Answer::Exists, _) => suspect.overtaken(),
+            (Answer::Done(_) | Answer::Absent, _) => suspect.request_answered(),
+            (Answer::Conflict | Answer::Exists, _) => suspect.discard_evidence(),
             (Answer::Refused(why), _) => {
-                out.tell(Event::WriteRefused(Arc::clone(why)));
+                out.emit(Event::WriteRefused(Arc::clone(why)));
                 suspect.failed(now, timing, chance);
             }
             (Answer::Unknown, _) => suspect.failed(now, timing, chance),
@@ -206,7 +206,7 @@ fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
 
 /// Declares a replica dead, by a write to its member Lease at the known version, or by creating the Lease if there
 /// is none. `unconditional` leaves the version out; only a deliberate mistake in tests does that.
-fn mark(
+fn mark_dead(
     now: Moment,
     view: &View,
     holder: &Holder,
@@ -218,7 +218,7 @@ fn mark(
     let record = MemberRecord {
         life: Life::Marked,
         challenge: None,
-        ..stored.unwrap_or_else(|| blank(view, holder))
+        ..stored.unwrap_or_else(|| placeholder_record(view, holder))
     };
     let record = Record::Member(MemberRecord {
         holder: holder.clone(),
@@ -242,7 +242,7 @@ fn mark(
 
 /// Creates the content of a member Lease for a replica whose own one is gone: nothing is known of the replica
 /// except that it is dead.
-fn blank(view: &View, holder: &Holder) -> MemberRecord {
+fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
     let nothing: Arc<str> = Arc::from("");
     MemberRecord {
         holder: holder.clone(),
@@ -309,11 +309,13 @@ fn judge(
         Verdict::Later(moment) => out.wake_at(moment),
         Verdict::Read => out.ask(now, object, Purpose::Check(holder.clone()), Op::Read),
         Verdict::Answered => {
-            out.tell(Event::Answered(holder.clone()));
+            out.emit(Event::Answered(holder.clone()));
             out.wake_at(now);
         }
         Verdict::Challenge => challenge(now, view, holder, out),
-        Verdict::Mark(why, unconditional) => mark(now, view, holder, (why, unconditional), out),
+        Verdict::Mark(why, unconditional) => {
+            mark_dead(now, view, holder, (why, unconditional), out)
+        }
     }
 }
 

@@ -207,18 +207,22 @@ impl Explanation {
 // === words ===
 
 /// Formats the load that a pod has or may have, in events a second, as text; `-` if it is unknown.
-fn known(number: Option<u64>) -> String {
+fn load_text(number: Option<u64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
 /// Describes in words how much load a pod carries. The load may exceed the pod's share: a bucket isn't divided, and
 /// one that can stay isn't moved.
-fn carries(choice: &Choice) -> String {
+fn describe_load(choice: &Choice) -> String {
     match (choice.load, choice.bound) {
         (Some(load), Some(bound)) if load > bound => {
             format!("carries {load}, more than its share of {bound}")
         }
-        (load, bound) => format!("carries {} of at most {}", known(load), known(bound)),
+        (load, bound) => format!(
+            "carries {} of at most {}",
+            load_text(load),
+            load_text(bound)
+        ),
     }
 }
 
@@ -252,7 +256,7 @@ impl fmt::Display for Choice {
         if !self.zone.is_empty() {
             write!(f, " in zone {}", self.zone)?;
         }
-        write!(f, ", {}", carries(self))
+        write!(f, ", {}", describe_load(self))
     }
 }
 
@@ -285,7 +289,7 @@ impl fmt::Display for Why {
                 f,
                 "the ring's first choice, {}, {} and has no room for it.",
                 first.holder,
-                carries(first)
+                describe_load(first)
             ),
             Self::FirstIsOlder(first) => write!(
                 f,

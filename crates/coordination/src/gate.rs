@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn it_needs_both_and_shuts_ten_seconds_after_either() {
+    fn gate_needs_fresh_lease_and_map() {
         let mut out = Out::new(Arc::from("f"), 1);
         let mut gate = Gate::new(&Timing::default(), Protocol::default());
         gate.step(secs(0), Some(secs(0)), &mut out);

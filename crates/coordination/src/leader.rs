@@ -29,7 +29,7 @@ use self::{
     healing::Healing,
     moves::Moves,
     plan::Plan,
-    writes::{bury, unmap, write},
+    writes::{delete_dead_leases, delete_map, write},
 };
 use super::{
     assign::rolling,
@@ -44,7 +44,7 @@ use super::{
     port::{Answer, Moment, Object, Op, ResourceVersion},
     protocol::planted,
     records::{Grant, ShardMapSpec},
-    view::{Fate, Known, View},
+    view::{Fate, ObjectState, View},
 };
 use base::{Bucket, Epoch};
 
@@ -56,14 +56,14 @@ pub(super) struct Leader {
     /// Whether the ShardMap must be read before this leader writes it again, since its stored state isn't known for
     /// certain.
     pub(super) unsure: bool,
-    /// Values of two counters, [`View::changes`] and `told`, when this leader last worked out the next version of
+    /// Values of two counters, [`View::changes`] and `input_count`, when this leader last worked out the next version of
     /// the ShardMap. They count all news that could change the result, so while both stay the same, it needn't be
     /// worked out again. `None`: it must be.
     planned: Option<(u64, u64)>,
     /// Counter of news that may call for a new version of the ShardMap, such as an owner that has stopped work on a
     /// bucket, or a deadline that has passed. Changes of member Leases and of the stored ShardMap are counted in
     /// `View::changes`.
-    told: u64,
+    input_count: u64,
     moves: Moves,
     healing: Option<Healing>,
     /// Buckets whose owner can't write to a gateway's journal or an Ingestor's status, because another replica's
@@ -97,7 +97,7 @@ pub(super) struct Leader {
 /// Parts with which this leader writes the ShardMap: its view of the fleet, its part in the leader election, the
 /// evidence of who is dead, the function that assigns buckets to pods, random numbers, and the queue of actions to
 /// carry out.
-pub(super) struct Desk<'a> {
+pub(super) struct LeaderContext<'a> {
     pub(super) view: &'a mut View,
     pub(super) elector: &'a mut Elector,
     pub(super) evidence: &'a Evidence,
@@ -112,7 +112,7 @@ impl Leader {
             term: None,
             unsure: false,
             planned: None,
-            told: 0,
+            input_count: 0,
             moves: Moves::default(),
             healing: None,
             fences: BTreeMap::new(),
@@ -139,7 +139,7 @@ impl Leader {
         version: u64,
     ) {
         for (bucket, _) in buckets {
-            self.told += u64::from(self.moves.acknowledged(now, *bucket, from, version));
+            self.input_count += u64::from(self.moves.acknowledged(now, *bucket, from, version));
         }
     }
 
@@ -152,7 +152,7 @@ impl Leader {
             .is_some_and(|(known, _)| *known >= epoch);
         if !known {
             self.fences.insert(bucket, (epoch, holder.clone()));
-            self.told += 1;
+            self.input_count += 1;
         }
     }
 
@@ -183,8 +183,12 @@ impl Leader {
 
     /// Sends the next request about the ShardMap to the API server, if one is due: to read it, to write a new
     /// version, or to delete a useless one. Only the leader does so; another replica sends nothing.
-    pub(super) fn step(&mut self, now: Moment, mut desk: Desk<'_>) {
-        let Some(term) = desk.elector.term().filter(|_| desk.view.holder.is_some()) else {
+    pub(super) fn step(&mut self, now: Moment, mut context: LeaderContext<'_>) {
+        let Some(term) = context
+            .elector
+            .term()
+            .filter(|_| context.view.holder.is_some())
+        else {
             if self.term.take().is_some() {
                 self.stand_down();
             }
@@ -196,46 +200,46 @@ impl Leader {
             self.term = Some(term);
             self.planned = None;
         }
-        let unreachable = desk.evidence.all_unreachable();
+        let unreachable = context.evidence.all_unreachable();
         if unreachable != self.unreachable || self.moves.due(now) || self.rebalance <= now {
             self.unreachable = unreachable;
-            self.told += 1;
+            self.input_count += 1;
         }
-        if desk.out.busy(&Object::Map) || desk.elector.bumping() {
+        if context.out.busy(&Object::Map) || context.elector.bumping() {
             return;
         }
         if let Some(sent) = self.sent.take() {
             self.took = now.since(sent);
         }
         if let Some(until) = self.backoff.waits(now) {
-            desk.out.wake_at(until);
+            context.out.wake_at(until);
             return;
         }
-        if self.unsure || matches!(desk.view.stored_map, Known::Unread) {
+        if self.unsure || matches!(context.view.stored_map, ObjectState::Unread) {
             self.unsure = false;
-            self.asked_at = desk.view.highest_anywhere();
-            desk.out.ask(now, Object::Map, Purpose::Read, Op::Read);
+            self.asked_at = context.view.highest_anywhere();
+            context.out.ask(now, Object::Map, Purpose::Read, Op::Read);
             return;
         }
-        bury(now, desk.view, desk.out);
-        if let Some(map) = sound(desk.view) {
+        delete_dead_leases(now, context.view, context.out);
+        if let Some(map) = sound(context.view) {
             // Owners may have stopped before this leader knew that its map was written.
-            let timing = &desk.view.timing;
-            self.moves.look(now, map, timing);
-            self.told += self.moves.read(now, map, desk.view.peers());
+            let timing = &context.view.timing;
+            self.moves.track(now, map, timing);
+            self.input_count += self.moves.read(now, map, context.view.peers());
             let wait = self.took.clamp(timing.gather, timing.gather_most);
-            let gathers = self.moves.gathers(now, wait);
-            if let Some(until) = gathers.filter(|_| !is_bereft(map, desk.view)) {
-                desk.out.wake_at(until);
+            let gathers = self.moves.batch_deadline(now, wait);
+            if let Some(until) = gathers.filter(|_| !lists_dead_as_alive(map, context.view)) {
+                context.out.wake_at(until);
                 return;
             }
         }
-        self.lead(now, term, &mut desk);
+        self.lead(now, term, &mut context);
         if let Some(due) = self.moves.next(now) {
-            desk.out.wake_at(due);
+            context.out.wake_at(due);
         }
         if now < self.rebalance {
-            desk.out.wake_at(self.rebalance);
+            context.out.wake_at(self.rebalance);
         }
     }
 
@@ -248,46 +252,46 @@ impl Leader {
         self.unsure = false;
     }
 
-    fn lead(&mut self, now: Moment, term: u64, desk: &mut Desk<'_>) {
-        let at = match &desk.view.stored_map {
-            Known::Unread => return,
-            Known::Absent => None,
-            Known::There {
+    fn lead(&mut self, now: Moment, term: u64, context: &mut LeaderContext<'_>) {
+        let at = match &context.view.stored_map {
+            ObjectState::Unread => return,
+            ObjectState::Absent => None,
+            ObjectState::There {
                 resource_version,
                 uid,
                 ..
             } => Some((Arc::clone(resource_version), Arc::clone(uid))),
         };
-        let Some(map) = sound(desk.view).cloned() else {
-            if self.asked_at < desk.view.highest_anywhere() {
+        let Some(map) = sound(context.view).cloned() else {
+            if self.asked_at < context.view.highest_anywhere() {
                 // Somebody has seen a newer map than the one that was read, which may just have
                 // been late.
                 self.unsure = true;
-                desk.out.wake_at(now);
+                context.out.wake_at(now);
             } else {
-                self.heal(now, term, at, desk);
+                self.heal(now, term, at, context);
             }
             return;
         };
         self.healing = None;
-        let me = desk.view.holder.clone();
+        let me = context.view.holder.clone();
         let others = map.term > term || (map.term == term && Some(&map.leader) != me.as_ref());
-        if others && !planted!(desk.view.protocol, TermFromLeaseAlone) {
-            desk.elector.bump();
+        if others && !planted!(context.view.protocol, TermFromLeaseAlone) {
+            context.elector.bump();
             return;
         }
-        let planned = (desk.view.changes, self.told);
+        let planned = (context.view.changes, self.input_count);
         if self.planned == Some(planned) {
             return;
         }
         self.planned = Some(planned);
         if self.rebalance <= now {
-            self.rebalance = now.after(desk.view.timing.rebalance);
+            self.rebalance = now.after(context.view.timing.rebalance);
             self.weighed.clone_from(&self.loads);
         }
-        if let Some(next) = self.plan(now, term, &map, desk) {
+        if let Some(next) = self.plan(now, term, &map, context) {
             self.sent = Some(now);
-            write(now, next, at.map(|(at, _)| at), desk.out);
+            write(now, next, at.map(|(at, _)| at), context.out);
         }
     }
 
@@ -296,16 +300,16 @@ impl Leader {
         now: Moment,
         term: u64,
         map: &Arc<ShardMapSpec>,
-        desk: &mut Desk<'_>,
+        context: &mut LeaderContext<'_>,
     ) -> Option<Arc<ShardMapSpec>> {
-        let view = &*desk.view;
+        let view = &*context.view;
         let balance = self.balance(now, map, view);
         let plan = Plan {
             now,
             term,
             view,
-            evidence: desk.evidence,
-            assign: desk.assign,
+            evidence: context.evidence,
+            assign: context.assign,
             moves: &self.moves,
             fences: &self.fences,
             loads: &self.weighed,
@@ -313,7 +317,7 @@ impl Leader {
         };
         let (next, events) = plan.next(map);
         for event in events {
-            desk.out.tell(event);
+            context.out.emit(event);
         }
         next.map(Arc::new)
     }
@@ -340,42 +344,42 @@ impl Leader {
         now: Moment,
         term: u64,
         at: Option<(ResourceVersion, Arc<str>)>,
-        desk: &mut Desk<'_>,
+        context: &mut LeaderContext<'_>,
     ) {
         if std::mem::take(&mut self.stuck) {
             // The stored map's numbers leave no room above them: it is deleted, since a new object
             // is compared with none.
-            unmap(now, at, desk.out);
+            delete_map(now, at, context.out);
             return;
         }
-        let view = &*desk.view;
+        let view = &*context.view;
         if self.healing.is_none() {
-            self.healing = Some(Healing::begin(now, view, desk.chance, desk.out));
+            self.healing = Some(Healing::begin(now, view, context.chance, context.out));
             // The map that is lost may have been written under this very term, and the new one has
             // to differ from it.
             if view.map_term() > 0 {
-                desk.elector.bump();
+                context.elector.bump();
             }
         }
         let Some(healing) = &self.healing else {
             return;
         };
         if let Some(due) = healing.waits(now) {
-            desk.out.wake_at(due);
+            context.out.wake_at(due);
             return;
         }
-        desk.view.remembered = desk.view.remembered.max(healing.term());
-        if desk.view.map_term() >= term {
-            desk.elector.bump();
+        context.view.remembered = context.view.remembered.max(healing.term());
+        if context.view.map_term() >= term {
+            context.elector.bump();
             return;
         }
-        let Some(map) = healing.map(desk.view, desk.chance) else {
+        let Some(map) = healing.map(context.view, context.chance) else {
             return;
         };
-        let planned = self.plan(now, term, &Arc::new(map), desk);
+        let planned = self.plan(now, term, &Arc::new(map), context);
         if let Some(next) = planned {
             self.planned = None;
-            write(now, next, at.map(|(at, _)| at), desk.out);
+            write(now, next, at.map(|(at, _)| at), context.out);
         }
     }
 
@@ -386,10 +390,10 @@ impl Leader {
         now: Moment,
         purpose: &Purpose,
         answer: &Answer,
-        mut desk: Desk<'_>,
+        mut context: LeaderContext<'_>,
     ) {
         match (answer, purpose) {
-            (Answer::Done(_), Purpose::Map(next)) => self.wrote(next, &mut desk),
+            (Answer::Done(_), Purpose::Map(next)) => self.wrote(next, &mut context),
             (Answer::Done(_) | Answer::Absent, _) => self.backoff.reset(),
             (Answer::Conflict | Answer::Exists, _) => {
                 self.unsure = true;
@@ -398,23 +402,23 @@ impl Leader {
                 self.planned = None;
             }
             (Answer::Refused(why), _) => {
-                desk.out.tell(Event::WriteRefused(Arc::clone(why)));
+                context.out.emit(Event::WriteRefused(Arc::clone(why)));
                 // Perhaps it refused the term: so the next attempt has a higher one, and reads the
                 // map first.
                 self.stuck = self.healing.is_some();
                 self.unsure = true;
                 self.planned = None;
-                self.backoff.failed(now, desk.chance);
-                desk.elector.bump();
+                self.backoff.failed(now, context.chance);
+                context.elector.bump();
             }
             (Answer::Unknown, Purpose::Map(next)) => {
-                if planted!(desk.view.protocol, UnknownIsDone) {
-                    desk.view.follow(now, Arc::clone(next));
-                    self.wrote(next, &mut desk);
+                if planted!(context.view.protocol, UnknownIsDone) {
+                    context.view.follow(now, Arc::clone(next));
+                    self.wrote(next, &mut context);
                 }
-                self.unknown(now, desk.chance);
+                self.unknown(now, context.chance);
             }
-            (Answer::Unknown, _) => self.unknown(now, desk.chance),
+            (Answer::Unknown, _) => self.unknown(now, context.chance),
         }
     }
 
@@ -424,7 +428,7 @@ impl Leader {
         self.backoff.failed(now, chance);
     }
 
-    fn wrote(&mut self, map: &Arc<ShardMapSpec>, desk: &mut Desk<'_>) {
+    fn wrote(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
         self.backoff.reset();
         self.healing = None;
         self.fences.retain(|bucket, (epoch, holder)| {
@@ -437,14 +441,14 @@ impl Leader {
             .values()
             .filter(|grant| grant.epoch.0 == map.version)
             .count();
-        desk.out.tell(Event::Wrote {
+        context.out.emit(Event::Wrote {
             version: map.version,
             issued,
             moves: map.moves.len(),
         });
-        desk.out.seen(map.version);
-        for (peer, _) in desk.view.peers() {
-            desk.out.send(peer, Body::Hint);
+        context.out.seen(map.version);
+        for (peer, _) in context.view.peers() {
+            context.out.send(peer, Body::Hint);
         }
     }
 }
@@ -462,7 +466,7 @@ pub(super) fn above(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
 /// A map that was just read and isn't followed has other contents at a version that was seen
 /// before: it was deleted and created anew. Nobody would ever follow it.
 fn sound(view: &View) -> Option<&Arc<ShardMapSpec>> {
-    let Known::There { record, .. } = &view.stored_map else {
+    let ObjectState::There { record, .. } = &view.stored_map else {
         return None;
     };
     record
@@ -472,7 +476,7 @@ fn sound(view: &View) -> Option<&Arc<ShardMapSpec>> {
 
 /// Returns whether the ShardMap still lists a dead replica as alive. The leader then reassigns its buckets at once,
 /// without waiting until other owners have stopped work on buckets that move.
-fn is_bereft(map: &ShardMapSpec, view: &View) -> bool {
+fn lists_dead_as_alive(map: &ShardMapSpec, view: &View) -> bool {
     map.members.iter().any(|(pod, member)| {
         let holder = Holder {
             pod: pod.clone(),

@@ -93,7 +93,7 @@ impl Out {
 
     /// Forgets when this replica next has something to do. The caller then runs all tasks of the replica, such as
     /// the leader election and the renewal of its Lease, and each task says anew when it must run again.
-    pub(super) const fn settle(&mut self) {
+    pub(super) const fn clear_wake(&mut self) {
         self.wake = None;
     }
 
@@ -109,7 +109,7 @@ impl Out {
         self.actions.push_back(action);
     }
 
-    pub(super) fn tell(&mut self, event: Event) {
+    pub(super) fn emit(&mut self, event: Event) {
         self.push(Action::Tell(event));
     }
 

@@ -106,7 +106,7 @@ mod tests {
     }
 
     /// A change that a test makes to an otherwise ordinary member Lease.
-    type Change = fn(&mut MemberRecord);
+    type Edit = fn(&mut MemberRecord);
 
     fn after(
         change: impl FnOnce(&mut MemberRecord),
@@ -122,10 +122,10 @@ mod tests {
 
     #[test]
     fn members_are_as_their_leases_say() {
-        let state = |change: Change, pod, incarnation| {
+        let state = |change: Edit, pod, incarnation| {
             after(change, pod, incarnation).map(|member| member.state)
         };
-        let rows: [(&str, u64, Change, MemberState); 9] = [
+        let rows: [(&str, u64, Edit, MemberState); 9] = [
             ("core-1", 2, |_| {}, MemberState::Active),
             ("core-1", 1, |of| of.life = Life::Gone, MemberState::Active),
             ("core-1", 2, |of| of.life = Life::Marked, MemberState::Down),
@@ -142,10 +142,10 @@ mod tests {
     }
 
     #[test]
-    fn who_is_ready_and_near_joins_with_its_own_weight_and_zone() {
+    fn ready_replica_of_the_region_joins() {
         let joined = after(|_| {}, "core-9", 1).unwrap();
         assert_eq!((&*joined.zone, joined.weight), ("b", 50));
-        let refused: [Change; 5] = [
+        let refused: [Edit; 5] = [
             |of| of.ready = false,
             |of| of.draining = true,
             |of| of.life = Life::Gone,

@@ -159,7 +159,7 @@ impl Owner {
             // The mutant resumes at the next version that lists the move.
             let listed = map.moves.contains_key(&bucket);
             if !(listed && planted!(self.protocol, ResumesWhileMoving)) {
-                self.settle(&map, &me, bucket, out);
+                self.reconcile_bucket(&map, &me, bucket, out);
             }
             self.acknowledge(&[bucket], view, out);
             self.repeat
@@ -170,7 +170,13 @@ impl Owner {
     /// Handles another replica's report that it has stopped work on a bucket. Normally this does nothing, because
     /// the next owner starts only when the ShardMap gives it the bucket. In some tests it starts at once, to prove
     /// that they notice this mistake.
-    pub(super) fn told(&mut self, bucket: Bucket, version: u64, view: &View, out: &mut Out) {
+    pub(super) fn on_peer_released(
+        &mut self,
+        bucket: Bucket,
+        version: u64,
+        view: &View,
+        out: &mut Out,
+    ) {
         if !planted!(view.protocol, StartOnAcknowledgement) || self.work.contains_key(&bucket) {
             return;
         }
@@ -207,12 +213,12 @@ impl Owner {
             .map(|(bucket, _)| *bucket);
         let buckets: BTreeSet<Bucket> = mine.chain(self.work.keys().copied()).collect();
         for bucket in buckets {
-            self.settle(map, me, bucket, out);
+            self.reconcile_bucket(map, me, bucket, out);
         }
     }
 
     /// Brings this pod's work on one bucket in line with the ShardMap.
-    fn settle(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
+    fn reconcile_bucket(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
         let Some(grant) = map.grants.get(&bucket).filter(|grant| grant.owner == *me) else {
             if self.work.remove(&bucket).is_some() {
                 self.untaken = None;
@@ -263,7 +269,7 @@ impl Owner {
         let (Some(map), Some(me)) = (&view.map, &view.holder) else {
             return;
         };
-        let mut told: BTreeMap<&Holder, Vec<(Bucket, Epoch)>> = BTreeMap::new();
+        let mut by_recipient: BTreeMap<&Holder, Vec<(Bucket, Epoch)>> = BTreeMap::new();
         for bucket in buckets {
             let stopped = self
                 .work
@@ -275,10 +281,13 @@ impl Owner {
             };
             let leader = view.leading().filter(|leader| **leader != of.to);
             for to in [Some(&of.to), leader].into_iter().flatten() {
-                told.entry(to).or_default().push((*bucket, work.epoch));
+                by_recipient
+                    .entry(to)
+                    .or_default()
+                    .push((*bucket, work.epoch));
             }
         }
-        for (to, buckets) in told.into_iter().filter(|(to, _)| *to != me) {
+        for (to, buckets) in by_recipient.into_iter().filter(|(to, _)| *to != me) {
             let version = map.version;
             out.send(to, Body::Released { buckets, version });
         }
@@ -296,7 +305,7 @@ impl Owner {
     /// Returns the version of the ShardMap that tells this pod to give buckets away, if the pod has stopped work on
     /// all of them, but its messages about that don't seem to reach the leader. The pod then writes the version
     /// into its member Lease, where the leader finds it. Returns 0 if that isn't needed.
-    pub(super) fn unheard(&self, now: Moment, view: &View) -> u64 {
+    pub(super) fn unacknowledged_version(&self, now: Moment, view: &View) -> u64 {
         let (Some((map, me)), Some(untaken)) = (&self.done, self.untaken) else {
             return 0;
         };

@@ -104,7 +104,7 @@ mod tests {
         tests::fixtures::{drain, holder, lease, map, ms, out, stored, view},
     };
 
-    fn told(out: &mut Out) -> Vec<(Holder, Bucket)> {
+    fn sent_reports(out: &mut Out) -> Vec<(Holder, Bucket)> {
         let sent = drain(out).into_iter().filter_map(|action| match action {
             Action::Send { to, message } => Some((to, message.body)),
             _ => None,
@@ -129,20 +129,24 @@ mod tests {
     }
 
     #[test]
-    fn whoever_leads_is_told_until_a_map_passes_it() {
+    fn refusal_is_reported_until_epoch_rises() {
         let (mut view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
         led(&mut view, "l1", None);
         refusals.add(Bucket(0), Epoch(9), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
-        assert!(told(&mut out).is_empty(), "nobody leads");
+        assert!(sent_reports(&mut out).is_empty(), "nobody leads");
         led(&mut view, "l2", Some(2));
         refusals.step(ms(2), &view, None, &mut out);
-        assert!(told(&mut out).is_empty(), "not at every turn");
+        assert!(sent_reports(&mut out).is_empty(), "not at every turn");
         let at = out.wake().expect("it comes back to it");
         refusals.step(at, &view, None, &mut out);
-        assert_eq!(told(&mut out), [(holder(2), Bucket(0))]);
+        assert_eq!(sent_reports(&mut out), [(holder(2), Bucket(0))]);
         refusals.step(at.after(view.timing.repeat), &view, None, &mut out);
-        assert_eq!(told(&mut out).len(), 1, "again: the first may be lost");
+        assert_eq!(
+            sent_reports(&mut out).len(),
+            1,
+            "again: the first may be lost"
+        );
 
         let mut next = map(3);
         next.version = 10;
@@ -153,24 +157,24 @@ mod tests {
         next.grants.insert(Bucket(0), grant);
         view.follow(ms(2_000), Arc::new(next));
         refusals.step(ms(60_000), &view, None, &mut out);
-        assert!(told(&mut out).is_empty(), "it is passed");
+        assert!(sent_reports(&mut out).is_empty(), "it is passed");
     }
 
     #[test]
-    fn one_whom_the_map_does_not_name_just_stops() {
+    fn former_owner_just_stops() {
         let (view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
         refusals.add(Bucket(1), Epoch(9), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
-        assert!(told(&mut out).is_empty());
+        assert!(sent_reports(&mut out).is_empty());
     }
 
     #[test]
-    fn what_no_map_can_pass_is_told_once() {
+    fn maximum_epoch_is_reported_once() {
         let (view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
         refusals.add(Bucket(0), Epoch(REACHABLE), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
-        assert_eq!(told(&mut out).len(), 1);
+        assert_eq!(sent_reports(&mut out).len(), 1);
         refusals.step(ms(60_000), &view, None, &mut out);
-        assert!(told(&mut out).is_empty());
+        assert!(sent_reports(&mut out).is_empty());
     }
 }

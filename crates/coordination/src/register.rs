@@ -109,7 +109,7 @@ impl Register {
     }
 
     /// Returns whether this replica's stored member Lease tells others that it drains.
-    pub(super) const fn tells_drain(&self) -> bool {
+    pub(super) const fn lease_shows_drain(&self) -> bool {
         match &self.stand {
             Stand::There(_, Some(record)) => record.draining,
             Stand::There(_, None) | Stand::Absent | Stand::Unsure => false,
@@ -220,7 +220,7 @@ impl Register {
     /// ShardMap may still name one of these, so nothing is written before the ShardMap was read.
     fn claim(&mut self, now: Moment, view: &View, out: &mut Out) {
         let leaves = view.draining && !view.stays;
-        if matches!(view.stored_map, super::view::Known::Unread) || leaves {
+        if matches!(view.stored_map, super::view::ObjectState::Unread) || leaves {
             return;
         }
         let stored = match &self.stand {
@@ -246,7 +246,7 @@ impl Register {
     }
 
     fn renew(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
-        let (asked, told) = match &self.stand {
+        let (asked, is_published) = match &self.stand {
             Stand::There(_, Some(stored)) => (
                 stored.challenge.is_some() || stored.claim != self.claim,
                 stored.ready == view.ready
@@ -266,7 +266,7 @@ impl Register {
                 (true, true)
             }
         };
-        if !asked && told && now < self.due {
+        if !asked && is_published && now < self.due {
             out.wake_at(self.due);
             return None;
         }
@@ -351,7 +351,7 @@ impl Register {
             Answer::Absent if reading => self.stand = Stand::Absent,
             Answer::Absent | Answer::Exists | Answer::Conflict => self.stand = Stand::Unsure,
             Answer::Refused(why) => {
-                out.tell(Event::WriteRefused(Arc::clone(why)));
+                out.emit(Event::WriteRefused(Arc::clone(why)));
                 self.unsure(now, chance);
             }
             Answer::Unknown => self.unsure(now, chance),
@@ -394,7 +394,7 @@ impl Register {
             self.phase = Phase::Live;
             view.holder = Some(holder.clone());
             out.push(Action::Became(holder.clone()));
-            out.tell(Event::Joined(holder));
+            out.emit(Event::Joined(holder));
         }
         self.renewed = Some(sent);
         self.due = sent.after(view.timing.renew_member);

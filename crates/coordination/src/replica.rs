@@ -7,6 +7,8 @@
 
 mod inbox;
 pub mod inspect;
+#[doc(hidden)]
+pub use inspect as look;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +23,7 @@ use super::{
     evidence::{Evidence, Role},
     gate::Gate,
     layout::Assign,
-    leader::{Desk, Leader},
+    leader::{Leader, LeaderContext},
     names::{Holder, PodName},
     out::{Out, Pending, Purpose},
     owner::Owner,
@@ -30,7 +32,7 @@ use super::{
     refusals::Refusals,
     register::Register,
     timing::{Timing, TimingError},
-    view::{Heard, View},
+    view::{MapComparison, View},
 };
 
 /// Fixed properties of this process: its fleet and its pod, where it runs, how much of the load it takes, and how
@@ -195,13 +197,13 @@ impl Replica {
                 }
             }
         }
-        self.settle(now);
+        self.run_due_work(now);
     }
 
     /// Does everything that this replica has to do by now, such as renewing its Lease. A call when nothing is due
     /// changes nothing.
     pub fn handle_timeout(&mut self, now: Moment) {
-        self.settle(now);
+        self.run_due_work(now);
     }
 
     /// Returns the next action that the caller must carry out. After each input and each timeout, call this until
@@ -230,8 +232,8 @@ impl Replica {
     }
 
     /// Lets every part of the replica do what is due now, such as renewing a Lease.
-    fn settle(&mut self, now: Moment) {
-        self.out.settle();
+    fn run_due_work(&mut self, now: Moment) {
+        self.out.clear_wake();
         if self.register.has_ended() {
             return;
         }
@@ -267,7 +269,7 @@ impl Replica {
         self.evidence.step(now, &self.view, role, &mut self.out);
         self.elector.step(now, &self.view, &mut self.out);
         let leads = self.elector.term().is_some();
-        for (bucket, before) in self.view.odd_of_mine() {
+        for (bucket, before) in self.view.hand_edited_buckets() {
             // A leader that has just begun may not know to whom the bucket was granted before.
             self.refusals.add(*bucket, before.epoch, &before.owner);
         }
@@ -279,7 +281,7 @@ impl Replica {
         self.read_map(now);
         let held = self.owner.held();
         self.owner.step(now, &self.view, self.assign, &mut self.out);
-        let released = self.owner.unheard(now, &self.view);
+        let released = self.owner.unacknowledged_version(now, &self.view);
         if released != self.view.released {
             self.view.released = released;
             // The register runs again, and writes it into the Lease.
@@ -302,7 +304,7 @@ impl Replica {
             let version = self.view.map.as_ref().map_or(0, |map| map.version);
             self.leader.released(now, &me, &stopped, version);
         }
-        let desk = Desk {
+        let context = LeaderContext {
             view: &mut self.view,
             elector: &mut self.elector,
             evidence: &self.evidence,
@@ -310,7 +312,7 @@ impl Replica {
             chance: &mut self.chance,
             out: &mut self.out,
         };
-        self.leader.step(now, desk);
+        self.leader.step(now, context);
         // It may have found that its term has to rise first.
         if self.elector.bumping() {
             self.elector.step(now, &self.view, &mut self.out);
@@ -352,14 +354,14 @@ impl Replica {
         self.owner.drop_all(&mut self.out);
         self.refusals.clear();
         self.elector.died(now, &mut self.out);
-        self.out.tell(Event::Died(death));
+        self.out.emit(Event::Died(death));
     }
 
     fn seen(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
         match object {
             Object::Map => match self.view.observe_map(now, stored, None) {
-                Heard::Newer | Heard::Same => self.gate.mapped(now),
-                Heard::Late | Heard::Odd => self.ask_map = true,
+                MapComparison::Newer | MapComparison::Same => self.gate.mapped(now),
+                MapComparison::Late | MapComparison::Odd => self.ask_map = true,
             },
             Object::Leader => {
                 self.view.observe(now, object, stored, None);
@@ -415,7 +417,7 @@ impl Replica {
                 if *purpose == Purpose::Bury && !matches!(answer, Answer::Absent) {
                     self.view.keep(now, pod);
                     if let Answer::Refused(why) = answer {
-                        self.out.tell(Event::WriteRefused(Arc::clone(why)));
+                        self.out.emit(Event::WriteRefused(Arc::clone(why)));
                     }
                 }
             }
@@ -424,30 +426,32 @@ impl Replica {
 
     fn map_answered(&mut self, now: Moment, asked: (&Purpose, Moment), answer: &Answer) {
         let (purpose, sent) = asked;
-        let heard = match answer {
+        let comparison = match answer {
             Answer::Done(stored) => self.view.observe_map(now, Some(stored), Some(sent)),
             Answer::Absent => self.view.observe_map(now, None, Some(sent)),
-            Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => Heard::Odd,
+            Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => {
+                MapComparison::Odd
+            }
         };
-        if let (Heard::Odd, Answer::Done(stored)) = (&heard, answer)
+        if let (MapComparison::Odd, Answer::Done(stored)) = (&comparison, answer)
             && let Record::Map(spec) = &stored.record
             && self.unfollowed != Some(spec.version)
         {
             self.unfollowed = Some(spec.version);
             let version = spec.version;
-            self.out.tell(Event::NotFollowed { version });
+            self.out.emit(Event::NotFollowed { version });
         }
         // The question is still open.
         self.ask_map |= matches!(answer, Answer::Unknown | Answer::Refused(_));
-        match heard {
-            Heard::Newer | Heard::Same | Heard::Late => {
+        match comparison {
+            MapComparison::Newer | MapComparison::Same | MapComparison::Late => {
                 self.map_backoff.reset();
                 self.gate.mapped(sent);
             }
             // The view is not confirmed: the map is read again, but not at every turn.
-            Heard::Odd => self.map_backoff.failed(now, &mut self.chance),
+            MapComparison::Odd => self.map_backoff.failed(now, &mut self.chance),
         }
-        let desk = Desk {
+        let context = LeaderContext {
             view: &mut self.view,
             elector: &mut self.elector,
             evidence: &self.evidence,
@@ -455,6 +459,6 @@ impl Replica {
             chance: &mut self.chance,
             out: &mut self.out,
         };
-        self.leader.answered(now, purpose, answer, desk);
+        self.leader.answered(now, purpose, answer, context);
     }
 }

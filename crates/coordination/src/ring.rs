@@ -59,7 +59,7 @@ impl Ring {
             scored.clear();
             let all = (0..=u16::MAX).zip(&seats).zip(&hashes);
             scored.extend(all.map(|((n, seat), hash)| {
-                let u = mixed(hash ^ mixed(u64::from(bucket)));
+                let u = mix_bits(hash ^ mix_bits(u64::from(bucket)));
                 let score = if even {
                     Score::even(u)
                 } else {
@@ -191,7 +191,7 @@ fn fnv1a(bytes: &[u8]) -> u64 {
 /// Mixes the bits of a hash as the random number generator SplitMix64 does, so that each bit of the input changes
 /// about half of the bits in the result. The names of a `StatefulSet`'s pods differ only in the last byte, on which
 /// FNV-1a's high bits hardly depend.
-fn mixed(hash: u64) -> u64 {
+fn mix_bits(hash: u64) -> u64 {
     let hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let hash = (hash ^ (hash >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

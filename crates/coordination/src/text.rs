@@ -67,13 +67,13 @@ pub struct Fitted {
 pub fn read(spec: &Value) -> Result<ShardMapSpec, Malformed> {
     let size = spec.to_string().len();
     if size > MOST_BYTES {
-        return Err(wrong(
+        return Err(malformed(
             "spec",
             format!("has {size} bytes, more than {MOST_BYTES}"),
         ));
     }
     let text: ShardMapText =
-        serde_json::from_value(spec.clone()).map_err(|error| wrong("spec", error))?;
+        serde_json::from_value(spec.clone()).map_err(|error| malformed("spec", error))?;
     decode(&text)
 }
 
@@ -87,7 +87,7 @@ pub fn decode(text: &ShardMapText) -> Result<ShardMapSpec, Malformed> {
             "is {}, and there are {BUCKETS} buckets, for ever",
             text.buckets
         );
-        return Err(wrong("spec.buckets", why));
+        return Err(malformed("spec.buckets", why));
     }
     let version = number("spec.version", text.version)?;
     Ok(ShardMapSpec {
@@ -107,7 +107,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
             "has {} entries, more than {MAP_MEMBERS}",
             text.members.len()
         );
-        return Err(wrong("spec.members", why));
+        return Err(malformed("spec.members", why));
     }
     let mut members = BTreeMap::new();
     for (n, entry) in text.members.iter().enumerate() {
@@ -118,7 +118,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
         if !WEIGHT.contains(&entry.weight) {
             let (least, most) = (WEIGHT.start(), WEIGHT.end());
             let why = format!("is {}, not from {least} to {most}", entry.weight);
-            return Err(wrong(at("weight"), why));
+            return Err(malformed(at("weight"), why));
         }
         let member = Member {
             incarnation,
@@ -127,7 +127,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
             state: entry.state.into(),
         };
         if members.insert(named.pod, member).is_some() {
-            return Err(wrong(
+            return Err(malformed(
                 at("name"),
                 format!("`{}` is there twice", entry.name),
             ));
@@ -144,7 +144,7 @@ fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, 
         let owner = holder(&format!("{at}.owner"), &entry.owner)?;
         if !owners.insert(owner.clone()) {
             let why = format!("`{owner}` has two entries");
-            return Err(wrong(format!("{at}.owner"), why));
+            return Err(malformed(format!("{at}.owner"), why));
         }
         for (epoch, set) in &entry.epochs {
             let at = format!("{at}.epochs[{epoch}]");
@@ -153,7 +153,7 @@ fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, 
                 let owner = owner.clone();
                 if let Some(other) = grants.insert(bucket, Grant { owner, epoch }) {
                     let why = format!("bucket {} is also {}'s", bucket.0, other.owner);
-                    return Err(wrong(at, why));
+                    return Err(malformed(at, why));
                 }
             }
         }
@@ -168,11 +168,14 @@ fn moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Ma
         let from = holder(&at("from"), &entry.from)?;
         let to = holder(&at("to"), &entry.to)?;
         if from == to {
-            return Err(wrong(at("to"), format!("`{to}` is where it comes from")));
+            return Err(malformed(
+                at("to"),
+                format!("`{to}` is where it comes from"),
+            ));
         }
         let since = number(&at("since"), entry.since)?;
         if since > version {
-            return Err(wrong(
+            return Err(malformed(
                 at("since"),
                 format!("{since} is above the version {version}"),
             ));
@@ -186,14 +189,14 @@ fn moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Ma
             };
             if moves.insert(bucket, listed).is_some() {
                 let why = format!("bucket {} moves twice", bucket.0);
-                return Err(wrong(at("buckets"), why));
+                return Err(malformed(at("buckets"), why));
             }
         }
     }
     Ok(moves)
 }
 
-fn wrong(field: impl Into<String>, why: impl ToString) -> Malformed {
+fn malformed(field: impl Into<String>, why: impl ToString) -> Malformed {
     Malformed {
         field: field.into(),
         why: why.to_string(),
@@ -202,20 +205,20 @@ fn wrong(field: impl Into<String>, why: impl ToString) -> Malformed {
 
 fn number(field: &str, number: i64) -> Result<u64, Malformed> {
     let counted = u64::try_from(number).ok().filter(|n| *n <= MOST);
-    counted.ok_or_else(|| wrong(field, format!("{number} is not between 0 and 2^52 - 1")))
+    counted.ok_or_else(|| malformed(field, format!("{number} is not between 0 and 2^52 - 1")))
 }
 
 fn epoch_of(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
     let plain = text == "0" || !text.starts_with(['0', '+']);
     let number = text.parse().ok().filter(|n| plain && *n <= MOST);
     let Some(epoch) = number else {
-        return Err(wrong(
+        return Err(malformed(
             field,
             "the epoch is not a number between 0 and 2^52 - 1",
         ));
     };
     if epoch > version {
-        return Err(wrong(
+        return Err(malformed(
             field,
             format!("the epoch is above the version {version}"),
         ));
@@ -224,18 +227,21 @@ fn epoch_of(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
 }
 
 fn holder(field: &str, text: &str) -> Result<Holder, Malformed> {
-    let holder: Holder = text.parse().map_err(|error| wrong(field, error))?;
+    let holder: Holder = text.parse().map_err(|error| malformed(field, error))?;
     let name = holder.pod.0.as_bytes();
     let plain = |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
     if name.iter().all(plain) {
         Ok(holder)
     } else {
-        Err(wrong(field, format!("`{}` is no pod's name", holder.pod)))
+        Err(malformed(
+            field,
+            format!("`{}` is no pod's name", holder.pod),
+        ))
     }
 }
 
 fn buckets(field: &str, text: &str) -> Result<Buckets, Malformed> {
-    text.parse().map_err(|error| wrong(field, error))
+    text.parse().map_err(|error| malformed(field, error))
 }
 
 // === writing ===
@@ -262,14 +268,14 @@ pub fn encode(map: &ShardMapSpec) -> ShardMapText {
         buckets: map.buckets,
         members: map.members.iter().map(member).collect(),
         assignments: owned.into_iter().map(assignment).collect(),
-        moves: grouped(map).into_iter().map(moving).collect(),
+        moves: group_moves(map).into_iter().map(moving).collect(),
     }
 }
 
 /// Groups the buckets that are to move, because the stored ShardMap has one entry for each group. The buckets of a
 /// group have the same present and next owner, and their moves began in the same version of the ShardMap and have
 /// come to the same stage: the owner was asked to stop work on them, or was also warned.
-fn grouped(map: &ShardMapSpec) -> BTreeMap<(u64, Stage, &Holder, &Holder), Buckets> {
+fn group_moves(map: &ShardMapSpec) -> BTreeMap<(u64, Stage, &Holder, &Holder), Buckets> {
     let mut groups: BTreeMap<_, Buckets> = BTreeMap::new();
     for (bucket, listed) in &map.moves {
         let group = (listed.since, listed.stage, &listed.from, &listed.to);
@@ -375,7 +381,7 @@ fn postpone(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
     let new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {
         *since == version && *stage == Stage::Ask
     };
-    let groups = grouped(map);
+    let groups = group_moves(map);
     let some = groups.len() > 1;
     let last = groups.into_iter().rfind(|(group, _)| some && new(group));
     let Some((_, buckets)) = last else {

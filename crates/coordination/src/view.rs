@@ -11,10 +11,10 @@ use std::{
     sync::Arc,
 };
 
-use self::observed::kernel;
-pub(super) use self::observed::{Known, Observed};
+use self::observed::map_relevant_fields;
+pub(super) use self::observed::{ObjectState, Observed};
 use super::{
-    chance::mixed,
+    chance::mix_bits,
     contact::Contact,
     layout::{Balance, Candidate, Wanted},
     names::{HEALABLE, Holder, PodName, REACHABLE},
@@ -70,7 +70,7 @@ pub(super) struct View {
     /// ShardMap.
     pub(super) lease_term: u64,
     /// State of the ShardMap in the API server, as this replica last heard of it.
-    pub(super) stored_map: Known<Arc<ShardMapSpec>>,
+    pub(super) stored_map: ObjectState<Arc<ShardMapSpec>>,
     /// Member Leases, this replica's own too.
     pub(super) roster: BTreeMap<PodName, Observed<MemberRecord>>,
     pub(super) leader: Option<Observed<LeaderRecord>>,
@@ -90,7 +90,7 @@ pub(super) struct View {
 
 /// Result of comparing a received ShardMap with the one that this replica follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Heard {
+pub(super) enum MapComparison {
     /// The received ShardMap is newer: this replica follows it from now on.
     Newer,
     /// The received ShardMap is the one that this replica follows already.
@@ -105,7 +105,7 @@ pub(super) enum Heard {
 
 impl View {
     /// Returns the replica that the ShardMap lists for the same pod, perhaps with another incarnation.
-    pub(super) fn of_today(&self, holder: &Holder) -> Option<Holder> {
+    pub(super) fn current_holder(&self, holder: &Holder) -> Option<Holder> {
         let member = self.map.as_ref()?.members.get(&holder.pod)?;
         Some(Holder {
             pod: holder.pod.clone(),
@@ -130,7 +130,7 @@ impl View {
             passed: 0,
             remembered: 0,
             lease_term: 0,
-            stored_map: Known::Unread,
+            stored_map: ObjectState::Unread,
             roster: BTreeMap::new(),
             leader: None,
             links: BTreeMap::new(),
@@ -146,13 +146,13 @@ impl View {
         &mut self,
         now: Moment,
         object: &Object,
-        heard: Option<&Stored>,
+        stored: Option<&Stored>,
         asked: Option<Moment>,
     ) {
         let changed = match object {
             Object::Leader => {
                 let leader = self.leader.get_or_insert_with(|| Observed::new(now));
-                let changed = leader.observe(now, heard, asked, |record| match record {
+                let changed = leader.observe(now, stored, asked, |record| match record {
                     // As with maps: from there on there is no room for the next leader.
                     Record::Leader(record) => Some(record.clone()).filter(|r| r.term < REACHABLE),
                     Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
@@ -166,15 +166,15 @@ impl View {
                     .roster
                     .entry(pod.clone())
                     .or_insert_with(|| Observed::new(now));
-                let before = member.record.as_ref().map(kernel);
-                member.observe(now, heard, asked, |record| match record {
+                let before = member.record.as_ref().map(map_relevant_fields);
+                member.observe(now, stored, asked, |record| match record {
                     // An incarnation near the end of numbers is an editor's: the pod takes another.
                     Record::Member(record) => Some(record.clone()).filter(|record| {
                         record.holder.pod == *pod && record.holder.incarnation < REACHABLE
                     }),
                     Record::Leader(_) | Record::Map(_) | Record::Malformed(_) => None,
                 });
-                let changed = before != member.record.as_ref().map(kernel);
+                let changed = before != member.record.as_ref().map(map_relevant_fields);
                 if changed {
                     let dead: Vec<Holder> = self
                         .links
@@ -205,27 +205,27 @@ impl View {
     pub(super) fn observe_map(
         &mut self,
         now: Moment,
-        heard: Option<&Stored>,
+        stored: Option<&Stored>,
         asked: Option<Moment>,
-    ) -> Heard {
-        let known = Known::of(heard, |record| match record {
+    ) -> MapComparison {
+        let known = ObjectState::from_stored(stored, |record| match record {
             Record::Map(spec) => Some(Arc::clone(spec)).filter(|spec| self.sound(spec)),
             Record::Leader(_) | Record::Member(_) | Record::Malformed(_) => None,
         });
         let spec = match &known {
-            Known::There { record, .. } => record.clone(),
-            Known::Unread | Known::Absent => None,
+            ObjectState::There { record, .. } => record.clone(),
+            ObjectState::Unread | ObjectState::Absent => None,
         };
         if spec.is_some() && spec == self.map {
             self.stored_map = known;
-            return Heard::Same;
+            return MapComparison::Same;
         }
         let version = spec.as_ref().map(|spec| spec.version);
         let newer = spec.filter(|spec| {
             spec.version > self.highest || planted!(self.protocol, OlderMapFollowed)
         });
         if newer.is_none() && asked.is_some_and(|asked| asked < self.followed) {
-            return Heard::Late;
+            return MapComparison::Late;
         }
         if asked.is_some() || newer.is_some() {
             self.stored_map = known;
@@ -237,10 +237,10 @@ impl View {
                 // replica's Lease tells that the version is passed, so that the map is made again.
                 self.passed = self.highest + 1;
             }
-            return Heard::Odd;
+            return MapComparison::Odd;
         };
         self.follow(now, newer);
-        Heard::Newer
+        MapComparison::Newer
     }
 
     /// Makes `spec` the ShardMap that this replica follows.
@@ -276,7 +276,7 @@ impl View {
 
     /// Returns the buckets that the ShardMap gives to this replica only because somebody has edited it by hand,
     /// each with its previous owner and the version at which that one got it (epoch).
-    pub(super) fn odd_of_mine(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
+    pub(super) fn hand_edited_buckets(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
         self.odd.iter().filter(|(bucket, _)| {
             let grant = self.map.as_ref().and_then(|map| map.grants.get(bucket));
             grant.is_some_and(|grant| Some(&grant.owner) == self.holder.as_ref())
@@ -346,7 +346,7 @@ impl View {
 
     /// Returns whether there may be other pods in the fleet: any pod counts that has a member Lease, unless the
     /// Lease says that the pod has left. Even a pod that was declared dead counts, since it may be back already.
-    pub(super) fn has_company(&self) -> bool {
+    pub(super) fn may_have_peers(&self) -> bool {
         self.roster.iter().any(|(pod, observed)| {
             let gone = |record: &MemberRecord| record.life == Life::Gone;
             *pod != self.me.pod
@@ -386,10 +386,10 @@ impl View {
     /// number `term` ends. A hash of this number and the pod's name gives the order (rendezvous hashing), so it
     /// differs each time, and all replicas agree about it.
     pub(super) fn rank(&self, term: u64) -> u32 {
-        let mine = draw(term, &self.me.pod);
+        let mine = succession_key(term, &self.me.pod);
         let before = self
             .heirs()
-            .filter(|(holder, _)| draw(term, &holder.pod) > mine)
+            .filter(|(holder, _)| succession_key(term, &holder.pod) > mine)
             .count();
         u32::try_from(before).unwrap_or(u32::MAX)
     }
@@ -423,8 +423,8 @@ impl View {
             return 0;
         }
         let stored = match &self.stored_map {
-            Known::There { record, .. } => record.as_ref().map_or(0, |spec| spec.term),
-            Known::Unread | Known::Absent => 0,
+            ObjectState::There { record, .. } => record.as_ref().map_or(0, |spec| spec.term),
+            ObjectState::Unread | ObjectState::Absent => 0,
         };
         let followed = self.map.as_ref().map_or(0, |map| map.term);
         stored.max(followed).max(self.remembered)
@@ -477,7 +477,7 @@ impl View {
 
     /// Returns every replica that a Lease or the ShardMap names as alive, except those of this replica's own pod.
     /// Whether this replica itself was declared dead is checked elsewhere, by `Register`.
-    pub(super) fn named(&self) -> BTreeSet<Holder> {
+    pub(super) fn listed_holders(&self) -> BTreeSet<Holder> {
         let mapped = self.map.iter().flat_map(|map| map.holders());
         let alive = mapped
             .filter(|(_, member)| member.state.lives())
@@ -492,9 +492,9 @@ impl View {
 
 /// Returns the sort key for the order in which replicas may become the next leader after a leadership term. The
 /// replica with the greatest key comes first.
-fn draw(term: u64, pod: &PodName) -> (u64, &PodName) {
-    let hash = pod.0.bytes().fold(mixed(term), |hash, byte| {
-        mixed(hash ^ u64::from(byte)).wrapping_add(0x9e37_79b9_7f4a_7c15)
+fn succession_key(term: u64, pod: &PodName) -> (u64, &PodName) {
+    let hash = pod.0.bytes().fold(mix_bits(term), |hash, byte| {
+        mix_bits(hash ^ u64::from(byte)).wrapping_add(0x9e37_79b9_7f4a_7c15)
     });
     (hash, pod)
 }

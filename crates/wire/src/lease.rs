@@ -57,19 +57,19 @@ const LONGEST: usize = 512;
 pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
     let transitions = i32::try_from(record.term).unwrap_or(i32::MAX);
     let mut notes = Map::new();
-    let mut note = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
-    note(key::POD_UID, record.pod_uid.to_string());
-    note(key::RENEWALS, record.renewals.to_string());
+    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+    annotation(key::POD_UID, record.pod_uid.to_string());
+    annotation(key::RENEWALS, record.renewals.to_string());
     if record.term != u64::try_from(transitions).unwrap_or_default() {
-        note(key::TERM, record.term.to_string());
+        annotation(key::TERM, record.term.to_string());
     }
     if let Some(heir) = &record.heir {
-        note(key::HEIR, heir.to_string());
+        annotation(key::HEIR, heir.to_string());
     }
     let mut spec = json!({
         "leaseDurationSeconds": lease.0,
         "leaseTransitions": transitions,
-        "renewTime": time(record.renewed),
+        "renewTime": micro_time(record.renewed),
     });
     if let (Some(holder), Some(spec)) = (&record.holder, spec.as_object_mut()) {
         spec.insert("holderIdentity".to_owned(), json!(holder.to_string()));
@@ -79,31 +79,31 @@ pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
 
 pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Value {
     let mut notes = Map::new();
-    let mut note = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
-    note(key::POD_UID, record.pod_uid.to_string());
-    note(key::RENEWALS, record.renewals.to_string());
-    note(key::CLAIM, format!("{:016x}", record.claim));
-    note(key::ADDRESS, record.address.to_string());
-    note(key::REGION, record.region.to_string());
-    note(key::ZONE, record.zone.to_string());
-    note(key::WEIGHT, record.weight.to_string());
-    note(key::BUILD, record.build.to_string());
-    note(key::PROTOCOL, record.protocol.to_string());
-    note(key::READY, record.ready.to_string());
-    note(key::DRAINING, record.draining.to_string());
-    note(key::SEEN, record.seen.to_string());
-    note(key::TERM, record.term.to_string());
+    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+    annotation(key::POD_UID, record.pod_uid.to_string());
+    annotation(key::RENEWALS, record.renewals.to_string());
+    annotation(key::CLAIM, format!("{:016x}", record.claim));
+    annotation(key::ADDRESS, record.address.to_string());
+    annotation(key::REGION, record.region.to_string());
+    annotation(key::ZONE, record.zone.to_string());
+    annotation(key::WEIGHT, record.weight.to_string());
+    annotation(key::BUILD, record.build.to_string());
+    annotation(key::PROTOCOL, record.protocol.to_string());
+    annotation(key::READY, record.ready.to_string());
+    annotation(key::DRAINING, record.draining.to_string());
+    annotation(key::SEEN, record.seen.to_string());
+    annotation(key::TERM, record.term.to_string());
     if record.released > 0 {
-        note(key::RELEASED, record.released.to_string());
+        annotation(key::RELEASED, record.released.to_string());
     }
-    note(key::LIFE, life(record.life).to_owned());
+    annotation(key::LIFE, life_name(record.life).to_owned());
     if let Some(challenge) = &record.challenge {
-        note(key::CHALLENGE, challenge.by.to_string());
+        annotation(key::CHALLENGE, challenge.by.to_string());
     }
     let spec = json!({
         "holderIdentity": record.holder.to_string(),
         "leaseDurationSeconds": lease.0,
-        "renewTime": time(record.renewed),
+        "renewTime": micro_time(record.renewed),
     });
     let mut value = object(notes, spec);
     // Where a holder is marked after its Lease was deleted, the UID of its Pod isn't known, and the
@@ -130,7 +130,7 @@ fn object(annotations: Map<String, Value>, spec: Value) -> Value {
     })
 }
 
-const fn life(life: Life) -> &'static str {
+const fn life_name(life: Life) -> &'static str {
     match life {
         Life::Live => "Live",
         Life::Marked => "Marked",
@@ -139,7 +139,7 @@ const fn life(life: Life) -> &'static str {
 }
 
 /// Formats a time as a `MicroTime` of Kubernetes. Times in Leases count from the Unix epoch.
-fn time(moment: Moment) -> String {
+fn micro_time(moment: Moment) -> String {
     let micros = i64::try_from(moment.0).unwrap_or(i64::MAX);
     // Beyond the year 9999 there is no text; nothing is compared with it.
     jiff::Timestamp::from_microsecond(micros).map_or_else(
@@ -155,22 +155,22 @@ pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
     let holder = lease.spec("holderIdentity").and_then(Value::as_str);
-    let term = match lease.note(key::TERM) {
+    let term = match lease.annotation(key::TERM) {
         Some(_) => lease.number(key::TERM)?,
         None => transitions.ok_or(Malformed::Missing("spec.leaseTransitions"))?,
     };
     Ok(LeaderRecord {
         holder: holder
             .filter(|text| !text.is_empty())
-            .map(|text| holder_of("spec.holderIdentity", text))
+            .map(|text| parse_holder("spec.holderIdentity", text))
             .transpose()?,
         pod_uid: lease.text(key::POD_UID)?,
         term,
         renewals: lease.number(key::RENEWALS)?,
         renewed: lease.renewed()?,
         heir: lease
-            .note(key::HEIR)
-            .map(|text| holder_of(key::HEIR, text))
+            .annotation(key::HEIR)
+            .map(|text| parse_holder(key::HEIR, text))
             .transpose()?,
     })
 }
@@ -180,7 +180,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
     let lease = Lease(value);
     let text = lease.spec("holderIdentity").and_then(Value::as_str);
     let text = text.ok_or(Malformed::Missing("spec.holderIdentity"))?;
-    let holder = holder_of("spec.holderIdentity", text)?;
+    let holder = parse_holder("spec.holderIdentity", text)?;
     if holder.pod != *pod {
         return Err(Malformed::wrong(
             "spec.holderIdentity",
@@ -200,7 +200,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
             return Err(Malformed::wrong(key::LIFE, found, expected));
         }
     };
-    let challenge = lease.note(key::CHALLENGE);
+    let challenge = lease.annotation(key::CHALLENGE);
     Ok(MemberRecord {
         holder,
         claim: u64::from_str_radix(claim, 16).map_err(wrong_claim)?,
@@ -221,13 +221,13 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
         renewed: lease.renewed()?,
         life,
         challenge: challenge
-            .map(|text| holder_of(key::CHALLENGE, text))
+            .map(|text| parse_holder(key::CHALLENGE, text))
             .transpose()?
             .map(|by| Challenge { by }),
     })
 }
 
-fn holder_of(field: &'static str, text: &str) -> Result<Holder, Malformed> {
+fn parse_holder(field: &'static str, text: &str) -> Result<Holder, Malformed> {
     text.parse()
         .map_err(|_not| Malformed::wrong(field, text, "must be `pod#incarnation`"))
 }
@@ -241,13 +241,13 @@ impl<'v> Lease<'v> {
         self.0.get("spec")?.get(field)
     }
 
-    fn note(self, key: &str) -> Option<&'v str> {
+    fn annotation(self, key: &str) -> Option<&'v str> {
         let notes = self.0.get("metadata")?.get("annotations")?;
         notes.get(key)?.as_str()
     }
 
     fn required(self, key: &'static str) -> Result<&'v str, Malformed> {
-        let text = self.note(key).ok_or(Malformed::Missing(key))?;
+        let text = self.annotation(key).ok_or(Malformed::Missing(key))?;
         if text.len() > LONGEST {
             return Err(Malformed::wrong(key, text, "is longer than 512 bytes"));
         }
@@ -274,7 +274,7 @@ impl<'v> Lease<'v> {
     }
 
     fn number_or_0(self, key: &'static str) -> Result<u64, Malformed> {
-        self.note(key).map_or(Ok(0), |_| self.number(key))
+        self.annotation(key).map_or(Ok(0), |_| self.number(key))
     }
 
     fn renewed(self) -> Result<Moment, Malformed> {

@@ -65,17 +65,17 @@ impl Hello {
         Ok(Self {
             holder: read_holder(hello.holder)?,
             protocol: hello.protocol,
-            fleet: short(hello.fleet)?,
-            region: short(hello.region)?,
-            zone: short(hello.zone)?,
-            build: short(hello.build)?,
-            address: short(hello.address)?,
-            admin: short(hello.admin)?,
+            fleet: bounded_text(hello.fleet)?,
+            region: bounded_text(hello.region)?,
+            zone: bounded_text(hello.zone)?,
+            build: bounded_text(hello.build)?,
+            address: bounded_text(hello.address)?,
+            admin: bounded_text(hello.admin)?,
         })
     }
 }
 
-fn short(text: String) -> Result<Arc<str>, Malformed> {
+fn bounded_text(text: String) -> Result<Arc<str>, Malformed> {
     if text.len() > LONGEST {
         return Err(Malformed("a text is longer than 512 bytes"));
     }
@@ -168,7 +168,7 @@ pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malform
                 .map(number)
                 .map(|n| n.map(Epoch));
             Body::Released {
-                buckets: paired(released.buckets, epochs)?,
+                buckets: zip_buckets(released.buckets, epochs)?,
                 version: number(released.version)?,
             }
         }
@@ -177,7 +177,9 @@ pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malform
             epoch: Epoch(number(fenced.epoch)?),
             holder: read_holder(fenced.holder)?,
         },
-        Some(Wire::Load(load)) => Body::Load(paired(load.buckets, load.loads.into_iter().map(Ok))?),
+        Some(Wire::Load(load)) => {
+            Body::Load(zip_buckets(load.buckets, load.loads.into_iter().map(Ok))?)
+        }
         Some(Wire::Recall(recall)) => Body::Recall {
             number: recall.number,
         },
@@ -213,7 +215,7 @@ fn bucket(bucket: u32) -> Result<Bucket, Malformed> {
 
 /// Joins two lists of a message into one list of pairs: the buckets, and a value for each of them, such as its
 /// epoch. Returns an error if the lists don't have the same length, or if a bucket doesn't exist.
-fn paired<T>(
+fn zip_buckets<T>(
     buckets: Vec<u32>,
     values: impl ExactSizeIterator<Item = Result<T, Malformed>>,
 ) -> Result<Vec<(Bucket, T)>, Malformed> {

@@ -69,7 +69,7 @@ impl Identity {
     }
 
     /// Encodes only the fields that identify the replica, without its region, zone and address.
-    fn lean(&self) -> Bytes {
+    fn encode_minimal(&self) -> Bytes {
         let wire = proto::Identity {
             holder: Some(message::holder(&self.holder)),
             life: self.life,
@@ -130,14 +130,16 @@ impl foca::Codec<Identity> for Codec {
         header: &Header<Identity>,
         buffer: impl BufMut,
     ) -> Result<(), Malformed> {
-        let (kind, probe, about) = parts(&header.message);
+        let (kind, probe, about) = split_message(&header.message);
         let wire = proto::Header {
             from: header.src.bytes.to_vec(),
             refutations: header.src_incarnation.into(),
-            to: header.dst.lean().to_vec(),
+            to: header.dst.encode_minimal().to_vec(),
             kind: kind.into(),
             probe: probe.into(),
-            about: about.map(|about| about.lean().to_vec()).unwrap_or_default(),
+            about: about
+                .map(|about| about.encode_minimal().to_vec())
+                .unwrap_or_default(),
         };
         put(&wire, buffer)
     }
@@ -146,7 +148,7 @@ impl foca::Codec<Identity> for Codec {
         let wire: proto::Header = take(buffer)?;
         let kind = wire.kind();
         let probe = u8::try_from(wire.probe).map_err(|_big| Malformed("a probe's number"))?;
-        let message = whole(kind, probe, wire.about)?;
+        let message = join_message(kind, probe, wire.about)?;
         Ok(Header {
             src: Identity::decode(wire.from.into())?,
             src_incarnation: refutations(wire.refutations)?,
@@ -220,7 +222,7 @@ fn refutations(number: u32) -> Result<foca::Incarnation, Malformed> {
     foca::Incarnation::try_from(number).map_err(|_big| Malformed("too many refutations"))
 }
 
-fn parts(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
+fn split_message(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
     match message {
         Message::Ping(probe) => (Kind::Ping, *probe, None),
         Message::Ack(probe) => (Kind::Ack, *probe, None),
@@ -248,7 +250,11 @@ fn parts(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
     }
 }
 
-fn whole(kind: Kind, probe_number: u8, about: Vec<u8>) -> Result<Message<Identity>, Malformed> {
+fn join_message(
+    kind: Kind,
+    probe_number: u8,
+    about: Vec<u8>,
+) -> Result<Message<Identity>, Malformed> {
     let about = || Identity::decode(about.into());
     Ok(match kind {
         Kind::Ping => Message::Ping(probe_number),
@@ -326,7 +332,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn headers_are_read_as_they_were_written(message in messages(), src_incarnation: u16) {
+        fn headers_round_trip(message in messages(), src_incarnation: u16) {
             let header = Header {
                 src: identity("core-0", 1),
                 src_incarnation,
@@ -342,14 +348,14 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_anybody_never_panic(bytes in vec(any::<u8>(), 0..100)) {
+        fn garbage_never_panics(bytes in vec(any::<u8>(), 0..100)) {
             drop(Codec.decode_header(&*bytes));
             drop(Codec.decode_member(&*bytes));
         }
     }
 
     #[test]
-    fn what_a_later_build_adds_is_passed_on() {
+    fn unknown_fields_are_passed_on() {
         let mut later = identity("core-0", 1).bytes.to_vec();
         // Field 15, a number.
         later.extend([0x78, 0x2a]);

@@ -86,7 +86,7 @@ fn there_and_back(object: &Object, record: &Record) {
 }
 
 #[test]
-fn leases_make_the_way_there_and_back() {
+fn leases_round_trip() {
     there_and_back(&Object::Leader, &Record::Leader(leader()));
     let released = LeaderRecord {
         holder: None,
@@ -118,7 +118,7 @@ fn a_term_above_32_bits_has_an_annotation() {
 }
 
 #[test]
-fn a_member_lease_of_a_build_that_remembers_no_terms_is_read() {
+fn member_lease_without_term_is_read() {
     let (object, record) = (
         Object::Member(member().holder.pod),
         Record::Member(member()),
@@ -138,7 +138,7 @@ fn a_member_lease_of_a_build_that_remembers_no_terms_is_read() {
 /// reference. The API server refuses an owner reference without a UID, so this write, which declares the replica
 /// dead, would always fail.
 #[test]
-fn a_mark_of_a_pod_that_is_not_known_has_no_owner() {
+fn lease_of_unknown_pod_has_no_owner() {
     let place = Place {
         owned: true,
         ..place()
@@ -159,7 +159,7 @@ fn a_mark_of_a_pod_that_is_not_known_has_no_owner() {
 }
 
 #[test]
-fn the_map_makes_the_way_there_and_back() {
+fn map_round_trips() {
     let map = ShardMapSpec {
         term: 7,
         version: 129,
@@ -173,7 +173,7 @@ fn the_map_makes_the_way_there_and_back() {
 }
 
 #[test]
-fn member_leases_go_with_their_pods_where_there_are_pods() {
+fn member_leases_are_owned_by_pods() {
     let object = Object::Member(pod("core-0"));
     let owned = Place {
         owned: true,

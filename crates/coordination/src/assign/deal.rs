@@ -23,7 +23,7 @@ pub(super) struct Deal<'a> {
     /// Load that a pod may always have above its fair share. Its limit is the fair share plus this number, or 110 %
     /// of the fair share if that is more.
     slack: u64,
-    books: Books,
+    books: LoadTable,
 }
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ struct Item<'a> {
 
 /// Load that each pod has, and the maximum load that it may be given.
 #[derive(Clone, Debug)]
-struct Books {
+struct LoadTable {
     held: PerSlot,
     bound: PerSlot,
 }
@@ -57,7 +57,7 @@ struct Relief {
 /// if it has none. All buckets of that pod with the same cost can go to the same pods, so these are found only once
 /// for them.
 #[derive(Debug)]
-struct Open {
+struct MoveCandidates {
     cost: u64,
     may: PerSlot,
     /// Newest build that runs on any of the pods which may take the bucket, as a rank: 0 is the newest build in the
@@ -83,7 +83,7 @@ impl<'a> Deal<'a> {
     ) -> Self {
         costs.sort_unstable_by_key(|(bucket, cost)| (Reverse(*cost), *bucket));
         let total = costs.iter().map(|(_, cost)| *cost).sum();
-        let mut books = Books {
+        let mut books = LoadTable {
             held: slots.zeros(),
             bound: bounds(slots, None, total, slack),
         };
@@ -114,7 +114,7 @@ impl<'a> Deal<'a> {
     }
 
     /// Assigns a pod to every bucket that has no owner, if any pod may own buckets.
-    pub(super) fn place_homeless(&mut self) {
+    pub(super) fn assign_unowned(&mut self) {
         for item in self.buckets.iter_mut().filter(|item| item.owner.is_none()) {
             item.owner = best(self.slots, &self.books, item, item.former);
             if let Some(to) = item.owner {
@@ -131,7 +131,7 @@ impl<'a> Deal<'a> {
         while moved {
             moved = false;
             for from in self.slots.all() {
-                while let Some(relief) = self.relief(from, gain_percent) {
+                while let Some(relief) = self.best_move(from, gain_percent) {
                     self.books.held.take(from, relief.cost);
                     self.books.held.add(relief.to, relief.cost);
                     if let Some(item) = self.buckets.get_mut(relief.index) {
@@ -146,13 +146,13 @@ impl<'a> Deal<'a> {
     /// Returns the best move of a bucket away from the pod `from`. If the pod's load is 10 above its limit, it
     /// gives away a bucket with a load of 10, else of 9, 8 and so on, and only then one of 11 or more: so few
     /// buckets and little load move. `None`: the pod is within its limit, or no move improves the balance enough.
-    fn relief(&self, from: SlotId, gain_percent: u32) -> Option<Relief> {
-        let (held, bound) = (self.books.held.of(from), self.books.bound.of(from));
+    fn best_move(&self, from: SlotId, gain_percent: u32) -> Option<Relief> {
+        let (held, bound) = (self.books.held.get(from), self.books.bound.get(from));
         let excess = held.checked_sub(bound).filter(|excess| *excess > 0)?;
         let beyond = self.buckets.partition_point(|item| item.cost > excess);
         let falling = (beyond..self.buckets.len()).chain((0..beyond).rev());
         let mut best: Option<Relief> = None;
-        let mut open: Option<Open> = None;
+        let mut open: Option<MoveCandidates> = None;
         for index in falling {
             let Some(item) = self.buckets.get(index) else {
                 continue;
@@ -163,9 +163,9 @@ impl<'a> Deal<'a> {
             if item.owner == Some(from) {
                 let open = match open.take() {
                     Some(known) if known.cost == item.cost => open.insert(known),
-                    _ => open.insert(self.open(from, item.cost, gain_percent)),
+                    _ => open.insert(self.candidates(from, item.cost, gain_percent)),
                 };
-                let found = open.relief(self.slots, index, item);
+                let found = open.best_move(self.slots, index, item);
                 best = best.into_iter().chain(found).min();
             }
         }
@@ -174,14 +174,14 @@ impl<'a> Deal<'a> {
 
     /// Returns the pods that may take a bucket with the load `cost` from the overloaded pod `from`: those that stay
     /// within their limits, if the move improves the balance by at least `gain_percent` of the mean load.
-    fn open(&self, from: SlotId, cost: u64, gain_percent: u32) -> Open {
-        let mut open = Open {
+    fn candidates(&self, from: SlotId, cost: u64, gain_percent: u32) -> MoveCandidates {
+        let mut open = MoveCandidates {
             cost,
             may: self.slots.zeros(),
             build: None,
         };
         for to in self.slots.all().filter(|to| *to != from) {
-            if self.books.fits(to, cost) && self.gains(from, to, cost, gain_percent) {
+            if self.books.fits(to, cost) && self.is_worth_moving(from, to, cost, gain_percent) {
                 open.may.set(to, 1);
                 let build = self.slots.build(to);
                 open.build = Some(open.build.map_or(build, |newest| newest.min(build)));
@@ -193,9 +193,9 @@ impl<'a> Deal<'a> {
     /// Returns whether it is worth moving a bucket with the load `cost` from the pod `from` to the pod `to`. It is
     /// if `to` then has less load than `from` has now, by at least `gain_percent` of the mean load. Each load is
     /// divided by the pod's weight; the inequality is multiplied out, so that integers suffice.
-    fn gains(&self, from: SlotId, to: SlotId, cost: u64, gain_percent: u32) -> bool {
+    fn is_worth_moving(&self, from: SlotId, to: SlotId, cost: u64, gain_percent: u32) -> bool {
         let weight = |id| u128::from(self.slots.weight(id));
-        let held = |id| u128::from(self.books.held.of(id));
+        let held = |id| u128::from(self.books.held.get(id));
         let gives = held(from) * weight(to);
         let takes = (held(to) + u128::from(cost)) * weight(from);
         let mean = u128::from(self.total) * weight(from) * weight(to);
@@ -210,14 +210,14 @@ impl<'a> Deal<'a> {
 
     /// Returns the maximum load that the pod `id` may be given.
     pub(super) fn bound(&self, id: SlotId) -> u64 {
-        self.books.bound.of(id)
+        self.books.bound.get(id)
     }
 
     /// Returns each bucket's standby: the pod that would get the bucket if its owner, alone, were gone.
     pub(super) fn standbys(&self) -> BTreeMap<Bucket, SlotId> {
         let mut standbys = BTreeMap::new();
         for owner in self.slots.all() {
-            let mut books = Books {
+            let mut books = LoadTable {
                 held: self.books.held.clone(),
                 bound: bounds(self.slots, Some(owner), self.total, self.slack),
             };
@@ -236,13 +236,13 @@ impl<'a> Deal<'a> {
     }
 }
 
-impl Open {
+impl MoveCandidates {
     /// Returns the best move of the bucket `item` away from its overloaded owner. Among the pods that may take the
     /// bucket, those with the newest build come first, then the order of the consistent-hash ring decides.
-    fn relief(&self, slots: &Slots<'_>, index: usize, item: &Item<'_>) -> Option<Relief> {
+    fn best_move(&self, slots: &Slots<'_>, index: usize, item: &Item<'_>) -> Option<Relief> {
         let newest = self.build?;
         let mut choices = slots.choices(item.bucket).enumerate();
-        let good = |to: SlotId| self.may.of(to) == 1 && slots.build(to) == newest;
+        let good = |to: SlotId| self.may.get(to) == 1 && slots.build(to) == newest;
         let (place, to) = choices.find(|(_, to)| good(*to))?;
         Some(Relief {
             preference: preference(slots, None, place, to),
@@ -253,18 +253,23 @@ impl Open {
     }
 }
 
-impl Books {
+impl LoadTable {
     fn fits(&self, to: SlotId, cost: u64) -> bool {
-        self.held.of(to).saturating_add(cost) <= self.bound.of(to)
+        self.held.get(to).saturating_add(cost) <= self.bound.get(to)
     }
 }
 
 /// Returns the best pod for a bucket without an owner: the preferred one among the pods that have room for it. If
 /// none has, it is the pod that ends up with the least load above its limit.
-fn best(slots: &Slots<'_>, books: &Books, item: &Item<'_>, zone: Option<&str>) -> Option<SlotId> {
+fn best(
+    slots: &Slots<'_>,
+    books: &LoadTable,
+    item: &Item<'_>,
+    zone: Option<&str>,
+) -> Option<SlotId> {
     let key = |(place, to): &(usize, SlotId)| {
-        let with = books.held.of(*to).saturating_add(item.cost);
-        let over = with.saturating_sub(books.bound.of(*to));
+        let with = books.held.get(*to).saturating_add(item.cost);
+        let over = with.saturating_sub(books.bound.get(*to));
         (over, preference(slots, zone, *place, *to))
     };
     let choices = slots.choices(item.bucket).enumerate();

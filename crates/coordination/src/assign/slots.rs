@@ -131,7 +131,7 @@ impl<'a> Slots<'a> {
 pub(super) struct PerSlot(Vec<u64>);
 
 impl PerSlot {
-    pub(super) fn of(&self, id: SlotId) -> u64 {
+    pub(super) fn get(&self, id: SlotId) -> u64 {
         self.0.get(id.0).copied().unwrap_or(0)
     }
 
@@ -142,10 +142,10 @@ impl PerSlot {
     }
 
     pub(super) fn add(&mut self, id: SlotId, number: u64) {
-        self.set(id, self.of(id).saturating_add(number));
+        self.set(id, self.get(id).saturating_add(number));
     }
 
     pub(super) fn take(&mut self, id: SlotId, number: u64) {
-        self.set(id, self.of(id).saturating_sub(number));
+        self.set(id, self.get(id).saturating_sub(number));
     }
 }

@@ -125,7 +125,7 @@ fn three_hundred_keys_are_balanced_over_five_pods() {
 }
 
 #[test]
-fn a_death_moves_what_the_dead_one_had_and_nothing_else() {
+fn death_moves_only_its_own_buckets() {
     let trials = (0..200).map(|seed| {
         let mut wanted = fleet(5, keys(seed, 300));
         let before = settle(&mut wanted);
@@ -217,7 +217,7 @@ fn the_first_ingestors_are_spread() {
 }
 
 #[test]
-fn nobody_gets_nothing_and_one_gets_everything() {
+fn fleets_of_zero_and_one() {
     let mut wanted = fleet(0, keys(1, 30));
     assert!(assign(&wanted).is_empty());
     wanted.current = [(Bucket(3), core(9))].into();
@@ -238,7 +238,7 @@ fn nobody_gets_nothing_and_one_gets_everything() {
 }
 
 #[test]
-fn one_that_loses_its_weight_gives_everything_away() {
+fn zero_weight_gives_all_buckets_away() {
     let mut wanted = fleet(3, keys(1, 300));
     settle(&mut wanted);
     wanted.candidates.get_mut(&core(1)).unwrap().weight = 0;
@@ -275,7 +275,7 @@ fn standbys_are_in_another_zone_and_share_the_load() {
 }
 
 #[test]
-fn where_a_zone_is_too_small_standbys_lie_in_the_owners() {
+fn standbys_fall_back_to_owner_zone() {
     let mut wanted = fleet(0, keys(3, 3_000));
     for (name, zone) in [("a", "x"), ("b", "x"), ("c", "x"), ("d", "y")] {
         wanted
@@ -380,7 +380,7 @@ fn without_a_spare_pod_an_update_moves_few_buckets_twice() {
 }
 
 #[test]
-fn held_balance_moves_nothing_that_need_not_go() {
+fn held_balance_makes_only_forced_moves() {
     let mut wanted = fleet(2, keys(1, 300));
     settle(&mut wanted);
     wanted.candidates.insert(core(2), candidate("c", 100, "2"));
@@ -428,7 +428,7 @@ fn no_move_for_less_than_the_gain() {
 }
 
 #[test]
-fn the_answer_is_pinned() {
+fn assignment_is_pinned() {
     let mut wanted = fleet(3, keys(1, 300));
     wanted.candidates.get_mut(&core(2)).unwrap().weight = 150;
     let layout = assign(&wanted);
@@ -541,7 +541,7 @@ proptest! {
     /// To balance the load, only as much of it moves as pods have above their limits, and at most one bucket more
     /// for each overloaded pod. (This is part of rule I5 in docs/dev/algorithms.md.)
     #[test]
-    fn little_more_moves_than_must(mut wanted in wanted()) {
+    fn moves_stay_near_the_minimum(mut wanted in wanted()) {
         wanted.loads.retain(|_, load| *load < 1_000);
         let from = wanted.current.clone();
         let heaviest = wanted.loads.values().copied().max().map_or(0, u64::from);

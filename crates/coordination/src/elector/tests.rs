@@ -44,7 +44,7 @@ fn takes(elector: &mut Elector, view: &View, from: Moment, most: Moment) -> Opti
     let mut out = out();
     let mut now = from;
     while now <= most {
-        out.settle();
+        out.clear_wake();
         elector.step(now, view, &mut out);
         if let Some((_, op)) = asked(&mut out).pop() {
             return Some((now, op));
@@ -66,7 +66,7 @@ fn taken(op: &Op) -> (LeaderRecord, Option<ResourceVersion>) {
 }
 
 #[test]
-fn a_lease_of_nobody_is_taken_after_a_moment() {
+fn unheld_lease_is_taken_soon() {
     let mut view = view(2, 1);
     contact(&mut view, 10);
     let mut elector = knowing(&view);
@@ -101,7 +101,7 @@ fn a_lease_of_nobody_is_taken_after_a_moment() {
 }
 
 #[test]
-fn a_lease_that_is_renewed_is_left_alone_and_a_stale_one_taken() {
+fn only_a_stale_lease_is_taken() {
     let mut view = view(2, 1);
     contact(&mut view, 10);
     let mut elector = knowing(&view);
@@ -147,7 +147,7 @@ fn the_term_is_above_the_leases_and_the_maps() {
 }
 
 #[test]
-fn a_lease_that_was_deleted_is_not_begun_anew_below_what_it_was_seen_at() {
+fn recreated_lease_keeps_term_rising() {
     for (seen, next) in [(4, 5), (REACHABLE - 2, REACHABLE - 1), (REACHABLE - 1, 2)] {
         let mut view = view(2, 1);
         see(&mut view, secs(0), Some(lease(1, seen)), "l3");
@@ -161,7 +161,7 @@ fn a_lease_that_was_deleted_is_not_begun_anew_below_what_it_was_seen_at() {
 }
 
 #[test]
-fn a_new_process_takes_no_term_that_a_member_lease_remembers() {
+fn term_exceeds_those_in_member_leases() {
     let mut view = view(2, 1);
     see(&mut view, secs(0), Some(lease(1, 1)), "edited");
     let mut record = member(1);
@@ -175,7 +175,7 @@ fn a_new_process_takes_no_term_that_a_member_lease_remembers() {
 }
 
 #[test]
-fn a_lease_that_an_editor_gave_is_held_under_a_term_of_ones_own() {
+fn hand_edited_lease_gets_a_new_term() {
     let mut view = view(2, 1);
     contact(&mut view, 10);
     let mut elector = Elector::new(&view);
@@ -194,7 +194,7 @@ fn a_lease_that_an_editor_gave_is_held_under_a_term_of_ones_own() {
 }
 
 #[test]
-fn a_dead_leaders_candidates_come_one_after_the_other() {
+fn candidates_take_turns() {
     let mut turns = Vec::new();
     for term in 1..40 {
         let mut view = view(4, 3);
@@ -216,7 +216,7 @@ fn a_dead_leaders_candidates_come_one_after_the_other() {
 }
 
 #[test]
-fn a_missing_lease_is_left_to_the_maps_leader_at_first() {
+fn map_leader_recreates_missing_lease_first() {
     let mut view = view(2, 1);
     contact(&mut view, 5);
     see(&mut view, secs(4), None, "");
@@ -250,7 +250,7 @@ fn a_released_lease_goes_to_its_heir_at_once() {
 }
 
 #[test]
-fn ones_own_former_lease_is_taken_back_only_under_the_same_pod_uid() {
+fn own_lease_is_retaken_only_by_same_pod() {
     let mut view = view(2, 1);
     contact(&mut view, 5);
     view.holder.as_mut().unwrap().incarnation = 2;
@@ -270,7 +270,7 @@ fn ones_own_former_lease_is_taken_back_only_under_the_same_pod_uid() {
 }
 
 #[test]
-fn one_that_was_deposed_waits_unless_the_lease_expires() {
+fn deposed_leader_waits_for_expiry() {
     let mut view = view(2, 1);
     contact(&mut view, 40);
     kill(&mut view, 1);
@@ -287,7 +287,7 @@ fn one_that_was_deposed_waits_unless_the_lease_expires() {
 }
 
 #[test]
-fn those_that_drain_or_are_not_ready_do_not_lead() {
+fn draining_or_unready_replicas_do_not_lead() {
     for spoil in [
         |view: &mut View| view.draining = true,
         |view: &mut View| view.ready = false,

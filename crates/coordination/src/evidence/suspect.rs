@@ -14,7 +14,7 @@ use super::{
         timing::Timing,
         view::View,
     },
-    votes::{convicted, majority, may_vote},
+    votes::{majority, majority_is_refused, may_vote},
 };
 
 /// Next action about another replica that may be dead.
@@ -35,7 +35,7 @@ pub(super) enum Verdict {
 
 /// Question whether a replica lives, which was written into its member Lease and isn't answered yet.
 #[derive(Clone, Debug)]
-struct Standing {
+struct OpenChallenge {
     /// `resourceVersion` that the suspected replica's member Lease got when a question was written into it: does
     /// this replica still live? The replica answers by renewing the Lease, which changes the version. So as long as
     /// the Lease has this version, there is no answer.
@@ -55,7 +55,7 @@ pub(super) struct Suspect {
     /// Since when this replica itself can't reach the suspect. `None`: no attempt has failed since the last
     /// success.
     begun: Option<Moment>,
-    standing: Option<Standing>,
+    open_challenge: Option<OpenChallenge>,
     /// After a replica that seemed to be dead has answered that it lives, it isn't asked again for a while. This is
     /// the length of the next such pause, which doubles each time up to a limit, and the end of the present one.
     /// `None`: the replica never had to answer.
@@ -108,16 +108,16 @@ impl Suspect {
 
     /// Records that the API server has answered a request about the member Lease of the suspect, a replica that may
     /// be dead. The state of the Lease is then known, and the pause after an earlier failed request ends.
-    pub(super) fn settled(&mut self) {
+    pub(super) fn request_answered(&mut self) {
         self.unsure = false;
         self.retry = None;
     }
 
     /// Discards the evidence against the suspect, because its Lease had another version than expected: the suspect
     /// may have renewed it.
-    pub(super) fn overtaken(&mut self) {
+    pub(super) fn discard_evidence(&mut self) {
         self.unsure = true;
-        self.standing = None;
+        self.open_challenge = None;
         self.votes.clear();
         self.mine = None;
         self.begun = None;
@@ -125,7 +125,7 @@ impl Suspect {
 
     pub(super) fn failed(&mut self, now: Moment, timing: &Timing, chance: &mut Chance) {
         self.unsure = true;
-        self.standing = None;
+        self.open_challenge = None;
         self.retry
             .get_or_insert_with(|| Backoff::new(timing.retry, timing.retry_most))
             .failed(now, chance);
@@ -141,16 +141,22 @@ impl Suspect {
         timing: &Timing,
         at: ResourceVersion,
     ) {
-        self.settled();
+        self.request_answered();
         // Behind a slow API server an answer may be slow as well, so the challenge is written
         // again.
         let fast = now.since(sent) <= timing.slow;
-        self.standing = fast.then_some(Standing { at, since: now });
+        self.open_challenge = fast.then_some(OpenChallenge { at, since: now });
     }
 
     /// Returns what the replica `voter` last reported about its attempts to reach the suspect. `None`: it has
     /// reported nothing, or its report is older than `most`.
-    fn says(&self, view: &View, voter: &Holder, now: Moment, most: Duration) -> Option<Link> {
+    fn latest_vote(
+        &self,
+        view: &View,
+        voter: &Holder,
+        now: Moment,
+        most: Duration,
+    ) -> Option<Link> {
         let (link, at) = if Some(voter) == view.holder.as_ref() {
             self.mine.filter(|_| may_vote(view))?
         } else {
@@ -169,7 +175,7 @@ impl Suspect {
         holder: &Holder,
         turn: Moment,
     ) -> Verdict {
-        if self.unsure || self.seeks(view, holder) {
+        if self.unsure || self.must_read_leader_lease(view, holder) {
             self.unsure = false;
             return Verdict::Read;
         }
@@ -201,7 +207,7 @@ impl Suspect {
             .filter(|(_, at)| now.since(*at) <= view.timing.vote)
             .map_or(Link::Reached, |(link, _)| link);
         if link == Link::Reached {
-            self.standing = None;
+            self.open_challenge = None;
             return later;
         }
         let mapped = view.map.as_ref().and_then(|map| map.state(holder));
@@ -231,7 +237,7 @@ impl Suspect {
     /// Returns whether to read the member Lease of the leader `holder` from the API server, because the watch shows
     /// no such Lease. A leader without a member Lease is declared dead. The watch may only be late, though, so the
     /// Lease is read once before that.
-    fn seeks(&mut self, view: &View, holder: &Holder) -> bool {
+    fn must_read_leader_lease(&mut self, view: &View, holder: &Holder) -> bool {
         let missed = view.leading() == Some(holder) && view.is_unborn(holder);
         let before = std::mem::replace(&mut self.sought, missed);
         missed && !before
@@ -240,8 +246,8 @@ impl Suspect {
     /// Returns whether the suspect refuses connections from a majority of the voting replicas, this one included.
     fn refused(&self, now: Moment, view: &View) -> bool {
         may_vote(view)
-            && convicted(view, |voter| {
-                self.says(view, voter, now, view.timing.vote) == Some(Link::Refused)
+            && majority_is_refused(view, |voter| {
+                self.latest_vote(view, voter, now, view.timing.vote) == Some(Link::Refused)
             })
     }
 
@@ -259,15 +265,15 @@ impl Suspect {
         if record.holder != *holder || record.life != Life::Live {
             return Verdict::Nothing;
         }
-        if let Some(standing) = &self.standing {
+        if let Some(open_challenge) = &self.open_challenge {
             let since = view.contact.since(now);
-            if since.is_none_or(|since| since > standing.since) {
+            if since.is_none_or(|since| since > open_challenge.since) {
                 // Out of contact meanwhile: the answer may have been missed.
-                self.standing = None;
+                self.open_challenge = None;
                 return Verdict::Read;
             }
-            let due = standing.since.after(view.timing.challenge);
-            if standing.at == *at {
+            let due = open_challenge.since.after(view.timing.challenge);
+            if open_challenge.at == *at {
                 return if due <= now {
                     Verdict::Mark(Why::Unanswered, false)
                 } else {
@@ -281,9 +287,9 @@ impl Suspect {
                     Verdict::Later(due)
                 };
             }
-            self.standing = None;
+            self.open_challenge = None;
             if record.challenge.is_none() {
-                self.calm(now, &view.timing);
+                self.clear_suspicion(now, &view.timing);
                 return Verdict::Answered;
             }
         }
@@ -295,7 +301,7 @@ impl Suspect {
         let others = record.challenge.as_ref().map(|challenge| &challenge.by);
         if others.is_some() && others != view.holder.as_ref() {
             // Another replica's challenge is adopted, not written again.
-            self.standing = Some(Standing {
+            self.open_challenge = Some(OpenChallenge {
                 at: Arc::clone(at),
                 since: now,
             });
@@ -306,7 +312,7 @@ impl Suspect {
 
     /// Records that the suspect has answered: it lives. It isn't asked again for a while, which is longer each
     /// time.
-    fn calm(&mut self, now: Moment, timing: &Timing) {
+    fn clear_suspicion(&mut self, now: Moment, timing: &Timing) {
         let pause = self.calm.map_or(timing.rechallenge, |(pause, _)| pause);
         let next = (pause * 2).min(timing.rechallenge_most);
         self.calm = Some((next, now.after(pause)));
@@ -327,7 +333,7 @@ impl Suspect {
             return;
         };
         let lenient = view.timing.vote * LENIENT;
-        let cut = self.is_cut(now, view, holder, lenient);
+        let cut = self.is_cut_off(now, view, holder, lenient);
         let mapped = view.map.as_ref().and_then(|map| map.state(holder));
         let before = self.unreachable;
         if cut {
@@ -348,14 +354,14 @@ impl Suspect {
             }
         }
         if self.unreachable && !before && mapped != Some(MemberState::Unreachable) {
-            out.tell(Event::Unreachable(holder.clone()));
+            out.emit(Event::Unreachable(holder.clone()));
         }
     }
 
     /// Returns whether a majority of the other voting replicas can't reach the suspect `holder`. A vote counts only
     /// if this replica reaches the voter. There must be two other voters: in a fleet of two, a replica that still
     /// renews its Lease keeps its buckets.
-    fn is_cut(&self, now: Moment, view: &View, holder: &Holder, most: Duration) -> bool {
+    fn is_cut_off(&self, now: Moment, view: &View, holder: &Holder, most: Duration) -> bool {
         let Some(map) = &view.map else {
             return false;
         };
@@ -363,8 +369,8 @@ impl Suspect {
         for voter in map.voters().filter(|voter| voter != holder) {
             all += 1;
             let near = Some(&voter) == view.holder.as_ref() || view.reaches(&voter);
-            let says = self.says(view, &voter, now, most);
-            votes += usize::from(near && says.is_some_and(|link| link != Link::Reached));
+            let vote = self.latest_vote(view, &voter, now, most);
+            votes += usize::from(near && vote.is_some_and(|link| link != Link::Reached));
         }
         all >= 2 && votes >= majority(all)
     }

@@ -53,7 +53,7 @@ impl Rig {
 
     fn step(&mut self, now: Moment, role: Role) -> Vec<Op> {
         self.view.contact.confirmed(now, now);
-        self.out.settle();
+        self.out.clear_wake();
         self.evidence.step(now, &self.view, role, &mut self.out);
         asked(&mut self.out).into_iter().map(|(_, op)| op).collect()
     }
@@ -111,7 +111,7 @@ fn challenges(ops: &[Op]) -> bool {
 }
 
 #[test]
-fn a_majority_that_is_refused_marks_at_once_at_the_version_it_knows() {
+fn refused_majority_marks_dead_at_once() {
     let mut rig = Rig::new(3, 0);
     rig.link(secs(1), 2, Link::Refused);
     rig.vote(secs(1), 1, 2, Link::Refused, 200);
@@ -119,7 +119,7 @@ fn a_majority_that_is_refused_marks_at_once_at_the_version_it_knows() {
 }
 
 #[test]
-fn what_is_no_majority_challenges() {
+fn minority_only_challenges() {
     let spoil: [fn(&mut Rig); 6] = [
         |_| {},
         |rig| rig.vote(secs(1), 1, 2, Link::Silent, 0),
@@ -145,7 +145,7 @@ fn what_is_no_majority_challenges() {
 }
 
 #[test]
-fn members_that_are_down_leave_the_count_and_suspects_do_not() {
+fn down_members_leave_the_quorum() {
     let mut rig = Rig::new(4, 0);
     rig.link(secs(1), 2, Link::Refused);
     rig.vote(secs(1), 1, 2, Link::Refused, 0);
@@ -161,7 +161,7 @@ fn members_that_are_down_leave_the_count_and_suspects_do_not() {
 }
 
 #[test]
-fn one_that_reaches_nobody_does_not_vote_but_may_challenge() {
+fn isolated_replica_challenges_without_voting() {
     let mut rig = Rig::new(3, 0);
     for n in [1, 2] {
         rig.link(secs(1), n, Link::Refused);
@@ -179,7 +179,7 @@ fn one_that_reaches_nobody_does_not_vote_but_may_challenge() {
 }
 
 #[test]
-fn votes_go_to_the_leader_and_to_all_when_it_is_the_suspect() {
+fn votes_about_the_leader_go_to_all() {
     let sent = |rig: &mut Rig| -> Vec<Holder> {
         drain(&mut rig.out)
             .into_iter()
@@ -199,7 +199,7 @@ fn votes_go_to_the_leader_and_to_all_when_it_is_the_suspect() {
 }
 
 #[test]
-fn an_unanswered_challenge_marks_after_a_second_at_its_own_version() {
+fn unanswered_challenge_marks_dead() {
     let mut rig = Rig::new(3, 0);
     rig.challenged(2, secs(1));
     assert_eq!(rig.step(ms(1900), LEADS), []);
@@ -208,7 +208,7 @@ fn an_unanswered_challenge_marks_after_a_second_at_its_own_version() {
 }
 
 #[test]
-fn an_answer_keeps_it_alive_and_it_is_asked_again_later_each_time() {
+fn answered_challenges_back_off() {
     let mut rig = Rig::new(3, 0);
     let mut now = secs(1);
     let mut pauses = Vec::new();
@@ -229,7 +229,7 @@ fn an_answer_keeps_it_alive_and_it_is_asked_again_later_each_time() {
                     .observe(next, &Object::Member(pod(n)), Some(&lease), None);
             }
             rig.view.contact.confirmed(next, next);
-            rig.out.settle();
+            rig.out.clear_wake();
             let mut probe = rig.evidence.clone();
             probe.step(next, &rig.view, LEADS, &mut rig.out);
             let ops: Vec<Op> = asked(&mut rig.out).into_iter().map(|(_, op)| op).collect();
@@ -250,7 +250,7 @@ fn an_answer_keeps_it_alive_and_it_is_asked_again_later_each_time() {
 }
 
 #[test]
-fn a_challenge_that_stands_is_adopted() {
+fn open_challenge_is_adopted() {
     let mut rig = Rig::new(3, 0);
     let mut asked = member(2);
     asked.challenge = Some(Challenge { by: holder(1) });
@@ -264,7 +264,7 @@ fn a_challenge_that_stands_is_adopted() {
 }
 
 #[test]
-fn a_slow_answer_or_a_gap_makes_a_challenger_start_over() {
+fn slow_answer_or_gap_restarts_challenge() {
     let mut rig = Rig::new(3, 0);
     rig.link(secs(1), 2, Link::Silent);
     let ops = rig.step(secs(1), LEADS);
@@ -285,7 +285,7 @@ fn a_slow_answer_or_a_gap_makes_a_challenger_start_over() {
 }
 
 #[test]
-fn a_renewal_that_overtakes_a_mark_makes_the_evidence_start_over() {
+fn renewal_discards_evidence() {
     let mut rig = Rig::new(3, 0);
     rig.link(secs(1), 2, Link::Refused);
     rig.vote(secs(1), 1, 2, Link::Refused, 0);
@@ -302,7 +302,7 @@ fn a_renewal_that_overtakes_a_mark_makes_the_evidence_start_over() {
 }
 
 #[test]
-fn a_stale_lease_is_marked_without_any_gossip_and_never_out_of_contact() {
+fn stale_lease_is_marked_only_in_contact() {
     let mut rig = Rig::new(3, 0);
     let mut first = None;
     for at in 1..40 {
@@ -322,7 +322,7 @@ fn a_stale_lease_is_marked_without_any_gossip_and_never_out_of_contact() {
 }
 
 #[test]
-fn a_member_without_a_lease_whom_nobody_reaches_is_marked_after_a_moment() {
+fn unreachable_member_without_lease_is_marked() {
     let mut rig = Rig::new(3, 0);
     rig.view
         .observe(secs(1), &Object::Member(pod(1)), None, Some(secs(1)));
@@ -344,7 +344,7 @@ fn a_member_without_a_lease_whom_nobody_reaches_is_marked_after_a_moment() {
 }
 
 #[test]
-fn a_leader_whose_lease_the_watch_does_not_show_is_looked_for_once() {
+fn missing_leader_lease_is_read_once() {
     let mut rig = Rig::new(3, 1);
     assert_eq!(rig.step(secs(1), FOLLOWS), []);
     rig.view.roster.remove(&pod(1));
@@ -361,7 +361,7 @@ fn a_leader_whose_lease_the_watch_does_not_show_is_looked_for_once() {
 }
 
 #[test]
-fn the_own_lease_is_not_evidences_to_read() {
+fn own_lease_is_not_read() {
     let mut rig = Rig::new(3, 1);
     let mut record = lease(0, 2);
     record.holder.as_mut().unwrap().incarnation = 9;
@@ -372,7 +372,7 @@ fn the_own_lease_is_not_evidences_to_read() {
 }
 
 #[test]
-fn followers_act_on_the_leader_alone_one_after_the_other() {
+fn followers_judge_only_the_leader_in_turn() {
     let mut rig = Rig::new(4, 1);
     rig.link(secs(1), 2, Link::Silent);
     assert_eq!(rig.step(secs(1), FOLLOWS), []);
@@ -391,7 +391,7 @@ fn followers_act_on_the_leader_alone_one_after_the_other() {
 }
 
 #[test]
-fn one_that_most_can_not_reach_for_half_a_minute_is_unreachable_until_they_do() {
+fn majority_cut_makes_member_unreachable() {
     let mut rig = Rig::new(3, 0);
     let mut began = None;
     for at in 0..50 {

@@ -21,7 +21,7 @@ pub(super) const fn majority(all: usize) -> usize {
 
 /// Returns whether a majority of all voters find that a suspected replica refuses connections. Suspected replicas
 /// count as voters, too. `refused` returns whether one voter finds it.
-pub(super) fn convicted(view: &View, refused: impl Fn(&Holder) -> bool) -> bool {
+pub(super) fn majority_is_refused(view: &View, refused: impl Fn(&Holder) -> bool) -> bool {
     let Some(map) = &view.map else {
         return false;
     };

@@ -46,7 +46,7 @@ fn with_first(wanted: &Wanted, buckets: std::ops::Range<u16>, first: &str) -> u1
 }
 
 #[test]
-fn each_reason_is_found_and_said() {
+fn each_reason_is_explained() {
     let map = map();
     let asked_for = asked(&map, &[]);
     let own = with_first(&asked_for, 6..512, "core-0");
@@ -99,7 +99,7 @@ fn a_newer_build_is_a_reason() {
 }
 
 #[test]
-fn the_whole_is_readable() {
+fn full_explanation_text() {
     let map = map();
     let asked_for = asked(&map, &[(700, 3)]);
     let bucket = with_first(&asked_for, 512..1024, "core-1");
@@ -116,7 +116,7 @@ fn the_whole_is_readable() {
 }
 
 #[test]
-fn a_pod_with_more_than_its_share_is_not_said_to_keep_a_limit() {
+fn overloaded_pod_is_not_called_within_limit() {
     let choice = |load| Choice {
         holder: "core-0#1".parse().unwrap(),
         zone: "".into(),

@@ -52,7 +52,7 @@ impl Healing {
         }
         out.push(Action::Survey);
         let highest = view.highest_anywhere();
-        out.tell(Event::Healing { highest });
+        out.emit(Event::Healing { highest });
         Self {
             number,
             until: now.after(view.timing.recall),

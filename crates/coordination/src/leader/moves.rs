@@ -44,7 +44,7 @@ pub(super) struct Moves {
 
 impl Moves {
     /// Updates the tracked moves of buckets to those that the ShardMap `map` lists.
-    pub(super) fn look(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
+    pub(super) fn track(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
         self.tracks
             .retain(|bucket, _| map.moves.contains_key(bucket));
         for (bucket, of) in &map.moves {
@@ -116,7 +116,7 @@ impl Moves {
     /// Returns until when the leader waits before it gives buckets to their next owners. Some of the present owners
     /// have stopped work already; if others do so soon, one new version of the ShardMap is enough for all of them.
     /// `None`: there is no reason to wait.
-    pub(super) fn gathers(&self, now: Moment, wait: Duration) -> Option<Moment> {
+    pub(super) fn batch_deadline(&self, now: Moment, wait: Duration) -> Option<Moment> {
         let first = self.tracks.values().filter_map(|track| track.acknowledged);
         let until = first.min()?.after(wait);
         let more = self

@@ -49,9 +49,9 @@ impl Plan<'_> {
         let version = floor.fold(map.version, u64::max) + 1;
         self.members(&mut next);
         let layout = (self.assign)(&self.wanted(&next));
-        self.adopt(&mut next, &layout, version);
+        self.assign_orphans(&mut next, &layout, version);
         self.advance(&mut next, version, &mut events);
-        self.ask(&mut next, &layout, version);
+        self.request_moves(&mut next, &layout, version);
         for (bucket, _) in &fenced {
             reissue(&mut next, *bucket, version);
             events.push(Event::Reissued(*bucket));
@@ -121,7 +121,7 @@ impl Plan<'_> {
         });
         let others = view
             .peers()
-            .filter(|(holder, record)| self.welcome(holder, record));
+            .filter(|(holder, record)| self.may_join(holder, record));
         let joining: Vec<(PodName, Member)> = me
             .chain(others)
             .filter(|(holder, _)| {
@@ -162,7 +162,7 @@ impl Plan<'_> {
     /// Returns whether another replica may join the fleet: it is Ready, in this region, and its protocol version
     /// differs by at most one. A replica that this leader can't reach waits, or it would be given work only to lose
     /// it.
-    fn welcome(&self, holder: &Holder, record: &MemberRecord) -> bool {
+    fn may_join(&self, holder: &Holder, record: &MemberRecord) -> bool {
         let me = &self.view.me;
         record.ready
             && !record.draining
@@ -182,7 +182,7 @@ impl Plan<'_> {
     }
 
     /// Assigns all buckets without a living owner to new owners, in one version of the ShardMap.
-    fn adopt(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
+    fn assign_orphans(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
         for (bucket, place) in layout {
             let owned = next.grants.get(bucket).is_some_and(|grant| {
                 let state = next.state(&grant.owner);
@@ -251,7 +251,7 @@ impl Plan<'_> {
     /// Adds to the ShardMap which buckets are to move to other pods, up to the number that may move at the same
     /// time (by default a quarter of all). Buckets of pods that are being drained or can't be reached come first,
     /// then those whose move balances the load.
-    fn ask(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
+    fn request_moves(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
         let most = usize::from(next.buckets)
             * usize::try_from(self.view.timing.moving_permille).unwrap_or(1000)
             / 1000;

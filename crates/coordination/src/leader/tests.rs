@@ -42,7 +42,7 @@ impl Rig {
     }
 
     fn next(&mut self, now: Moment) -> (Option<ShardMapSpec>, Vec<Event>) {
-        self.moves.look(now, &self.map, &self.view.timing);
+        self.moves.track(now, &self.map, &self.view.timing);
         let plan = Plan {
             now,
             term: 1,
@@ -70,7 +70,7 @@ impl Rig {
     /// more to write.
     fn settle(&mut self, now: Moment) {
         for _ in 0..200 {
-            self.moves.look(now, &self.map, &self.view.timing);
+            self.moves.track(now, &self.map, &self.view.timing);
             for (bucket, of) in &self.map.moves {
                 self.moves
                     .acknowledged(secs(0), *bucket, &of.from, self.map.version);
@@ -123,7 +123,7 @@ fn assert_follows(old: &ShardMapSpec, new: &ShardMapSpec) {
 }
 
 #[test]
-fn what_is_right_is_left_alone() {
+fn correct_map_is_not_rewritten() {
     for pods in 1..6 {
         let mut rig = Rig::new(pods);
         assert_eq!(rig.next(secs(1)), (None, Vec::new()), "{pods}");
@@ -131,7 +131,7 @@ fn what_is_right_is_left_alone() {
 }
 
 #[test]
-fn the_deads_buckets_go_in_one_write() {
+fn dead_owner_is_replaced_in_one_write() {
     let mut rig = Rig::new(3);
     rig.lease(2, |record| record.life = Life::Marked);
     let old = rig.map.clone();
@@ -191,7 +191,7 @@ fn only_ready_ones_that_are_reached_join() {
 }
 
 #[test]
-fn a_weight_that_the_map_has_no_place_for_becomes_the_nearest() {
+fn weight_is_clamped() {
     for (written, taken) in [(0, 1), (70, 70), (u32::MAX, 10_000)] {
         let mut rig = Rig::new(3);
         rig.lease(3, |record| record.weight = written);
@@ -249,24 +249,24 @@ fn a_move_waits_for_the_owner_or_its_deadlines() {
 }
 
 #[test]
-fn a_release_that_a_lease_tells_counts_for_its_version_alone() {
+fn release_in_lease_counts_for_its_version() {
     let mut rig = Rig::new(3);
     rig.lease(2, |record| record.draining = true);
     rig.take(secs(1)).unwrap();
-    rig.moves.look(secs(1), &rig.map, &rig.view.timing);
+    rig.moves.track(secs(1), &rig.map, &rig.view.timing);
     let (map, asked) = (rig.map.clone(), rig.map.moves.len());
     for (released, news) in [
         (map.version - 1, 0),
         (map.version + 1, 0),
         (map.version, asked),
     ] {
-        let told = MemberRecord {
+        let input_count = MemberRecord {
             released,
             ..member(2)
         };
         let read = rig
             .moves
-            .read(secs(1), &map, [(&holder(2), &told)].into_iter());
+            .read(secs(1), &map, [(&holder(2), &input_count)].into_iter());
         assert_eq!(usize::try_from(read).unwrap(), news, "{released}");
     }
     let mut listed = map.moves.keys();
@@ -274,7 +274,7 @@ fn a_release_that_a_lease_tells_counts_for_its_version_alone() {
 }
 
 #[test]
-fn nothing_moves_for_balance_where_nobody_hears_of_it() {
+fn no_balancing_without_links() {
     let unbalanced = || {
         let mut rig = Rig::new(3);
         // Four times as much for each bucket of one as for those of the others.
@@ -301,8 +301,12 @@ fn acknowledgements_are_gathered_for_one_write() {
     rig.lease(2, |record| record.draining = true);
     rig.take(ms(1000)).unwrap();
     let asked: Vec<Bucket> = rig.map.moves.keys().copied().collect();
-    rig.moves.look(ms(1000), &rig.map, &rig.view.timing);
-    assert_eq!(rig.moves.gathers(ms(1000), wait), None, "nobody stopped");
+    rig.moves.track(ms(1000), &rig.map, &rig.view.timing);
+    assert_eq!(
+        rig.moves.batch_deadline(ms(1000), wait),
+        None,
+        "nobody stopped"
+    );
     let (last, others) = asked.split_last().unwrap();
     for (at, bucket) in (1001..).zip(others) {
         rig.moves
@@ -310,18 +314,26 @@ fn acknowledgements_are_gathered_for_one_write() {
     }
     let until = Some(ms(1011));
     assert_eq!(
-        rig.moves.gathers(ms(1005), wait),
+        rig.moves.batch_deadline(ms(1005), wait),
         until,
         "from the first on"
     );
-    assert_eq!(rig.moves.gathers(ms(1011), wait), None, "and no longer");
+    assert_eq!(
+        rig.moves.batch_deadline(ms(1011), wait),
+        None,
+        "and no longer"
+    );
     rig.moves
         .acknowledged(ms(1006), *last, &holder(2), rig.map.version);
-    assert_eq!(rig.moves.gathers(ms(1006), wait), None, "all have stopped");
+    assert_eq!(
+        rig.moves.batch_deadline(ms(1006), wait),
+        None,
+        "all have stopped"
+    );
 }
 
 #[test]
-fn an_acknowledgement_that_comes_before_its_move_is_known_counts() {
+fn early_acknowledgement_counts() {
     let mut rig = Rig::new(3);
     rig.lease(2, |record| record.draining = true);
     let (next, _) = rig.next(secs(1));
@@ -330,12 +342,12 @@ fn an_acknowledgement_that_comes_before_its_move_is_known_counts() {
     rig.moves
         .acknowledged(secs(0), bucket, &holder(2), next.version);
     rig.map = next;
-    rig.moves.look(secs(1), &rig.map, &Timing::default());
+    rig.moves.track(secs(1), &rig.map, &Timing::default());
     assert_eq!(rig.moves.turn(secs(1), bucket), Turn::Commit);
 }
 
 #[test]
-fn a_move_to_one_that_leaves_is_off() {
+fn move_to_leaving_replica_is_cancelled() {
     let mut rig = Rig::new(3);
     rig.lease(2, |record| record.draining = true);
     rig.take(secs(1)).unwrap();
@@ -361,7 +373,7 @@ fn where_nobody_can_take_over_everything_stays() {
 }
 
 #[test]
-fn what_a_store_accepted_is_passed_unless_nothing_can_pass_it() {
+fn stored_epoch_is_exceeded_if_possible() {
     let mut rig = Rig::new(2);
     let bucket = Bucket(3);
     let stranger: Holder = "x#1".parse().unwrap();
@@ -395,7 +407,7 @@ fn the_dead_leave_the_map_when_their_lease_is_deleted() {
 }
 
 #[test]
-fn a_map_is_made_again_above_what_anybody_remembers() {
+fn recreated_map_exceeds_remembered_versions() {
     let (mut view, mut chance, mut out) = (view(3, 0), Chance::new(1), out());
     let mut healing = Healing::begin(secs(1), &view, &mut chance, &mut out);
     let actions = drain(&mut out);

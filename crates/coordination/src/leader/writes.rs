@@ -26,7 +26,7 @@ pub(super) fn write(
     out.ask(now, Object::Map, Purpose::Map(next), op);
 }
 
-pub(super) fn unmap(now: Moment, at: Option<(ResourceVersion, Arc<str>)>, out: &mut Out) {
+pub(super) fn delete_map(now: Moment, at: Option<(ResourceVersion, Arc<str>)>, out: &mut Out) {
     if let Some((resource_version, uid)) = at {
         let op = Op::Delete {
             uid,
@@ -37,7 +37,7 @@ pub(super) fn unmap(now: Moment, at: Option<(ResourceVersion, Arc<str>)>, out: &
 }
 
 /// Deletes the member Leases of replicas that have been dead for `Timing::bury`.
-pub(super) fn bury(now: Moment, view: &View, out: &mut Out) {
+pub(super) fn delete_dead_leases(now: Moment, view: &View, out: &mut Out) {
     for (pod, observed) in &view.roster {
         let dead = observed
             .record

@@ -46,7 +46,7 @@ fn acknowledged(actions: &[Action]) -> Vec<(Holder, u64)> {
 }
 
 #[test]
-fn it_starts_what_the_map_grants() {
+fn starts_granted_buckets() {
     let (mut owner, mut view, mut out) = (owner(), view(2, 1), out());
     let actions = carry(&mut owner, &mut view, map(2), &mut out);
     let own = |n| Action::Own {
@@ -62,7 +62,7 @@ fn it_starts_what_the_map_grants() {
 }
 
 #[test]
-fn it_stops_then_acknowledges_again_and_again_and_lets_go() {
+fn release_is_acknowledged_until_taken() {
     let (mut owner, mut view, mut out) = (owner(), view(3, 2), out());
     let mut map = map(3);
     carry(&mut owner, &mut view, map.clone(), &mut out);
@@ -101,7 +101,7 @@ fn it_stops_then_acknowledges_again_and_again_and_lets_go() {
 }
 
 #[test]
-fn its_lease_tells_that_all_has_stopped_where_the_leader_does_not_hear_it() {
+fn lease_carries_unheard_release() {
     for reached in [false, true] {
         let (mut owner, mut view, mut out) = (owner(), view(3, 2), out());
         if reached {
@@ -114,20 +114,32 @@ fn its_lease_tells_that_all_has_stopped_where_the_leader_does_not_hear_it() {
         carry(&mut owner, &mut view, map.clone(), &mut out);
         owner.released(secs(1), (Bucket(0), Epoch(1)), &view, &mut out);
         owner.step(secs(1), &view, assign, &mut out);
-        assert_eq!(owner.unheard(secs(9), &view), 0, "one still works");
+        assert_eq!(
+            owner.unacknowledged_version(secs(9), &view),
+            0,
+            "one still works"
+        );
         owner.released(secs(1), (Bucket(3), Epoch(1)), &view, &mut out);
         let told = if reached { 0 } else { map.version };
-        assert_eq!(owner.unheard(secs(1), &view), told);
-        assert_eq!(owner.unheard(secs(2), &view), map.version, "not taken");
+        assert_eq!(owner.unacknowledged_version(secs(1), &view), told);
+        assert_eq!(
+            owner.unacknowledged_version(secs(2), &view),
+            map.version,
+            "not taken"
+        );
         map.version += 1;
         map.moves.clear();
         carry(&mut owner, &mut view, map, &mut out);
-        assert_eq!(owner.unheard(secs(9), &view), 0, "it is over");
+        assert_eq!(
+            owner.unacknowledged_version(secs(9), &view),
+            0,
+            "it is over"
+        );
     }
 }
 
 #[test]
-fn it_resumes_only_where_it_is_named_and_nothing_moves() {
+fn resumes_only_own_unmoving_buckets() {
     let (mut owner, mut view, mut out) = (owner(), view(3, 2), out());
     let mut map = map(3);
     carry(&mut owner, &mut view, map.clone(), &mut out);
@@ -146,7 +158,7 @@ fn it_resumes_only_where_it_is_named_and_nothing_moves() {
 }
 
 #[test]
-fn a_higher_epoch_raises_it_and_a_lower_one_does_not() {
+fn epoch_only_rises() {
     let (mut owner, mut view, mut out) = (owner(), view(3, 2), out());
     let mut map = map(3);
     carry(&mut owner, &mut view, map.clone(), &mut out);
@@ -162,7 +174,7 @@ fn a_higher_epoch_raises_it_and_a_lower_one_does_not() {
 }
 
 #[test]
-fn an_editors_slip_is_not_started_on() {
+fn hand_edited_grant_is_not_started() {
     let (mut owner, mut view, mut out) = (owner(), view(2, 1), out());
     let mut map = map(2);
     carry(&mut owner, &mut view, map.clone(), &mut out);

@@ -85,7 +85,7 @@ fn a_zone_that_is_down_leaves_what_it_had() {
 }
 
 #[test]
-fn nobody_left_is_said_as_it_is() {
+fn removing_the_last_pod() {
     let mut wanted = fleet();
     wanted
         .candidates
@@ -102,7 +102,7 @@ fn nobody_left_is_said_as_it_is() {
 }
 
 #[test]
-fn what_is_not_there_is_named_with_what_is() {
+fn unknown_name_lists_known_ones() {
     let wanted = fleet();
     let error = preview(&wanted, &Change::Without(pod("core-9"))).unwrap_err();
     assert_eq!(

@@ -5,7 +5,7 @@ use crate::{
     records::Challenge,
     tests::fixtures::{asked, drain, holder, map, me, member, ms, out, pod, secs, stored},
     timing::Timing,
-    view::Known,
+    view::ObjectState,
 };
 
 struct Rig {
@@ -20,7 +20,7 @@ struct Rig {
 impl Rig {
     fn new() -> Self {
         let mut view = View::new(me(0), Timing::default(), Protocol::default());
-        view.stored_map = Known::Absent;
+        view.stored_map = ObjectState::Absent;
         let mut chance = Chance::new(1);
         Self {
             register: Register::new(&view, &mut chance),
@@ -147,7 +147,7 @@ fn the_incarnation_is_above_the_leases_and_the_maps() {
 #[test]
 fn nothing_is_claimed_before_the_map_was_read() {
     let mut rig = Rig::new();
-    rig.view.stored_map = Known::Unread;
+    rig.view.stored_map = ObjectState::Unread;
     rig.step(secs(1));
     rig.answer(secs(1), Answer::Absent);
     assert_eq!(rig.step(secs(1)), None);
@@ -171,7 +171,7 @@ fn a_claim_without_an_answer_is_never_used() {
 }
 
 #[test]
-fn it_renews_in_time_at_the_version_that_it_knows() {
+fn renews_in_time_at_known_version() {
     let mut rig = Rig::live();
     assert_eq!(rig.step(secs(2)), None);
     assert_eq!(rig.out.wake(), Some(secs(6)));
@@ -181,7 +181,7 @@ fn it_renews_in_time_at_the_version_that_it_knows() {
 }
 
 #[test]
-fn a_challenge_is_answered_at_once_even_if_a_renewal_was_under_way() {
+fn challenge_is_answered_during_renewal() {
     let mut rig = Rig::live();
     let (renewal, _) = written(rig.step(secs(6)).unwrap());
     let mut asked = renewal.clone();
@@ -197,7 +197,7 @@ fn a_challenge_is_answered_at_once_even_if_a_renewal_was_under_way() {
 }
 
 #[test]
-fn a_mark_ends_this_life_and_the_next_one_is_above_it() {
+fn mark_leads_to_higher_incarnation() {
     let mut rig = Rig::live();
     let Stand::There(_, Some(mine)) = rig.register.stand.clone() else {
         panic!("it has a Lease");
@@ -241,7 +241,7 @@ fn another_process_under_the_same_name_supersedes() {
 }
 
 #[test]
-fn a_deleted_lease_is_made_again_by_one_that_renewed_of_late() {
+fn recently_renewed_lease_is_recreated() {
     let mut rig = Rig::live();
     rig.register.seen(&rig.view, None);
     assert_eq!(rig.step(secs(2)), Some(Op::Read));
@@ -294,7 +294,7 @@ fn retries_are_capped_at_a_second() {
     for _ in 0..30 {
         rig.step(now).expect("an attempt");
         rig.answer(now, Answer::Unknown);
-        rig.out.settle();
+        rig.out.clear_wake();
         assert_eq!(rig.step(now), None);
         let next = rig.out.wake().unwrap();
         assert!(next.since(now) <= Timing::default().retry_most);

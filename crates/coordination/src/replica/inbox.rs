@@ -34,7 +34,7 @@ impl Replica {
             *self.ignored.entry(why).or_default() += 1;
             if self.refused.insert((from.pod.clone(), why)) {
                 let from = from.clone();
-                self.out.tell(Event::Ignored { from, why });
+                self.out.emit(Event::Ignored { from, why });
             }
             return;
         }
@@ -45,7 +45,7 @@ impl Replica {
         }
         // The mutant takes a pod's name for its holder.
         let mistaken = planted!(self.view.protocol, OldMessageAccepted)
-            .then(|| self.view.of_today(from))
+            .then(|| self.view.current_holder(from))
             .flatten();
         let from = mistaken.as_ref().unwrap_or(from);
         match message.body {
@@ -54,7 +54,8 @@ impl Replica {
             Body::Released { buckets, version } => {
                 self.leader.released(now, from, &buckets, version);
                 for (bucket, _) in buckets {
-                    self.owner.told(bucket, version, &self.view, &mut self.out);
+                    self.owner
+                        .on_peer_released(bucket, version, &self.view, &mut self.out);
                 }
             }
             Body::Fenced {

@@ -49,7 +49,7 @@ fn the_order_is_pinned() {
         .collect();
     assert_eq!(digits, "102120201012120021201021");
     assert_eq!(fnv1a(b"core-0"), 0xe61c_68da_e956_777b);
-    assert_eq!(mixed(0), 0xe220_a839_7b1d_cdaf);
+    assert_eq!(mix_bits(0), 0xe220_a839_7b1d_cdaf);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn shares_follow_weights() {
 }
 
 #[test]
-fn the_second_is_in_another_zone_where_there_is_one() {
+fn second_choice_prefers_another_zone() {
     let two = ring([("a", 1, "x"), ("b", 1, "x"), ("c", 1, "x"), ("d", 1, "y")]);
     let one = ring([("a", 1, "x"), ("b", 1, "x")]);
     for bucket in all() {
@@ -110,7 +110,7 @@ fn pods() -> impl Strategy<Value = BTreeMap<String, (u32, String)>> {
 /// If all pods have the same weight, the order in which they are preferred for a bucket is worked out without
 /// logarithms. It is the same order as with logarithms.
 #[test]
-fn the_short_way_gives_the_same_order() {
+fn fast_path_gives_the_same_order() {
     let long = ring([("a", 7, ""), ("b", 7, ""), ("c", 7, ""), ("d", 9, "")]);
     let short = ring([("a", 7, ""), ("b", 7, ""), ("c", 7, "")]);
     for bucket in all() {
@@ -123,7 +123,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn who_goes_changes_no_order_among_the_others(pods in pods(), who in any::<prop::sample::Index>()) {
+    fn removal_keeps_order_of_others(pods in pods(), who in any::<prop::sample::Index>()) {
         let gone = pods.keys().nth(who.index(pods.len())).unwrap().clone();
         let mut fewer = pods.clone();
         fewer.remove(&gone);

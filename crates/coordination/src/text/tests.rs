@@ -29,7 +29,7 @@ fn holder(pod: &str, incarnation: u64) -> Holder {
 }
 
 #[test]
-fn the_example_reads_and_is_written_as_it_was() {
+fn example_round_trips() {
     let map = read(&example()).unwrap();
     assert_eq!((map.term, map.version), (7, 129));
     assert_eq!(map.leader, holder("zen-fabric-core-0", 3));
@@ -46,7 +46,7 @@ fn the_example_reads_and_is_written_as_it_was() {
 }
 
 #[test]
-fn what_can_not_be_is_refused_with_its_field() {
+fn invalid_map_names_its_field() {
     let rows = [
         (json!({ "term": -1 }), "spec.term: -1 is not between"),
         (json!({ "version": 1_i64 << 52 }), "spec.version"),
@@ -196,7 +196,7 @@ fn pick(map: &ShardMapSpec, n: u64) -> Holder {
 /// over. In this test, each bucket of a restarted pod gets its new owner in another version of the ShardMap. So all
 /// buckets have different epochs, which takes the most space.
 #[test]
-fn twenty_five_replicas_stay_below_sixteen_kib_over_thirty_rolling_restarts() {
+fn map_of_25_replicas_stays_below_16_kib() {
     // The longest name that a StatefulSet's pod may have as a host name is 63.
     for name in ["zen-fabric-core", &"n".repeat(60)] {
         let mut map = fleet(25, name);
@@ -310,7 +310,7 @@ fn a_hundred_replicas_still_give_and_take() {
 }
 
 #[test]
-fn what_fits_is_left_alone() {
+fn small_map_is_not_compacted() {
     let map = fleet(25, "zen-fabric-core");
     let mut fitted = map.clone();
     fitted.version = 2;

@@ -48,11 +48,11 @@ impl<T> Observed<T> {
     pub(crate) fn observe(
         &mut self,
         now: Moment,
-        heard: Option<&Stored>,
+        stored: Option<&Stored>,
         asked: Option<Moment>,
         read: impl FnOnce(&Record) -> Option<T>,
     ) -> bool {
-        let version = heard.map(|stored| &stored.resource_version);
+        let version = stored.map(|stored| &stored.resource_version);
         if version == self.resource_version.as_ref() {
             return false;
         }
@@ -70,8 +70,8 @@ impl<T> Observed<T> {
             }
             self.past.push_back(before);
         }
-        self.record = heard.and_then(|stored| read(&stored.record));
-        self.uid = heard.map_or_else(|| Arc::from(""), |stored| Arc::clone(&stored.uid));
+        self.record = stored.and_then(|stored| read(&stored.record));
+        self.uid = stored.map_or_else(|| Arc::from(""), |stored| Arc::clone(&stored.uid));
         self.resource_version = version.cloned();
         self.changed = now;
         true
@@ -81,7 +81,7 @@ impl<T> Observed<T> {
 /// State of an object in the API server. An object that doesn't exist is distinguished from one that this replica
 /// hasn't read yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Known<T> {
+pub(crate) enum ObjectState<T> {
     /// This replica has heard nothing of the object yet.
     Unread,
     Absent,
@@ -94,9 +94,12 @@ pub(crate) enum Known<T> {
     },
 }
 
-impl<T> Known<T> {
-    pub(crate) fn of(heard: Option<&Stored>, read: impl FnOnce(&Record) -> Option<T>) -> Self {
-        heard.map_or(Self::Absent, |stored| Self::There {
+impl<T> ObjectState<T> {
+    pub(crate) fn from_stored(
+        stored: Option<&Stored>,
+        read: impl FnOnce(&Record) -> Option<T>,
+    ) -> Self {
+        stored.map_or(Self::Absent, |stored| Self::There {
             record: read(&stored.record),
             resource_version: Arc::clone(&stored.resource_version),
             uid: Arc::clone(&stored.uid),
@@ -105,7 +108,7 @@ impl<T> Known<T> {
 }
 
 /// Returns the parts of a member Lease on which the ShardMap depends: identity, state, readiness, drain and weight.
-pub(super) fn kernel(record: &MemberRecord) -> (Holder, Life, bool, bool, u32) {
+pub(super) fn map_relevant_fields(record: &MemberRecord) -> (Holder, Life, bool, bool, u32) {
     (
         record.holder.clone(),
         record.life,

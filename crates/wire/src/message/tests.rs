@@ -93,7 +93,7 @@ fn bodies() -> impl Strategy<Value = Body> {
 
 proptest! {
     #[test]
-    fn what_is_sent_is_what_is_read(version in 0..=MOST, body in bodies()) {
+    fn messages_round_trip(version in 0..=MOST, body in bodies()) {
         let sent = message(version, body);
         let bytes = encode(&sent).encode_to_vec();
         let read = decode(proto::Message::decode(&*bytes).unwrap(), &hello());
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_of_anybody_never_panic(bytes in vec(any::<u8>(), 0..200)) {
+    fn garbage_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         if let Ok(frame) = proto::Frame::decode(&*bytes) {
             match frame.kind {
                 Some(proto::frame::Kind::Hello(hello)) => drop(Hello::decode(hello)),
@@ -113,7 +113,7 @@ proptest! {
 }
 
 #[test]
-fn a_hello_is_read_as_it_was_said() {
+fn hello_round_trips() {
     assert_eq!(Hello::decode(hello().encode()), Ok(hello()));
     let mut long = hello().encode();
     long.zone = "z".repeat(513);
@@ -127,7 +127,7 @@ fn a_hello_is_read_as_it_was_said() {
 }
 
 #[test]
-fn what_can_not_be_is_refused() {
+fn impossible_values_are_refused() {
     use super::proto::message::Body as Wire;
     let read = |body| {
         decode(
