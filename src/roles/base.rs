@@ -46,9 +46,9 @@ pub(super) struct Base {
 }
 
 impl Base {
-    /// Opens the admin port. `gates` are the names of conditions (readiness gates) that parts of the process fulfil
-    /// when they have started. All count as not met from the beginning, so that the process isn't ready before its
-    /// last part has started.
+    /// Opens the admin port. `gates` are the names of readiness gates that parts of the process fulfil when they have
+    /// started. All count as not met from the beginning, so that the process isn't ready before its last part has
+    /// started.
     pub(super) async fn start(
         config: &Config,
         gates: impl IntoIterator<Item = &'static str>,

@@ -122,8 +122,8 @@ impl process::Running for Running {
         std::future::pending().await
     }
 
-    /// Stops the core. Each of its buckets (shards) stays with it until another core takes the bucket over. If none
-    /// does, the core finishes only the events that it is already processing.
+    /// Stops the core. Each of its buckets stays with it until another core takes the bucket over. If none does, the
+    /// core finishes only the events that it is already processing.
     async fn stop(self, draining: Draining, _: &Config, budget: &Budget) -> Result<(), Error> {
         let ending = async {
             // An eighth is enough for the admin port and the last spans.

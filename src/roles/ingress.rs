@@ -35,7 +35,7 @@ pub(super) const GATES: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway:
 pub(super) struct Ingress {
     pub(super) journal: Arc<Wal>,
     pub(super) gateway: gateway::Handle,
-    /// Owner of each bucket (shard), which the web page shows.
+    /// Owner of each bucket, which the web page shows.
     pub(super) fleet: Arc<page::Fleet>,
     /// Number of Observations that a core has last reported, which the web page shows.
     stored: watch::Sender<StoredObservations>,

@@ -98,11 +98,11 @@ pub(super) async fn serve(
 /// to other regions.
 #[derive(Clone, Copy, Debug, Default)]
 struct DrainState {
-    /// Whether the API server gave any answer when it was last asked. It is asked because a `ConfigMap` there marks
-    /// the region as drained.
+    /// True if the API server gave any answer when it was last asked. It is asked because a `ConfigMap` there marks the
+    /// region as drained.
     api: bool,
     drained: bool,
-    /// Whether the API server refused the last request for the `ConfigMap` that marks the region as drained, for
+    /// True if the API server refused the last request for the `ConfigMap` that marks the region as drained, for
     /// example because the right to read it is missing.
     refused: bool,
 }

@@ -249,8 +249,8 @@ impl Replica {
         }
     }
 
-    /// Stops the replica within `grace`: it gives its buckets (shards) to other replicas if there are any, finishes
-    /// the events that it processes, and leaves the fleet.
+    /// Stops the replica within `grace`: it gives its buckets to other replicas if there are any, finishes the events
+    /// that it processes, and leaves the fleet.
     pub(super) async fn stop(&self, grace: Duration) {
         let fleet = &self.admin_view.fleet;
         fleet.input(Input::Drain);
@@ -338,8 +338,7 @@ fn fleet_options(
     }
 }
 
-/// Passes the engine's notices, such as that a bucket (shard) is released, on to the code that coordinates the
-/// replicas.
+/// Passes the engine's notices, such as that a bucket is released, on to the code that coordinates the replicas.
 async fn forward_notices(mut notices: mpsc::Receiver<Vec<Notice>>, fleet: edge::Handle) {
     while let Some(batch) = notices.recv().await {
         for input in batch.into_iter().filter_map(notice_to_input) {
@@ -438,8 +437,8 @@ const fn gate(open: bool) -> &'static str {
     if open { "open" } else { "shut" }
 }
 
-/// Passes the decisions of the code that coordinates the replicas on to this replica's engine, such as which
-/// buckets (shards) it owns.
+/// Passes the decisions of the code that coordinates the replicas on to this replica's engine, such as which buckets it
+/// owns.
 #[derive(Debug)]
 struct EngineWork(engine::Handle);
 

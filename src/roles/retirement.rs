@@ -54,7 +54,7 @@ pub(super) struct GatewayRetirement {
     drain: (Duration, Duration),
     mark: PathBuf,
     asked: AtomicBool,
-    /// Whether the gateway gets no more events: it accepts no requests, and none is open.
+    /// True if the gateway gets no more events: it accepts no requests, and none is open.
     retired: Arc<AtomicBool>,
     ends: AtomicBool,
 }

@@ -111,7 +111,7 @@ impl Error {
     }
 }
 
-/// Whether etcd waits until its writes are on disk.
+/// Durability of etcd's writes: with or without waiting for the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EtcdSync {
     /// etcd confirms writes before they are on disk. Even a killed etcd loses none of them; only a power cut of the
@@ -125,14 +125,13 @@ pub enum EtcdSync {
 /// How a cluster is started.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whether etcd waits for the disk.
+    /// Durability of etcd's writes.
     pub etcd_sync: EtcdSync,
     /// Users who may log in beside [`User::admin`], [`User::core`], [`User::gateway`] and [`User::nobody`].
     pub users: Vec<User>,
     /// Flags added to the API server's, each `--name=value`.
     pub apiserver_flags: Vec<String>,
-    /// Whether [`RealCluster::controllers`] will run. Pods then need their service accounts, which
-    /// a controller makes.
+    /// True if [`RealCluster::controllers`] will run. Pods then need their service accounts, which a controller makes.
     pub controllers: bool,
 }
 

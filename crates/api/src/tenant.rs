@@ -40,7 +40,7 @@ pub struct Allowance {
 pub struct Unusable {
     /// Name of the annotation whose value is invalid.
     pub annotation: &'static str,
-    /// What is wrong with the value of this annotation of the Namespace, and which values are expected.
+    /// Fault in the value of this annotation of the Namespace, and the values that are expected.
     pub why: String,
 }
 

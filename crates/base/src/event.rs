@@ -83,7 +83,7 @@ pub struct Key {
     /// How long the gateway remembers `hash`, by which it recognises repeated deliveries of the event. The time is
     /// counted from when the gateway accepted the event.
     pub window: Duration,
-    /// Whether the event becomes one Observation whose name follows from the event's id. If so, the answer to a
+    /// True if the event becomes one Observation whose name follows from the event's id. If so, the answer to a
     /// repeated delivery names that Observation, even if the Ingestor's spec has changed since.
     pub named: bool,
 }

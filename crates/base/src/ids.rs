@@ -107,12 +107,12 @@ pub struct Epoch(pub u64);
 )]
 pub struct Bucket(pub u16);
 
-/// Number of buckets (shards) into which the work is divided. It never changes: all gateways, cores and stored
+/// Number of buckets into which the work is divided. It never changes: all gateways, cores and stored
 /// journals must agree on it.
 pub const BUCKETS: u16 = 1024;
 
 impl Bucket {
-    /// Returns the bucket (shard) to which an Ingestor belongs: the top ten bits of the FNV-1a hash of its UID.
+    /// Returns the bucket to which an Ingestor belongs: the top ten bits of the FNV-1a hash of its UID.
     #[must_use]
     pub fn of(uid: &IngestorUid) -> Self {
         let hash = uid.0.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {

@@ -6,8 +6,8 @@
 //!         └── relations checked ──▶ Config           its flag, its variable, its help, its place
 //! ```
 //!
-//! Plain data: the composition in `roles` maps it to the rooms' own options. Every wrong value and
-//! every wrong relation is reported, by name, in one go; nothing starts before all are right.
+//! This is plain data: `roles` maps it to the options of each crate. Every wrong value and every wrong relation is
+//! reported, by name, in one go; nothing starts before all are right.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -56,8 +56,7 @@ with_defaults! {
         pub engine: Engine = Engine::default(),
         /// Settings of logs and traces.
         pub telemetry: Telemetry = Telemetry::default(),
-        /// Whether the kernel may write core dumps of this process, and debuggers may attach to it. Both see
-        /// secrets.
+        /// True if the kernel may write core dumps of this process, and debuggers may attach to it. Both see secrets.
         pub core_dumps: bool = false,
     }
 }

@@ -29,7 +29,7 @@ pub struct Setting {
     pub form: &'static str,
     /// Description of the setting in the help.
     pub help: &'static str,
-    /// Whether the setting has a command-line flag. Secrets, and settings that only measurements need, have none.
+    /// True if the setting has a command-line flag. Secrets, and settings that only measurements need, have none.
     pub flag: bool,
     /// Roles of the program that use the setting.
     pub roles: Roles,
@@ -289,8 +289,7 @@ settings! {
         /// Time after which a dead letter is removed
         "journal-letter-age" GATEWAY "TIME" => letter_age: Duration = Duration::from_hours(7 * 24),
         no flag:
-        /// Whether senders get their answer only when the event is on disk. Anything but [`SyncMode::Durable`]
-        /// loses events.
+        /// Durability of accepted events. Anything but [`SyncMode::Durable`] loses events.
         sync: SyncMode = SyncMode::Durable,
     }
 

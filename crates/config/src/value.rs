@@ -67,7 +67,7 @@ const SIZES: [(&str, u64); 4] = [
     ("KiB", 1 << 10),
 ];
 
-/// Whether the journal syncs an event to disk before the sender gets its answer.
+/// Durability of the journal: with or without a sync to disk before the sender's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncMode {
     /// The event is synced before the sender gets its answer, so that it survives a power cut.

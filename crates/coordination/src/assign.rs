@@ -5,7 +5,8 @@
 //! pods may own buckets, how heavy the buckets are, and who owns them today. Its rules, the most
 //! important first:
 //!
-//! 1. **What can stay, stays.** Equal input moves nothing, and neither does a new leader. A bucket
+//! 1. **Buckets stay with their owners where they can.** Equal input moves nothing, and neither does a new leader. A
+//! bucket
 //!    leaves its owner only where that pod is gone, gives its buckets away, or carries more than
 //!    its bound.
 //! 2. **Nobody is given more than its bound**: the larger of 1.10 times its share of the load, and

@@ -41,13 +41,12 @@ struct Leading {
 #[derive(Clone, Debug)]
 pub(super) struct Elector {
     leading: Option<Leading>,
-    /// Whether the leader Lease must be read before this replica writes it, because its stored state isn't known
-    /// for certain.
+    /// True if the leader Lease must be read before this replica writes it, because its stored state isn't known for
+    /// certain.
     unsure: bool,
-    /// Whether the next write of the leader Lease must raise the term (the number of the leadership), to tell this
-    /// leadership from earlier ones.
+    /// True if the next write of the leader Lease must raise the term, to tell this leadership from earlier ones.
     bump: bool,
-    /// Highest number of a leadership (term) that this process has had or tried to get.
+    /// Highest term that this process has had or tried to get.
     term: u64,
     damping: Damping,
     damped: bool,
@@ -70,7 +69,7 @@ impl Elector {
         }
     }
 
-    /// Returns the number (term) of this replica's present leadership. `None`: it doesn't lead.
+    /// Returns the term in which this replica leads. `None`: it doesn't lead.
     pub(super) fn term(&self) -> Option<u64> {
         self.leading.as_ref().map(|leading| leading.record.term)
     }
@@ -87,15 +86,13 @@ impl Elector {
         self.damping.until(now)
     }
 
-    /// Makes the next write of the leader Lease raise the number of this leadership (the term). That is needed if
-    /// the stored ShardMap is missing or was written by another leader, or if the API server refuses the present
-    /// term.
+    /// Makes the next write of the leader Lease raise the term. That is needed if the stored ShardMap is missing or was
+    /// written by another leader, or if the API server refuses the present term.
     pub(super) const fn bump(&mut self) {
         self.bump = true;
     }
 
-    /// Returns whether the number of this leadership (the term) must still be raised. Until then nothing should be
-    /// written under the present term.
+    /// Returns whether the term must still be raised. Until then nothing should be written under the present term.
     pub(super) const fn bumping(&self) -> bool {
         self.bump
     }
@@ -175,7 +172,7 @@ impl Elector {
         }
     }
 
-    /// Renews the leader Lease if that is due, or writes it with a higher number of the leadership (term).
+    /// Renews the leader Lease if that is due, or writes it with a higher term.
     fn renew_if_due(&mut self, now: Moment, view: &View, leading: Leading, out: &mut Out) {
         if self.bump || now >= leading.renew_at {
             let term = if self.bump {
@@ -268,8 +265,8 @@ impl Elector {
         replace(now, Purpose::Take, record, at, out);
     }
 
-    /// Returns the number (term) for the next leadership. It is above all terms under which anything could still be
-    /// written: the Lease's, the ShardMap's, and those that this process has tried or knows of.
+    /// Returns the term for the next leadership. It is above all terms under which anything could still be written: the
+    /// Lease's, the ShardMap's, and those that this process has tried or knows of.
     fn next_term(&mut self, view: &View, stored: u64) -> u64 {
         let (own, lease) = if planted!(view.protocol, TermFromLeaseAlone) {
             (0, 0)

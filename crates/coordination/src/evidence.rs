@@ -38,7 +38,7 @@ use super::{
     view::{Fate, View},
 };
 
-/// Whether this replica leads the fleet, or was the leader a short while ago. The leader may declare any other
+/// Role of this replica: it leads the fleet, led it a short while ago, or follows. The leader may declare any other
 /// replica dead; the others may declare only the leader dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Role {

@@ -21,7 +21,7 @@ pub struct Candidate {
     pub build: Arc<str>,
 }
 
-/// Whether pods that have too much load give buckets to other pods.
+/// Policy for pods that have too much load: they give buckets to other pods, or keep them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Balance {
     #[default]

@@ -51,9 +51,9 @@ use base::{Bucket, Epoch};
 /// Part of the replica that writes the ShardMap while this replica leads.
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
-    /// Number (term) of this replica's present leadership. `None`: it doesn't lead.
+    /// Term in which this replica leads. `None`: it doesn't lead.
     term: Option<u64>,
-    /// Whether the ShardMap must be read before this leader writes it again, since its stored state isn't known for
+    /// True if the ShardMap must be read before this leader writes it again, since its stored state isn't known for
     /// certain.
     pub(super) unsure: bool,
     /// Values of two counters, [`View::changes`] and `input_count`, when this leader last worked out the next version of
@@ -79,9 +79,9 @@ pub(super) struct Leader {
     /// recreated. But if a replica has seen a still higher version since, the answer may only have been late, so
     /// the leader first reads again.
     asked_at: u64,
-    /// Whether the API server has refused this leader's new ShardMap in place of an invalid or outdated one. The
-    /// old one may have the highest possible version or term (number of a leadership), which no new one can exceed,
-    /// so the leader deletes it before it writes again.
+    /// True if the API server has refused this leader's new ShardMap in place of an invalid or outdated one. The old
+    /// one may have the highest possible version or term, which no new one can exceed, so the leader deletes it before
+    /// it writes again.
     stuck: bool,
     unreachable: BTreeSet<Holder>,
     /// Since when a rolling update of the fleet is under way.

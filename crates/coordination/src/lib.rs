@@ -14,6 +14,9 @@
 //!                          └─▶ drain      giving everything away
 //! ```
 //!
+//! A *bucket* is a shard of the work. A *term* is the number of a leadership. An *epoch* is the fencing token of
+//! a bucket: the version of the ShardMap at which its owner got it.
+//!
 //! `replica` composes these cores. `port` has the types by which they talk to the outside, the
 //! crate `fleet` does the I/O behind them, and `protocol` has the rules that tests break on purpose.
 

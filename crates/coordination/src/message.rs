@@ -80,7 +80,7 @@ pub struct Vote {
     /// Replica that the sender tried to reach, as `pod#incarnation`. The incarnation is a number that rises when
     /// the pod restarts, so the vote doesn't count for the pod before or after a restart.
     pub suspect: Holder,
-    /// Whether the sender reaches the suspect. `Reached` withdraws an earlier vote.
+    /// The sender's link to the suspect. `Reached` withdraws an earlier vote.
     pub link: Link,
     /// Time since the sender tried to reach the `suspect`, measured when this message was sent. The receiver
     /// ignores a result that is too old.

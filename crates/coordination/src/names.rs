@@ -4,8 +4,8 @@ use std::{cmp::Ordering, fmt, str::FromStr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of a leadership (term), a ShardMap's version, a bucket's epoch or a pod's incarnation. It is
-/// below 2^52, so that JSON numbers hold it exactly.
+/// Maximum term, a ShardMap's version, a bucket's epoch or a pod's incarnation. It is below 2^52, so that JSON numbers
+/// hold it exactly.
 pub const MOST: u64 = (1 << 52) - 1;
 
 /// Terms, versions, epochs and incarnations from this limit on are ignored if another replica or an object in the

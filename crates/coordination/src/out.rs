@@ -28,8 +28,7 @@ pub(super) enum Purpose {
     Goodbye,
     /// The request takes the leader Lease, to make this replica the leader.
     Take,
-    /// The request writes the leader Lease, to keep this replica the leader, perhaps with a higher number of the
-    /// leadership (term).
+    /// The request writes the leader Lease, to keep this replica the leader, perhaps with a higher term.
     Keep,
     /// The request releases the leader Lease, so that another replica can become the leader.
     Release,

@@ -65,7 +65,7 @@ pub(super) struct Owner {
     /// Since when this pod has buckets on which it has stopped work so that other pods can take them, and none of
     /// them was taken. `None`: no bucket waits for another pod.
     untaken: Option<Moment>,
-    /// Whether this pod must stop work on all buckets, even on those that no other pod can take.
+    /// True if this pod must stop work on all buckets, even on those that no other pod can take.
     finishing: bool,
     protocol: Protocol,
 }
@@ -229,7 +229,7 @@ impl Owner {
         let moving = self.finishing || map.moves.get(&bucket).is_some_and(|of| of.from == *me);
         let epoch = grant.epoch;
         let next = match (self.work.get(&bucket), moving) {
-            // What was never begun has nothing in flight.
+            // A bucket that was never started has nothing in flight.
             (None, true) => Work {
                 epoch,
                 stage: Stage::Stopped,

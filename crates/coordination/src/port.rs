@@ -129,7 +129,7 @@ pub enum Answer {
     Unknown,
 }
 
-/// Whether this replica reaches another one, by its own connections.
+/// State of this replica's own connection to another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Link {
     /// The other replica answers.
@@ -156,8 +156,8 @@ pub enum Input {
     },
     /// This replica knows the current ShardMap, as a bookmark of the watch or a consistent list has confirmed.
     Current,
-    /// Whether this replica can reach another one. The caller must pass on each new result at once, and repeat it
-    /// at least every 500 ms, because it is valid for only 1 s; [`Link::Reached`] needn't be repeated once
+    /// State of this replica's link to another one. The caller must pass on each new result at once, and repeat it at
+    /// least every 500 ms, because it is valid for only 1 s; [`Link::Reached`] needn't be repeated once
     /// [`Replica::links`](super::replica::Replica::links) has it. The input is ignored as long as a Lease or the
     /// ShardMap says that the other replica is dead.
     Link {

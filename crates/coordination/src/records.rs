@@ -68,13 +68,13 @@ pub struct MemberRecord {
     pub build: Arc<str>,
     /// Version of the protocol between replicas that this one speaks.
     pub protocol: u32,
-    /// Whether the replica's caches are filled, so that it may get buckets and become the leader.
+    /// True if the replica's caches are filled, so that it may get buckets and become the leader.
     pub ready: bool,
-    /// Whether the replica wants to give all its buckets and the leadership to others.
+    /// True if the replica wants to give all its buckets and the leadership to others.
     pub draining: bool,
     /// Highest version of the ShardMap that the replica has seen or heard of.
     pub seen: u64,
-    /// Highest number of a leadership (term) that the replica has seen or heard of.
+    /// Highest term that the replica has seen or heard of.
     pub term: u64,
     /// Version of the ShardMap that told this replica to give buckets away, once it has stopped work on all of
     /// them. It is written only if the replica's messages about that don't seem to reach the leader, which then
@@ -169,7 +169,7 @@ pub struct Move {
 /// Decoded `spec` of the ShardMap. Its stored form has one entry per owner, with the buckets grouped by epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardMapSpec {
-    /// Number of the leadership (term) under which this ShardMap was written.
+    /// Term under which this ShardMap was written.
     pub term: u64,
     /// Number that rises with every write of the ShardMap, by any leader. The higher version is the newer one.
     pub version: u64,

@@ -49,9 +49,9 @@ impl Refusals {
     }
 
     /// Tells the leader for which buckets this pod can't write any more, because gateways' journals or Ingestors'
-    /// statuses have stored another replica's write with a higher number (epoch) or the same one. Repeats that at
-    /// intervals, until the ShardMap gives the bucket a higher epoch or another owner. `leader` is needed if this
-    /// replica leads; `None`: another one leads, and gets a message.
+    /// statuses have stored another replica's write with a higher epoch or the same one. Repeats that at intervals,
+    /// until the ShardMap gives the bucket a higher epoch or another owner. `leader` is needed if this replica leads;
+    /// `None`: another one leads, and gets a message.
     pub(super) fn step(
         &mut self,
         now: Moment,

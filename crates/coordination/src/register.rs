@@ -57,8 +57,8 @@ enum Stand {
 pub(super) struct Register {
     phase: Phase,
     stand: Stand,
-    /// Whether this replica's member Lease must be read again, since a watch showed something unexpected. The
-    /// answer to a read that is already under way may be older than that.
+    /// True if this replica's member Lease must be read again, since a watch showed something unexpected. The answer to
+    /// a read that is already under way may be older than that.
     doubt: bool,
     claim: u64,
     /// Highest incarnation that this process has had or tried to get. The incarnation is a number that a process

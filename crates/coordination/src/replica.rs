@@ -66,11 +66,11 @@ pub struct Standing {
     /// number that rises when the pod restarts or was declared dead. `None`: the replica isn't a member of the
     /// fleet at present.
     pub holder: Option<Holder>,
-    /// Number (term) of the replica's present leadership. `None`: it doesn't lead.
+    /// Term in which the replica leads. `None`: it doesn't lead.
     pub term: Option<u64>,
     /// Version of the ShardMap that the replica follows.
     pub version: u64,
-    /// Whether the pod's workers may start writes.
+    /// True if the pod's workers may start writes.
     pub open: bool,
     pub draining: bool,
 }
@@ -89,7 +89,7 @@ pub struct Replica {
     owner: Owner,
     drain: Drain,
     assign: Assign,
-    /// Whether the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
+    /// True if the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
     ask_map: bool,
     /// Time at which to read the ShardMap from the API server, because another replica has told of a newer version
     /// ([`View::hinted`]). If the watch shows that version earlier, this isn't needed. `None`: no newer version is

@@ -26,7 +26,7 @@ use super::{
 };
 use base::Bucket;
 
-/// Whether another replica lives, as far as this one knows.
+/// Liveness of another replica, as far as this one knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// The replica's member Lease says that it lives.
@@ -48,7 +48,7 @@ pub(super) struct View {
     pub(super) holder: Option<Holder>,
     pub(super) ready: bool,
     pub(super) draining: bool,
-    /// Whether an operator drains this replica. It then stays in the fleet without buckets.
+    /// True if an operator drains this replica. It then stays in the fleet without buckets.
     pub(super) stays: bool,
     /// Newest ShardMap that this replica has seen, by which it works. `None`: it has seen none.
     pub(super) map: Option<Arc<ShardMapSpec>>,
@@ -62,12 +62,11 @@ pub(super) struct View {
     /// The replica then claims in its member Lease that it has seen version 8, which makes the leader write a newer
     /// ShardMap in place of both.
     passed: u64,
-    /// Highest number of a leadership (term) in the copies of a lost ShardMap that other replicas have sent to this
-    /// one. The leader that recreates the ShardMap needs a higher term.
+    /// Highest term in the copies of a lost ShardMap that other replicas have sent to this one. The leader that
+    /// recreates the ShardMap needs a higher term.
     pub(super) remembered: u64,
-    /// Highest number of a leadership (term) that this replica has seen in the leader Lease. Members report it in
-    /// their own Leases: a leader that has just begun may need it if somebody deletes the leader Lease and the
-    /// ShardMap.
+    /// Highest term that this replica has seen in the leader Lease. Members report it in their own Leases: a leader
+    /// that has just begun may need it if somebody deletes the leader Lease and the ShardMap.
     pub(super) lease_term: u64,
     /// State of the ShardMap in the API server, as this replica last heard of it.
     pub(super) stored_map: ObjectState<Arc<ShardMapSpec>>,
@@ -405,8 +404,7 @@ impl View {
             .fold(self.highest.max(self.hinted), u64::max)
     }
 
-    /// Returns the highest number of a leadership (term) that any replica is known to have seen in the leader
-    /// Lease.
+    /// Returns the highest term that any replica is known to have seen in the leader Lease.
     pub(super) fn term_anywhere(&self) -> u64 {
         self.roster
             .values()
@@ -416,8 +414,8 @@ impl View {
             .fold(self.lease_term, u64::max)
     }
 
-    /// Returns the highest number of a leadership (term) in any known ShardMap: the stored one, the one that this
-    /// replica follows, and those that other replicas remember.
+    /// Returns the highest term in any known ShardMap: the stored one, the one that this replica follows, and those
+    /// that other replicas remember.
     pub(super) fn map_term(&self) -> u64 {
         if planted!(self.protocol, TermFromLeaseAlone) {
             return 0;

@@ -29,9 +29,9 @@ pub struct Kind {
     pub short_names: Vec<String>,
     /// Categories, for example `all`.
     pub categories: Vec<String>,
-    /// Whether objects live in namespaces.
+    /// True if objects live in namespaces.
     pub namespaced: bool,
-    /// Whether `status` is a subresource.
+    /// True if `status` is a subresource.
     pub status: bool,
     /// The version in which objects are stored, whatever version a client uses.
     pub storage_version: String,
@@ -39,7 +39,7 @@ pub struct Kind {
     pub shelf: Arc<str>,
     /// The structural schema that objects are checked against.
     pub(super) schema: Schema,
-    /// Whether the kind is a custom one, or which built-in one it is.
+    /// Origin of the kind: a CRD, or one of the built-in kinds.
     pub traits: Traits,
     /// The columns of the table that `kubectl get` shows.
     pub(super) columns: Vec<Column>,

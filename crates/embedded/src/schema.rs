@@ -49,8 +49,8 @@ pub(super) struct Schema {
     ruled: RuleKinds,
 }
 
-/// Whether a node of a CRD's schema, or anything below it, has CEL rules, and whether any of these rules compares
-/// the new value with the old one.
+/// Kinds of CEL rules at or below a node of a CRD's schema: none, plain ones, or some that compare the new value with
+/// the old one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum RuleKinds {
     /// There are no CEL rules.

@@ -79,8 +79,8 @@ pub struct Change {
     pub key: Box<str>,
     /// The object's new state as JSON; `None` if it was removed.
     pub object: Option<Bytes>,
-    /// Whether to wake all watches of the resource, and not only those that select the object. This is done now and
-    /// then, so that each watch reads the history of changes before the oldest ones are dropped from it.
+    /// If true, wake all watches of the resource, and not only those that select the object. This is done now and then,
+    /// so that each watch reads the history of changes before the oldest ones are dropped from it.
     pub for_all: bool,
 }
 

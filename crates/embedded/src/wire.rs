@@ -97,7 +97,7 @@ pub(super) struct WatchRequest {
     /// objects that exist now.
     pub(super) version: Option<u64>,
     pub(super) bookmarks: bool,
-    /// Whether to send the objects that exist now first, followed by a bookmark.
+    /// If true, send the objects that exist now first, followed by a bookmark.
     pub(super) initial: bool,
     pub(super) timeout: Option<u64>,
 }

@@ -1,8 +1,8 @@
 //! Runs the coordination of one replica in a single task: gives each input to the replica's state machine, and
 //! carries out the actions that result.
 //!
-//! After every input all cores do what is due: so a flood of inputs doesn't delay what a timer
-//! would have done.
+//! After every input the replica does what is due, so that a flood of inputs doesn't delay what a timer would have
+//! done.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -68,8 +68,8 @@ pub(super) struct ReportedState {
 }
 
 /// Requests of this replica that have no answer yet. `requests` go to the API server, and concern Leases and the
-/// ShardMap. `surveys` ask gateways' journals and Ingestors' statuses for the highest number (epoch) of their
-/// stored writes, which is needed to recreate a lost ShardMap.
+/// ShardMap. `surveys` ask gateways' journals and Ingestors' statuses for the highest epoch of their stored writes,
+/// which is needed to recreate a lost ShardMap.
 #[derive(Default)]
 struct Awaited {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,

@@ -20,7 +20,7 @@ pub(super) struct Inbox {
 
 #[derive(Debug, Default)]
 struct PendingInputs {
-    /// Whether the process was told to drain and end.
+    /// True if the process was told to drain and end.
     ends: bool,
     ready: bool,
     drain: Option<Input>,

@@ -40,7 +40,7 @@ pub struct Namesake {
     /// Address at which replicas reach the other process, the one that has the same Pod name as this one.
     pub address: Arc<str>,
     pub pod_uid: Arc<str>,
-    /// Whether the other process says that it runs in the very Pod that this process runs in.
+    /// True if the other process says that it runs in the very Pod that this process runs in.
     pub same_pod: bool,
 }
 
@@ -49,8 +49,8 @@ pub struct Namesake {
 #[derive(Clone, Debug)]
 struct Lease {
     record: MemberRecord,
-    /// Whether the process that wrote this member Lease, perhaps another one with the same Pod name, is known to
-    /// have ended.
+    /// True if the process that wrote this member Lease, perhaps another one with the same Pod name, is known to have
+    /// ended.
     dead: bool,
 }
 
@@ -60,7 +60,7 @@ pub(super) struct NameGuard {
     /// Time after which an unchanged member Lease is stale.
     stale: Duration,
     claims: VecDeque<u64>,
-    /// Whether another process with the same Pod name has pushed this one out of the fleet. This process then joins
+    /// True if another process with the same Pod name has pushed this one out of the fleet. This process then joins
     /// again only when the member Lease shows that the other one has ended; it isn't enough any more that the other
     /// one's port refuses connections. Otherwise the two might push each other out again and again.
     displaced: bool,

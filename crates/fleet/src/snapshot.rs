@@ -29,20 +29,20 @@ pub struct Snapshot {
     /// that rises when the pod restarts or was declared dead.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub leader: Option<String>,
-    /// Number of the leadership (term) in the leader Lease.
+    /// Term in the leader Lease.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub leader_term: Option<u64>,
-    /// Number of the leadership (term) in which the ShardMap was written that this replica follows.
+    /// Term in which the ShardMap was written that this replica follows.
     pub term: u64,
     /// Version of the ShardMap that this replica follows.
     pub version: u64,
     pub leads: bool,
-    /// Whether this replica may begin writes for its buckets, such as new Observations. It may not while it can't
+    /// True if this replica may begin writes for its buckets, such as new Observations. It may not while it can't
     /// confirm that it still owns the buckets.
     pub gate_open: bool,
-    /// Whether this replica is giving all its buckets and the leadership to others.
+    /// True if this replica is giving all its buckets and the leadership to others.
     pub draining: bool,
-    /// Whether this replica is recreating a lost ShardMap.
+    /// True if this replica is recreating a lost ShardMap.
     pub healing: bool,
     pub members: Vec<Member>,
     /// Buckets on which this replica works.
@@ -67,12 +67,12 @@ pub struct Member {
     /// none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub life: Option<String>,
-    /// Whether the replica's caches are filled, so that it may get buckets.
+    /// True if the replica's caches are filled, so that it may get buckets.
     pub ready: bool,
     pub zone: String,
     pub region: String,
     pub build: String,
-    /// Whether this replica reaches the other one: reached, refused or silent; absent for itself.
+    /// This replica's link to the other one: reached, refused or silent; absent for itself.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub link: Option<String>,
     /// Time for which the replica's member Lease is unchanged, in milliseconds.

@@ -23,7 +23,7 @@ use ops::escaped::is_obeyed;
 /// API group of Zen Watcher, the older project whose objects are converted.
 const GROUP: &str = "zen.kube-zen.io";
 
-/// Known API versions of the objects of the older program Zen Watcher, which `zen-fabric migrate` converts.
+/// Known API versions of the objects of Zen Watcher, which `zen-fabric migrate` converts.
 const VERSIONS: [&str; 3] = ["v1alpha1", "v1", "v2"];
 
 /// The arguments of `zen-fabric migrate`.
@@ -34,8 +34,7 @@ pub struct Args {
     pub files: Vec<PathBuf>,
 }
 
-/// A field that has no counterpart in Zen Fabric. It is in an object of Zen Watcher, the older program from which
-/// `zen-fabric migrate` converts objects.
+/// A field that has no counterpart in Zen Fabric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UnmappedField {
     /// Path of the field in the old object, such as `spec.dedup.fields`.
@@ -51,8 +50,7 @@ struct Converted {
     unmapped: Vec<UnmappedField>,
 }
 
-/// Result of converting objects of Zen Watcher, another program with Observations, from which users can change to
-/// Zen Fabric.
+/// Result of converting objects of Zen Watcher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Migrated {
     /// The converted objects as YAML.
@@ -61,8 +59,7 @@ pub struct Migrated {
     pub problems: Vec<String>,
 }
 
-/// Prints objects of Zen Fabric that were converted from those of Zen Watcher, another program with Observations.
-/// Problems go to standard error.
+/// Prints objects of Zen Fabric that were converted from those of Zen Watcher. Problems go to standard error.
 pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut documents = Vec::new();
     for file in &args.files {
@@ -145,8 +142,8 @@ fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     Ok(all)
 }
 
-/// Writes an object of Zen Fabric that was converted from one of the older program Zen Watcher, as YAML. The
-/// comment before it lists the fields of the Zen Watcher object that have no counterpart in Zen Fabric.
+/// Writes an object of Zen Fabric that was converted from one of Zen Watcher, as YAML. The comment before it lists the
+/// fields of the Zen Watcher object that have no counterpart in Zen Fabric.
 fn print(
     title: &str,
     converted: &Converted,
@@ -184,8 +181,8 @@ pub(super) fn one_line(text: &str) -> String {
     text.replace(ends, " ")
 }
 
-/// Returns the metadata that a converted object keeps from the old one, which was made for the program Zen Watcher.
-/// These are the fields that users set: name, namespace, labels and annotations.
+/// Returns the metadata that a converted object keeps from the old one, which was made for Zen Watcher. These are the
+/// fields that users set: name, namespace, labels and annotations.
 fn metadata(object: &Value) -> serde_json::Map<String, Value> {
     /// Annotation that `kubectl apply` writes for itself.
     const APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";

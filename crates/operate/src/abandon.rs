@@ -147,7 +147,7 @@ async fn require_long_missing(
         let gateway = gateway.to_owned();
         return Err(Error::NotMissing { gateway, missing });
     };
-    // By the clock that the fleet goes by: this machine's may be another.
+    // The fleet uses the API server's clock, from which this machine's may differ.
     let now = date::ask(client, &SystemClock).await.ok_or(Error::NoTime)?;
     let since: Option<Timestamp> = found.since.parse().ok();
     let gone = since.map_or(0, |since| {

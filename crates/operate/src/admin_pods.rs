@@ -54,7 +54,7 @@ pub(super) async fn running(
 fn parse_pod(namespace: &str, pod: &Value) -> Option<AdminPod> {
     let name = pod.pointer("/metadata/name")?.as_str()?;
     let address = pod.pointer("/status/podIP")?.as_str()?;
-    // One that ends has nothing more to say, and one that begins doesn't answer yet.
+    // A terminating Pod's answers no longer matter, and a pending one doesn't answer yet.
     let ends = pod.pointer("/metadata/deletionTimestamp").is_some();
     if ends || pod.pointer("/status/phase")?.as_str()? != "Running" {
         return None;

@@ -146,7 +146,7 @@ async fn run_checks(
     for note in grants::cross_namespace_notes(client, &names.namespace).await {
         writeln!(streams.err, "note: {note}")?;
     }
-    // Who may not read Ingestors has been told so.
+    // A user who may not read Ingestors has got a note already.
     findings.extend(incoming::endpoints(client).await.unwrap_or_default());
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(check_processes(args, environment, &fleet_client, streams).await?);

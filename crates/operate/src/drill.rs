@@ -137,7 +137,7 @@ enum Disturbance {
     Region,
 }
 
-/// Format of the report on a drill, a test that disturbs the fleet on purpose.
+/// Format of the report on a drill.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 enum Output {
     /// Markdown, for people.
@@ -264,8 +264,7 @@ fn progress(streams: &mut Streams<'_>, text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Parts that each drill uses, whether it evicts a Pod or drains a region. A drill disturbs the fleet on purpose
-/// while it sends test events.
+/// Parts that each drill uses, whether it evicts a Pod or drains a region.
 struct Drill<'a> {
     args: &'a Args,
     run: String,

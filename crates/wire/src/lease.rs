@@ -15,9 +15,8 @@ use coordination::{
 mod key {
     /// Annotation with the UID of the Pod that last wrote the Lease.
     pub(super) const POD_UID: &str = "zen.io/pod-uid";
-    /// Annotation with the number of a leadership (term). The leader Lease has the present term, if that is too
-    /// large for the field `leaseTransitions`. A member Lease has the highest term that the member has seen or
-    /// heard of.
+    /// Annotation with the term. The leader Lease has the present term, if that is too large for the field
+    /// `leaseTransitions`. A member Lease has the highest term that the member has seen or heard of.
     pub(super) const TERM: &str = "zen.io/term";
     /// Annotation with the number of times that the Lease was renewed.
     pub(super) const RENEWALS: &str = "zen.io/renewals";

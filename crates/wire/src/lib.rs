@@ -28,8 +28,8 @@ pub struct Place {
     pub namespace: Arc<str>,
     /// Prefix of the names of the fleet's Leases and its ShardMap.
     pub release: Arc<str>,
-    /// Whether member Leases are owned by their Pods, so that they are deleted with them. It must be false where
-    /// there are no real Pods (`dev`): the garbage collector would delete a Lease whose owner doesn't exist.
+    /// True if member Leases are owned by their Pods, so that they are deleted with them. It must be false where there
+    /// are no real Pods (`dev`): the garbage collector would delete a Lease whose owner doesn't exist.
     pub owned: bool,
 }
 

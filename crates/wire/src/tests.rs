@@ -79,7 +79,7 @@ fn there_and_back(object: &Object, record: &Record) {
     assert_eq!(found.record, *record, "{value:#}");
     assert_eq!((&*found.resource_version, &*found.uid), ("42", "u"));
     if *object != Object::Map {
-        // What `kubectl` and other programs read is a Lease.
+        // `kubectl` and other programs must be able to read it as a Lease.
         let lease: Lease = serde_json::from_value(value).unwrap();
         assert_eq!(lease.spec.unwrap().lease_duration_seconds, Some(15));
     }

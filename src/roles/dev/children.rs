@@ -36,7 +36,7 @@ use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use coordination::names::PodName;
 
 /// Pause between the end of a core's process and its next start. It is long enough to see other cores take over its
-/// buckets (shards).
+/// buckets.
 const AWAY: Duration = Duration::from_secs(2);
 
 /// Interval at which `dev` looks for the ready file of a core that it has started.

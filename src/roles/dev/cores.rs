@@ -45,7 +45,7 @@ pub(super) struct ChildCores {
     gate: Gate,
 }
 
-/// Data for the terminal's messages about restarted cores and their buckets (shards).
+/// Data for the terminal's messages about restarted cores and their buckets.
 struct TakeoverMessages {
     takeovers: Takeovers,
     map: Newest,
@@ -53,7 +53,7 @@ struct TakeoverMessages {
     lines: VecDeque<String>,
 }
 
-/// Returns the names of the conditions (readiness gates) about its cores that `dev` must meet to count as ready.
+/// Returns the names of the readiness gates about its cores that `dev` must meet to count as ready.
 pub(super) fn gates(fleet: &config::Fleet) -> Vec<&'static str> {
     if fleet.replicas == 1 {
         replica::GATES.to_vec()

@@ -19,11 +19,11 @@ pub(super) struct Hints<'a> {
     pub(super) program: &'a str,
     /// URL and secret of the sample Ingestor's endpoint; absent if the sample was deleted.
     pub(super) sample: Option<Sample<'a>>,
-    /// Whether the sample files of the repository ([`FOLLOWER`] and [`REMEDIATION`]) are in the current folder. If
-    /// not, the printed text doesn't mention them.
+    /// True if the sample files of the repository ([`FOLLOWER`] and [`REMEDIATION`]) are in the current folder. If not,
+    /// the printed text doesn't mention them.
     pub(super) has_examples: bool,
-    /// Whether `dev` runs an API server of its own. In a real cluster, a remediation needs rights that an admin has
-    /// to grant first, so that the printed commands would fail.
+    /// True if `dev` runs an API server of its own. In a real cluster, a remediation needs rights that an admin has to
+    /// grant first, so that the printed commands would fail.
     pub(super) owns_api: bool,
     /// The cores that run as child processes.
     pub(super) cores: &'a [Listed],

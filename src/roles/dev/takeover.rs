@@ -16,10 +16,10 @@ use coordination::{
     records::ShardMapSpec,
 };
 
-/// Tracks how other cores take over the buckets (shards) of cores that died, by the newest `ShardMap`.
+/// Tracks how other cores take over the buckets of cores that died, by the newest `ShardMap`.
 #[derive(Debug, Default)]
 pub(super) struct Takeovers {
-    /// Owner of each bucket (shard) in the newest `ShardMap`.
+    /// Owner of each bucket in the newest `ShardMap`.
     owners: BTreeMap<Bucket, Holder>,
     waiting: Vec<Death>,
 }
@@ -28,18 +28,18 @@ pub(super) struct Takeovers {
 struct Death {
     pod: PodName,
     at: Instant,
-    /// Buckets (shards) that the dead core owned, each with the name of the owner at that time, `pod#incarnation`.
-    /// A restarted core has the same Pod name and another incarnation.
+    /// Buckets that the dead core owned, each with the name of the owner at that time, `pod#incarnation`. A restarted
+    /// core has the same Pod name and another incarnation.
     had: Vec<(Bucket, Holder)>,
 }
 
-/// A completed takeover: all buckets (shards) of a core that died have new owners, which are other cores or the
-/// same core after its restart.
+/// A completed takeover: all buckets of a core that died have new owners, which are other cores or the same core after
+/// its restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
     /// Name of the Pod whose core died.
     pub(super) pod: PodName,
-    /// Number of buckets (shards) that the dead core owned.
+    /// Number of buckets that the dead core owned.
     pub(super) buckets: usize,
     /// The new owners, each with the number of the dead core's buckets that it has.
     pub(super) heirs: BTreeMap<Holder, usize>,
@@ -48,7 +48,7 @@ pub(super) struct Takeover {
 }
 
 impl Takeovers {
-    /// Records that a core died, and which buckets (shards) are to be taken over.
+    /// Records that a core died, and which buckets are to be taken over.
     pub(super) fn died(&mut self, pod: &PodName, now: Instant) {
         let had: Vec<(Bucket, Holder)> = self
             .owners
@@ -67,8 +67,8 @@ impl Takeovers {
         }
     }
 
-    /// Records a new version of the `ShardMap`, which assigns buckets (shards) to cores. Returns a report for each
-    /// dead core whose buckets now all have new owners.
+    /// Records a new version of the `ShardMap`, which assigns buckets to cores. Returns a report for each dead core
+    /// whose buckets now all have new owners.
     pub(super) fn seen(&mut self, map: &ShardMapSpec, now: Instant) -> Vec<Takeover> {
         let owners = map.grants.iter();
         self.owners = owners

@@ -51,7 +51,7 @@ pub(super) enum MapNews {
         why: MapRejection,
         /// Reason why this gateway refuses the received `ShardMap`, in words, for the log.
         message: Arc<str>,
-        /// Whether to log the refusal. This is false if the last received `ShardMap` was refused for the same
+        /// True if the refusal is to be logged. It is false if the last received `ShardMap` was refused for the same
         /// reason, so that the log does not repeat it.
         first: bool,
     },

@@ -12,13 +12,13 @@ pub struct Endpoint {
     pub namespace: String,
     /// The Ingestor's name.
     pub ingestor: String,
-    /// Whether the webhook endpoint has ever accepted an event.
+    /// True if the webhook endpoint has ever accepted an event.
     pub has_accepted: bool,
-    /// Whether the webhook endpoint accepts events.
+    /// State of the webhook endpoint.
     pub state: State,
 }
 
-/// Whether a webhook endpoint accepts events.
+/// State of a webhook endpoint, which accepts events only if it is open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
     /// The webhook endpoint accepts events.

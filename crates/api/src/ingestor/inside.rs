@@ -27,7 +27,7 @@ pub struct Watched<'a> {
     pub resource: &'a str,
     /// Subresource of each object that is read as well, such as `log` of a Pod.
     pub subresource: Option<&'static str>,
-    /// Whether objects of all namespaces are watched. If not, only those of the Ingestor's own namespace are.
+    /// True if objects of all namespaces are watched. If not, only those of the Ingestor's own namespace are.
     pub all_namespaces: bool,
     /// Selects objects by their labels; empty: all.
     pub label_selector: &'a str,

@@ -87,7 +87,7 @@ impl<'a> Deal<'a> {
             held: slots.zeros(),
             bound: bounds(slots, None, total, slack),
         };
-        // What can stay, stays.
+        // Buckets stay with their owners where they can.
         let keep = |(bucket, cost)| {
             let holder = current.get(&bucket);
             let owner = holder.and_then(|holder| slots.slot(holder));

@@ -159,7 +159,7 @@ fn one_more_pod_takes_little_more_than_it_must() {
                 .candidates
                 .insert(core(pods), candidate("a", 100, "1"));
             let from = wanted.current.clone();
-            // What must leave: all that is above the new bounds.
+            // All load above the new bounds must move.
             let accounts = accounts(&wanted);
             let least: u64 = accounts
                 .values()

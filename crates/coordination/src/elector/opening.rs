@@ -34,8 +34,8 @@ pub(super) struct Opening {
     why: Why,
     /// Since when this replica knows that the leader Lease is free.
     since: Moment,
-    /// Whether the leader Lease is free before its expiry, for example because the leader is dead. A replica that
-    /// was deposed recently must not take such a Lease at once.
+    /// True if the leader Lease is free before its expiry, for example because the leader is dead. A replica that was
+    /// deposed recently must not take such a Lease at once.
     pub(super) early: bool,
 }
 

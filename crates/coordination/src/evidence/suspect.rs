@@ -48,8 +48,7 @@ struct OpenChallenge {
 /// Evidence that one other replica, the suspect, is dead.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Suspect {
-    /// Whether this replica itself reaches the suspect, and when that was last reported. `None`: nothing was
-    /// reported.
+    /// This replica's own link to the suspect, and when it was last reported. `None`: nothing was reported.
     mine: Option<(Link, Moment)>,
     votes: BTreeMap<Holder, (Link, Moment)>,
     /// Since when this replica itself can't reach the suspect. `None`: no attempt has failed since the last
@@ -60,12 +59,11 @@ pub(super) struct Suspect {
     /// the length of the next such pause, which doubles each time up to a limit, and the end of the present one.
     /// `None`: the replica never had to answer.
     calm: Option<(Duration, Moment)>,
-    /// Whether this replica must read the suspect's member Lease before it does anything else about the suspect.
-    /// That is so if its write to the Lease failed or got no answer, or if somebody else had changed the Lease
-    /// before.
+    /// True if this replica must read the suspect's member Lease before it does anything else about the suspect. That
+    /// is so if its write to the Lease failed or got no answer, or if somebody else had changed the Lease before.
     unsure: bool,
-    /// Whether this replica has already read the leader's member Lease from the API server, because the watch shows
-    /// no such Lease. A leader without a member Lease is declared dead, but perhaps the watch only lags behind.
+    /// True if this replica has already read the leader's member Lease from the API server, because the watch shows no
+    /// such Lease. A leader without a member Lease is declared dead, but perhaps the watch only lags behind.
     sought: bool,
     retry: Option<Backoff>,
     /// Since when a majority of the replicas can't reach the suspect. `None`: there is no such majority.

@@ -97,8 +97,7 @@ impl Healing {
         }
     }
 
-    /// Returns the highest number of a leadership (term) in the copies of the lost ShardMap that other replicas
-    /// have sent.
+    /// Returns the highest term in the copies of the lost ShardMap that other replicas have sent.
     pub(super) const fn term(&self) -> u64 {
         self.term
     }

@@ -212,7 +212,7 @@ fn mark_leads_to_higher_incarnation() {
     rig.view.holder = None;
     rig.register.die(secs(2), &mut rig.chance);
     assert_eq!(rig.register.renewed(), None);
-    // What it knew of the Lease is old: the claim on it fails, and is made on what is read.
+    // Its copy of the Lease is old: the claim on it fails, and is made on what is read.
     rig.step(secs(2)).unwrap();
     rig.answer(secs(2), Answer::Conflict);
     assert_eq!(rig.step(secs(2)), Some(Op::Read));

@@ -43,7 +43,7 @@ impl Replica {
         self.view.leading()
     }
 
-    /// Returns the number (term) of the leadership that is stored in the leader Lease.
+    /// Returns the term that is stored in the leader Lease.
     #[must_use]
     pub fn leader_term(&self) -> Option<u64> {
         let lease = self.view.leader.as_ref()?;

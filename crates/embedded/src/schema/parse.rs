@@ -8,15 +8,15 @@ use super::{
 };
 use crate::refusal::FieldError;
 
-/// Place of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
+/// Position of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
 #[derive(Clone, Copy)]
 pub(super) struct NodePosition {
     pub(super) depth: usize,
     pub(super) form: Form,
 }
 
-/// Whether a node of a CRD's schema must fulfil Kubernetes' rules for structural schemas, for example that it names
-/// its type.
+/// Strictness for a node of a CRD's schema: it may have to fulfil Kubernetes' rules for structural schemas, for example
+/// that it names its type.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     /// The node is part of the schema's structure: it must name its type, and may have defaults and CEL rules.

@@ -10,7 +10,7 @@ use super::{Additional, Json, Schema, convert::escape};
 #[derive(Clone, Copy)]
 struct SchemaNode<'s> {
     schema: &'s Schema,
-    /// Whether this is the whole object. It has metadata, although its schema doesn't declare them.
+    /// True if this is the whole object. It has metadata, although its schema doesn't declare them.
     root: bool,
 }
 

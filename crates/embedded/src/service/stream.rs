@@ -89,7 +89,7 @@ pub(super) fn events(
                 version
             }
         };
-        // Whether to send a bookmark once all changes are sent.
+        // If set, a bookmark is sent once all changes are sent.
         let mut bookmark_due = false;
         loop {
             bell.rung.mark_unchanged();
@@ -179,7 +179,7 @@ impl Timers {
 struct Next {
     seen: Vec<Seen>,
     upto: u64,
-    /// Whether the watched kind is still defined as it was when the watch began.
+    /// True if the watched kind is still defined as it was when the watch began.
     current: bool,
 }
 
@@ -202,7 +202,7 @@ fn error(refusal: &Refusal) -> Bytes {
 struct Lines {
     watch: Watch,
     shown: ResponseForm,
-    /// Whether the client hasn't been sent a table yet. Only the first table of a watch names the columns.
+    /// True if the client hasn't been sent a table yet. Only the first table of a watch names the columns.
     first: bool,
     now: base::Millis,
 }

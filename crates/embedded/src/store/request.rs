@@ -75,7 +75,7 @@ pub enum Action {
 /// The options of a request that writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Write {
-    /// Whether to check the request and answer it without changing anything.
+    /// If true, check the request and answer it without changing anything.
     pub dry_run: bool,
     /// Treatment of unknown and repeated fields.
     pub fields: Fields,
@@ -98,7 +98,7 @@ pub enum Fields {
 /// The options of a request that deletes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delete {
-    /// Whether to check the request and answer it without changing anything.
+    /// If true, check the request and answer it without changing anything.
     pub dry_run: bool,
     /// The UID that the object must have; `None` accepts any.
     pub uid: Option<String>,
@@ -171,7 +171,7 @@ pub struct Page {
 /// A change, as a watch shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Whether the watch shows the object as added, modified or deleted.
+    /// Type of the watch event: added, modified or deleted.
     pub what: What,
     /// The object as JSON; for a deleted object its last state.
     pub object: Bytes,

@@ -201,7 +201,7 @@ pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
         "status" => !kind.status,
         _ => true,
     };
-    // Whether `other` has all fields of `one` with the same values.
+    // Returns whether `other` has all fields of `one` with the same values.
     let is_within = |one: &Value, other: &Value| {
         let mut fields = one.as_object().into_iter().flatten();
         fields.all(|(name, value)| !is_meant(name) || other.get(name) == Some(value))

@@ -29,8 +29,8 @@ struct Update<'s> {
     stored: &'s Stored,
     write: Write,
     warnings: Vec<String>,
-    /// Whether the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not
-    /// as a conflict.
+    /// True if the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not as a
+    /// conflict.
     patched: bool,
 }
 

@@ -124,7 +124,7 @@ fn a_partition_heals_both_ways() {
         net.isolate(0);
         net.run(ms(60_000));
         net.cut.clear();
-        // What the edge does for each connection that is open.
+        // `Peers` does this for each open connection.
         for n in 1..count {
             let now = net.now;
             net.nodes[0].announce(now, &holder(n, 1));

@@ -4,9 +4,8 @@ use serde_json::{Map, Value};
 
 use super::UnmappedField;
 
-/// Fields of Zen Watcher's objects that have no counterpart in Zen Fabric, each with a text that says what takes
-/// its place. Zen Watcher is the program from whose objects `zen-fabric migrate` converts. If a field contains
-/// others, only the outer one is reported.
+/// Fields of Zen Watcher's objects that have no counterpart in Zen Fabric, each with a text that says what takes its
+/// place. If a field contains others, only the outer one is reported.
 const REPLACEMENTS: [(&str, &str); 21] = [
     (
         "informer.resyncPeriod",
@@ -64,7 +63,7 @@ const REPLACEMENTS: [(&str, &str); 21] = [
 #[derive(Clone, Debug)]
 pub(super) struct Fields(Value);
 
-/// Sets a field of an object of Zen Fabric that is made from an object of the older program Zen Watcher.
+/// Sets a field of an object of Zen Fabric that is made from an object of Zen Watcher.
 pub(super) fn set(object: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
     object.insert(name.to_owned(), value.into());
 }
@@ -103,7 +102,7 @@ impl Fields {
         value.is_some_and(|value| !is_empty_value(value))
     }
 
-    /// Adds a field to the object that is converted, one of the older program Zen Watcher, or replaces it there.
+    /// Adds a field to the object that is converted, one of Zen Watcher, or replaces it there.
     pub(super) fn put(&mut self, name: &str, value: Value) {
         if let Value::Object(fields) = &mut self.0 {
             fields.insert(name.to_owned(), value);
@@ -117,9 +116,9 @@ impl Fields {
         (!is_empty_value(&value)).then_some(value)
     }
 
-    /// Converts the value at a path of the old object, which comes from the program Zen Watcher, by the function
-    /// `read`. If that succeeds, the field is removed from the object. Otherwise it stays, and the user is told
-    /// that it has no counterpart in Zen Fabric.
+    /// Converts the value at a path of the old object, which comes from Zen Watcher, by the function `read`. If that
+    /// succeeds, the field is removed from the object. Otherwise it stays, and the user is told that it has no
+    /// counterpart in Zen Fabric.
     pub(super) fn read<T>(
         &mut self,
         path: &str,
@@ -144,8 +143,8 @@ impl Fields {
         self.read(path, Value::as_bool)
     }
 
-    /// Removes a list of texts from the object that is converted, one of the older program Zen Watcher, and returns
-    /// the list. It is empty if the object has no such list.
+    /// Removes a list of texts from the object that is converted, one of Zen Watcher, and returns the list. It is empty
+    /// if the object has no such list.
     pub(super) fn texts(&mut self, path: &str) -> Vec<String> {
         let texts = |value: &Value| {
             let items = value.as_array()?.iter();
@@ -154,8 +153,8 @@ impl Fields {
         self.read(path, texts).unwrap_or_default()
     }
 
-    /// Returns the fields that the conversion has left in the object of the older program Zen Watcher, because they
-    /// have no counterpart in Zen Fabric.
+    /// Returns the fields that the conversion has left in the object of Zen Watcher, because they have no counterpart
+    /// in Zen Fabric.
     pub(super) fn unmapped(&self) -> Vec<UnmappedField> {
         let mut unmapped = Vec::new();
         collect_unmapped(&self.0, "", &mut unmapped);

@@ -8,8 +8,8 @@ use super::{
     logs, mapping, metadata,
 };
 
-/// Kinds of event sources in the objects of Zen Watcher, the older program from which users change to Zen Fabric.
-/// The field `ingester` of such an object names the kind, and the field with the name of the kind has the settings.
+/// Kinds of event sources in the objects of Zen Watcher. The field `ingester` of such an object names the kind, and the
+/// field with the name of the kind has the settings.
 const SOURCES: [&str; 3] = ["informer", "webhook", "logs"];
 
 /// Name and namespace of an Ingestor that was converted from an object of Zen Watcher.
@@ -36,8 +36,8 @@ pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     each.collect()
 }
 
-/// Makes an Ingestor of one event source in an object of the older program Zen Watcher. `part` is the name of the
-/// source if the object has several.
+/// Makes an Ingestor of one event source in an object of Zen Watcher. `part` is the name of the source if the object
+/// has several.
 fn convert_source(
     object: &Value,
     part: Option<String>,

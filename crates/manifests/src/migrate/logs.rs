@@ -7,8 +7,8 @@ use super::{
     mapping,
 };
 
-/// Regular expression for log lines from an object of the older program Zen Watcher, with the type and the severity
-/// of the events that matching lines become.
+/// Regular expression for log lines from an object of Zen Watcher, with the type and the severity of the events that
+/// matching lines become.
 struct Pattern {
     /// Condition in CEL that is true if a log line matches the regular expression, such as `body.matches("panic")`.
     matches: String,
@@ -26,9 +26,9 @@ pub(super) fn source(old: &mut Fields) -> Value {
     json!({ "logs": new })
 }
 
-/// Completes an Ingestor that reads Pod logs, and that is converted from an object of the older program Zen
-/// Watcher. Sets how the Ingestor makes Observations of log lines, and adds a filter that keeps only the lines that
-/// match one of the old object's patterns.
+/// Completes an Ingestor that reads Pod logs, and that is converted from an object of Zen Watcher. Sets how the
+/// Ingestor makes Observations of log lines, and adds a filter that keeps only the lines that match one of the old
+/// object's patterns.
 pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
     let patterns = patterns(old);
     let Some(Value::Object(normalize)) = spec.get_mut("normalize") else {

@@ -11,8 +11,8 @@ use super::{
 };
 use api::duration;
 
-/// Severities of Zen Fabric, the highest first, each with a number. Objects of the older program Zen Watcher have a
-/// numeric priority instead: it becomes the first severity whose number it reaches.
+/// Severities of Zen Fabric, the highest first, each with a number. Objects of Zen Watcher have a numeric priority
+/// instead: it becomes the first severity whose number it reaches.
 const SEVERITIES: [(&str, f64); 5] = [
     ("critical", 0.9),
     ("high", 0.7),
@@ -21,12 +21,12 @@ const SEVERITIES: [(&str, f64); 5] = [
     ("info", 0.0),
 ];
 
-/// Maximum number of items that are read from a list in an object of the older program Zen Watcher, such as the
-/// fields that it copies from events. An Observation has room for so many copied fields (`details`).
+/// Maximum number of items that are read from a list in an object of Zen Watcher, such as the fields that it copies
+/// from events. An Observation has room for so many copied fields (`details`).
 pub(super) const MAX_LIST_ITEMS: usize = 64;
 
-/// Fields that the older program Zen Watcher always compares when it looks for duplicates of an event, whatever the
-/// object's `dedup.fields` says.
+/// Fields that Zen Watcher always compares when it looks for duplicates of an event, whatever the object's
+/// `dedup.fields` says.
 const IDENTIFYING_FIELDS: [&str; 6] = [
     "vulnerabilityID",
     "rule",
@@ -132,8 +132,8 @@ pub(super) fn spec(
     spec
 }
 
-/// Removes the field `field` from several places in the object of the older program Zen Watcher that is converted
-/// to an Ingestor, and returns the first value found.
+/// Removes the field `field` from several places in the object of Zen Watcher that is converted to an Ingestor, and
+/// returns the first value found.
 fn take_first<T>(
     places: &[String],
     field: &str,
@@ -193,8 +193,8 @@ fn convert_normalize(
     (new.into(), mapped)
 }
 
-/// Returns the fields that an object of the program Zen Watcher copies from each event into the Observation. Each
-/// has its name in the Observation, and a CEL expression that reads it from the event.
+/// Returns the fields that an object of Zen Watcher copies from each event into the Observation. Each has its name in
+/// the Observation, and a CEL expression that reads it from the event.
 fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
     let mut mapped = BTreeMap::new();
     for place in places {
@@ -362,9 +362,9 @@ fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> 
     own.into_iter().chain(identifying).collect()
 }
 
-/// Converts the name of a field by which the older program Zen Watcher finds duplicates into the name or CEL
-/// expression that an Ingestor needs. The name may be that of an Observation's field, such as `severity`, or of an
-/// entry in `details`, which has its CEL expression. Any other is taken for a field of the event's body.
+/// Converts the name of a field by which Zen Watcher finds duplicates into the name or CEL expression that an Ingestor
+/// needs. The name may be that of an Observation's field, such as `severity`, or of an entry in `details`, which has
+/// its CEL expression. Any other is taken for a field of the event's body.
 fn dedup_field(
     name: &str,
     details: &BTreeMap<String, String>,

@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use super::{Converted, fields::Fields, mapping, metadata};
 
-/// Converts an Observation of the older program Zen Watcher to one of Zen Fabric. The old one may have either of
-/// two API versions: fields that the second version has renamed are looked for under both names.
+/// Converts an Observation of Zen Watcher to one of Zen Fabric. The old one may have either of two API versions: fields
+/// that the second version has renamed are looked for under both names.
 pub(super) fn convert(object: &Value) -> Converted {
     let mut old = Fields::new(object.get("spec").cloned().unwrap_or_default());
     let mut spec = Map::new();

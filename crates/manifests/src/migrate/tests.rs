@@ -13,8 +13,8 @@ fn migrated(text: &str) -> Migrated {
     migrate(&validate::documents::read(&input).unwrap()).unwrap()
 }
 
-/// Converts objects of the older program Zen Watcher, and returns the objects of Zen Fabric that they become. The
-/// test fails if an object can't be converted, or if an API server would refuse the result.
+/// Converts objects of Zen Watcher, and returns the objects of Zen Fabric that they become. The test fails if an object
+/// can't be converted, or if an API server would refuse the result.
 fn objects(text: &str) -> Vec<Value> {
     let migrated = migrated(text);
     assert_eq!(migrated.problems, Vec::<String>::new(), "{}", migrated.text);

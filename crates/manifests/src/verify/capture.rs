@@ -16,7 +16,7 @@ pub(crate) struct CapturedRequest {
     pub(crate) url: Option<String>,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Option<Vec<u8>>,
-    /// Whether the tool that captured the body wrote it anew, so that white space and escapes may differ from the
+    /// True if the tool that captured the body wrote it anew, so that white space and escapes may differ from the
     /// sender's.
     pub(crate) is_rewritten: bool,
     /// Time at which the captured request was sent, in Unix seconds.

@@ -202,7 +202,7 @@ pub(super) async fn learn_public_keys(
             Vec::new()
         };
         texts.push(&found);
-        // What has no new key changes nothing.
+        // A text without a new key changes nothing.
         texts.retain(|text| verifier.learn(&url, text));
     }
     Ok(())

@@ -13,7 +13,7 @@ use judge::Step;
 /// Result of verifying a captured request.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Report {
-    /// Whether a gateway would accept the request.
+    /// True if a gateway would accept the request.
     pub(super) accepted: bool,
     /// Namespace and name of the Ingestor whose endpoint got the request.
     ingestor: String,

@@ -31,7 +31,7 @@ pub(super) async fn check_rollouts(fleet_client: &FleetClient) -> Vec<Finding> {
         "core",
         |object| Some(judge_workload("deployment", object, true)),
     );
-    // Who may not read these objects still learns the rest.
+    // The other checks still run for a user who may not read these objects.
     let mut findings = cores.await.unwrap_or_default();
     let gateways = list_chart_objects(
         fleet_client,

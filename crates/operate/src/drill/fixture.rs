@@ -246,7 +246,7 @@ impl Fixture {
         format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
-    /// Returns the API server's URL path for a list of the Observations of `zen-fabric drill`'s test events.
+    /// Returns the API server's URL path for a list of the Observations of the drill's events.
     fn observations_path(&self) -> String {
         let all = Observation::url_path(&(), Some(&self.namespace));
         format!("{all}?labelSelector={}", escape_query(&selector()))
@@ -280,7 +280,7 @@ fn ingestor(run: &str, regions: &[String]) -> Value {
     ingestor
 }
 
-/// Returns the label selector for the Observations of the test events that `zen-fabric drill` sends.
+/// Returns the label selector for the Observations of the drill's events.
 pub(super) fn selector() -> String {
     format!("{SOURCE_LABEL}={NAME}")
 }

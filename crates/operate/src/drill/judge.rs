@@ -105,9 +105,8 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
     verdict
 }
 
-/// Measures what senders noticed in one part of a drill, a test that disturbs the fleet on purpose. The part has
-/// the events that were sent from `from` to before `to`. The longest time without an accepted event may have begun
-/// before `from`, but is counted only up to `to`.
+/// Measures what senders noticed in one part of a drill. The part has the events that were sent from `from` to before
+/// `to`. The longest time without an accepted event may have begun before `from`, but is counted only up to `to`.
 fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
     let mut found = Figures::default();
     let (mut answers, mut waits) = (Samples::default(), Samples::default());
@@ -278,8 +277,8 @@ mod tests {
         wait: Some(at(300)),
     };
 
-    /// Returns the record of a drill, a test that disturbs the fleet on purpose, in which senders notice nothing.
-    /// An event is sent each 100 ms, accepted 10 ms later, and has its Observation 30 ms after it was sent.
+    /// Returns the record of a drill in which senders notice nothing. An event is sent each 100 ms, accepted 10 ms
+    /// later, and has its Observation 30 ms after it was sent.
     fn good() -> Ledger {
         let mut ledger = Ledger::default();
         for sent in (0..4_000).step_by(100) {

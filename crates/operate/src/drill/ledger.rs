@@ -95,8 +95,8 @@ impl Ledger {
             .count()
     }
 
-    /// Returns the time since the fleet last refused one of the test events of `zen-fabric drill`, or since the
-    /// first event if it has refused none. Zero while an event has waited for its answer for more than a second.
+    /// Returns the time since the fleet last refused one of the drill's events, or since the first event if it has
+    /// refused none. Zero while an event has waited for its answer for more than a second.
     pub(super) fn time_since_refusal(&self, now: Duration) -> Duration {
         let trouble = |event: &&Event| match &event.answer {
             Some(answer) => answer.refused.is_some(),

@@ -213,7 +213,7 @@ impl Pods<'_> {
         };
         let outcome = match tokio::time::timeout(EVICTION_TIMEOUT, asking).await {
             Ok(outcome) => outcome,
-            // The last word is worth more than that time is over.
+            // One more attempt: its error says more than a timeout.
             Err(_elapsed) => self.request_eviction(target, false).await,
         };
         outcome.map_err(|failure| eviction_error(target, failure))

@@ -15,8 +15,7 @@ pub(super) fn prepare(args: &Args) -> Result<(), Error> {
     Ok(())
 }
 
-/// Prints the report of `zen-fabric drill`, a test that disturbs the fleet on purpose. With `--report DIR`, also
-/// writes it into this folder.
+/// Prints the report of `zen-fabric drill`. With `--report DIR`, also writes it into this folder.
 pub(super) fn report(
     args: &Args,
     report: &Report,

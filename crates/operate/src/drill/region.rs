@@ -80,8 +80,8 @@ struct Region<'a> {
 /// Drain of a region that a drill has begun, and that it must end again, even after an error or a signal.
 struct Drain {
     mark: DrainMarker,
-    /// Whether this drill must still end the drain of the region. That is also so if nobody knows whether the drain
-    /// has begun, for example after a broken connection.
+    /// True if this drill must still end the drain of the region. That is also so if nobody knows whether the drain has
+    /// begun, for example after a broken connection.
     must_undrain: Cell<bool>,
 }
 

@@ -36,8 +36,8 @@ use ops::kube::{client, waits::Waits};
 /// How long the drill waits for the answer to an event, as GitHub does.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the gateways may take, after the first of them, to accept events for the Ingestor that a drill creates
-/// for its test events. A drill is a test that disturbs the fleet on purpose.
+/// How long the gateways may take, after the first of them, to accept events for the Ingestor that a drill creates for
+/// its test events.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
@@ -65,8 +65,7 @@ pub(super) enum Error {
     NoObservation { why: Option<String> },
 }
 
-/// Sends the test events of a drill, which disturbs the fleet on purpose, and watches for their Observations. Both
-/// end when this is dropped.
+/// Sends the test events of a drill and watches for their Observations. Both end when this is dropped.
 pub(super) struct Traffic {
     shared: Arc<Shared>,
     tasks: Tasks,
@@ -138,8 +137,8 @@ impl Shared {
         }
     }
 
-    /// Records that one of the test events of `zen-fabric drill` has become an Observation. `cluster` is the index
-    /// of the Observation's cluster: a drill that drains a region watches two, since another region takes over.
+    /// Records that one of the drill's events has become an Observation. `cluster` is the index of the Observation's
+    /// cluster: a drill that drains a region watches two, since another region takes over.
     fn record_arrival(&self, cluster: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
             let mut newest = self.newest.lock();
@@ -329,8 +328,8 @@ impl Traffic {
         }
     }
 
-    /// Records the Observations of the test events that `zen-fabric drill` has sent. `all` is the complete list,
-    /// with the UID of each Observation and the id of its event, since the watch may have missed some.
+    /// Records the Observations of the drill's events. `all` is the complete list, with the UID of each Observation and
+    /// the id of its event, since the watch may have missed some.
     pub(super) fn record_listed(&self, all: &[(String, String)]) {
         for (uid, event_id) in all {
             self.shared.record_observation(event_id, uid);

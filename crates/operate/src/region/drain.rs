@@ -1,8 +1,8 @@
 //! `zen-fabric region drain`: lets other regions take the events of this one, and waits until the events that are
 //! already here are processed.
 //!
-//! Whoever removes a region goes by what this says. So it calls a region empty only where statuses say so, somebody
-//! writes them, and no gateway knows better.
+//! People remove a region when this command calls it empty. So it does that only if the statuses show no events, cores
+//! are running to write these statuses, and no gateway contradicts them.
 
 use std::{
     collections::BTreeMap,
@@ -176,9 +176,9 @@ struct Region {
     own: Option<Arc<str>>,
     /// Number of all regions, as far as is known.
     regions: usize,
-    /// Whether no other region accepts events, so that they stay in this one.
+    /// True if no other region accepts events, so that they stay in this one.
     is_alone: bool,
-    /// Whether the command can find out if cores run. Without running cores, an Ingestor's status doesn't show new
+    /// True if the command can find out if cores run. Without running cores, an Ingestor's status doesn't show new
     /// waiting events, because only cores write it.
     sees_cores: bool,
 }
@@ -192,9 +192,9 @@ impl Region {
         let fleet_client = flags.connect(environment).await?;
         let mark = DrainMarker::for_fleet(&fleet_client);
         let fleet = match fleet_client.read(streams).await {
-            // Nobody would look at the drain.
+            // Without a fleet, no gateway would notice the drain.
             Err(error @ FleetError::NoMap { .. }) => return Err(error.into()),
-            // Nor can it be made where nobody answers.
+            // The marker can't be created if the API server doesn't answer.
             Err(FleetError::Call(failure)) if failure.cause.code().is_none() => {
                 return Err((*failure).into());
             }
@@ -215,8 +215,8 @@ impl Region {
             )?;
         }
         let count = known.as_ref().map(gateways::region_count);
-        // Gateways say by which name they go. That in the cores' Leases is the default one where nobody has set it.
-        // Without any name a region that is listed alone is taken for this one.
+        // The gateways' name for the region comes first: the cores' Leases may only have the default. Without any name
+        // a region that is listed alone is taken for this one.
         let own = known.as_ref().and_then(gateways::own_region);
         let leases = fleet.ok().map(|fleet| fleet.leases).unwrap_or_default();
         let own = own.or_else(|| leases.into_iter().next().map(|lease| lease.region));
@@ -278,7 +278,7 @@ fn is_transient(failure: &ApiFailure) -> bool {
 struct IngestorEvents {
     /// Namespace and name of the Ingestor, as `namespace/name`.
     name: String,
-    /// Whether the Ingestor's events go to another region while this one is drained.
+    /// True if the Ingestor's events go to another region while this one is drained.
     moves: bool,
     accepted: i64,
     backlog: i64,

@@ -25,7 +25,7 @@ struct Row<'a> {
     standby_for: usize,
     epochs: usize,
     build: Option<&'a str>,
-    /// Whether the replica is about to join the fleet: it has a Lease, but the ShardMap doesn't name it yet.
+    /// True if the replica is about to join the fleet: it has a Lease, but the ShardMap doesn't name it yet.
     joins: bool,
 }
 
