@@ -15,7 +15,7 @@ use harness::{
     sender::Load,
 };
 use zen_fabric::{
-    coordination::{records::ShardMapSpec, wire::Place},
+    coordination::{records::ShardMapSpec, wire::FleetNames},
     ops::tasks::Tasks,
     testing::cluster::User,
 };
@@ -81,7 +81,7 @@ impl Run {
         let (tasks, history) = (Tasks::new(), watch::Shared::default());
         let client = bed.cluster.client(&User::admin());
         let client = client.attempt("log in to watch")?;
-        let place = Place {
+        let place = FleetNames {
             namespace: SYSTEM.into(),
             release: FLEET.into(),
             owned: false,

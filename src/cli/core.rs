@@ -3,13 +3,13 @@
 use super::serve;
 use crate::roles;
 use command::{Environment, Exit, Failure, Streams};
-use config::{CORE_ROLE, Roles, flags::Of};
+use config::{CORE_ROLE, Roles, flags::RoleFlags};
 
 /// The arguments of `zen-fabric core`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(flatten)]
-    flags: Of<CORE_ROLE>,
+    flags: RoleFlags<CORE_ROLE>,
     /// End as soon as standard input ends, because the process that started this one is gone
     #[arg(long, hide = true)]
     until_input_ends: bool,

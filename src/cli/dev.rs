@@ -3,13 +3,13 @@
 use super::serve;
 use crate::roles;
 use command::{Environment, Exit, Failure, Streams};
-use config::{DEV_ROLE, Roles, flags::Of};
+use config::{DEV_ROLE, Roles, flags::RoleFlags};
 
 /// The arguments of `zen-fabric dev`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(flatten)]
-    flags: Of<DEV_ROLE>,
+    flags: RoleFlags<DEV_ROLE>,
 }
 
 /// Runs a gateway, the cores and, unless a cluster is given, a small Kubernetes API server on this machine until

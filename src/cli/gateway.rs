@@ -3,13 +3,13 @@
 use super::serve;
 use crate::roles;
 use command::{Environment, Exit, Failure, Streams};
-use config::{GATEWAY_ROLE, Roles, flags::Of};
+use config::{GATEWAY_ROLE, Roles, flags::RoleFlags};
 
 /// The arguments of `zen-fabric gateway`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(flatten)]
-    flags: Of<GATEWAY_ROLE>,
+    flags: RoleFlags<GATEWAY_ROLE>,
 }
 
 /// Runs a gateway until the process gets a stop signal.

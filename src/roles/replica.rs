@@ -49,7 +49,7 @@ use ops::{
 };
 use peer::Credentials;
 use remote::resolve::{self, Change};
-use wire::Place;
+use wire::FleetNames;
 
 /// Names of a core's readiness gates, which are its conditions for being ready: it knows all Ingestors, it can
 /// process events, and it is a member of the fleet.
@@ -327,7 +327,7 @@ fn fleet_options(
             buckets: BUCKETS,
         },
         admin: admin.into(),
-        place: Place {
+        place: FleetNames {
             namespace: fleet.namespace.as_str().into(),
             release: fleet.name.as_str().into(),
             owned,

@@ -10,7 +10,7 @@ use zen_fabric::{
         names::{Holder, PodName},
         port::{Moment, Object, Record},
         records::{Life, MemberRecord},
-        wire::{Place, Seconds},
+        wire::{FleetNames, Seconds},
     },
 };
 
@@ -28,7 +28,7 @@ async fn store(cluster: &Cluster, map: Value) {
 
 /// Creates the Lease of a replica that belongs to the Helm release `release`.
 async fn lease(cluster: &Cluster, release: &str, record: MemberRecord) {
-    let place = Place {
+    let place = FleetNames {
         namespace: "zen-system".into(),
         release: release.into(),
         owned: false,

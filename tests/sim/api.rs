@@ -17,7 +17,7 @@ use zen_fabric::{
     },
     embedded::{
         Patch, Refusal,
-        store::{self, Action, At, Body, Limits, Part, Request, Store, Target, Write},
+        store::{self, Action, At, Body, Limits, Request, Store, Subresource, Target, Write},
     },
     journal::{Epoch, Millis},
     testing::samples,
@@ -116,7 +116,7 @@ fn target(group: &str, plural: &str, name: Option<&str>) -> Target {
         plural: plural.to_owned(),
         namespace: Some(NAMESPACE.to_owned()),
         name: name.map(str::to_owned),
-        part: Part::Whole,
+        part: Subresource::Whole,
     }
 }
 
@@ -445,7 +445,7 @@ impl Api {
                 json!({"holder": holder.to_string(), "podUID": pod_uid, "epoch": epoch.0});
         }
         let status = Target {
-            part: Part::Status,
+            part: Subresource::Status,
             ..named
         };
         match self.apply(now, status, Action::Update(value, Write::default())) {

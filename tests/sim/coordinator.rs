@@ -4,7 +4,7 @@ use zen_fabric::coordination::{
     names::Holder,
     port::{Action, Input, Link, Moment},
     records::ShardMapSpec,
-    replica::{Replica, Standing},
+    replica::{Replica, ReplicaStatus},
 };
 
 use crate::naive::Naive;
@@ -63,7 +63,7 @@ impl Coordinator {
         }
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> ReplicaStatus {
         match self {
             Self::Replica(core) => core.standing(),
             Self::Naive(core) => core.standing(),

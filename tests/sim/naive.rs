@@ -16,7 +16,7 @@ use zen_fabric::{
             Action, Answer, Input, Moment, Object, Op, Record, RequestId, ResourceVersion, Stored,
         },
         records::LeaderRecord,
-        replica::{Me, Standing},
+        replica::{Me, ReplicaStatus},
     },
     journal::{Bucket, Epoch},
 };
@@ -205,8 +205,8 @@ impl Naive {
         Some(self.look_at)
     }
 
-    pub(crate) fn standing(&self) -> Standing {
-        Standing {
+    pub(crate) fn standing(&self) -> ReplicaStatus {
+        ReplicaStatus {
             holder: Some(self.me.clone()),
             term: self.term,
             version: 0,

@@ -13,7 +13,7 @@ use zen_fabric::{
         names::{Holder, PodName},
         port::{Input, Object, Op, RequestId},
         timing::Timing,
-        wire::Place as Names,
+        wire::FleetNames as Names,
     },
     journal::{Bucket, Epoch},
     testing::seeded::Seeded,

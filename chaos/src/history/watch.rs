@@ -23,7 +23,7 @@ use zen_fabric::{
     coordination::{
         port::{Object, Record},
         text,
-        wire::{self, Place},
+        wire::{self, FleetNames},
     },
     journal::Epoch,
     ops::tasks::Tasks,
@@ -53,7 +53,13 @@ impl Backoff for RetryDelay {
 
 /// Starts watches for everything that gateways and cores write: Leases and the ShardMap in `system`, Ingestors and
 /// Observations in `load`.
-pub fn watch_all(client: &Client, system: &Place, load: &str, history: &Shared, tasks: &Tasks) {
+pub fn watch_all(
+    client: &Client,
+    system: &FleetNames,
+    load: &str,
+    history: &Shared,
+    tasks: &Tasks,
+) {
     for (kind, namespace) in [
         (LEASES, &*system.namespace),
         (SHARDMAPS, &*system.namespace),
@@ -81,7 +87,7 @@ fn resource((version, plural): Kind) -> ApiResource {
     }
 }
 
-async fn watch(api: Api<DynamicObject>, kind: Kind, place: &Place, history: &Mutex<History>) {
+async fn watch(api: Api<DynamicObject>, kind: Kind, place: &FleetNames, history: &Mutex<History>) {
     let events = watcher(api, watcher::Config::default()).backoff(RetryDelay);
     let mut events = std::pin::pin!(events);
     // The objects that exist, and those of a list that is being read.
@@ -147,7 +153,7 @@ pub fn version(object: &Value) -> u64 {
 }
 
 /// Reduces an object to what the checks need; returns `None` if they need nothing of it.
-fn read(object: &Value, kind: Kind, gone: bool, place: &Place) -> Option<State> {
+fn read(object: &Value, kind: Kind, gone: bool, place: &FleetNames) -> Option<State> {
     if kind == SHARDMAPS {
         if gone {
             return Some(State::MapGone);

@@ -322,7 +322,7 @@ pub struct RemediationStatus {
     /// Every value that the change sets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = CHANGES))]
-    pub changes: Vec<Change>,
+    pub changes: Vec<FieldChange>,
     /// User who has approved the change. Absent: a rule has approved it in advance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = USER))]
@@ -355,7 +355,7 @@ pub struct RemediationStatus {
 /// A value in an object that a remediation changes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-pub struct Change {
+pub struct FieldChange {
     /// JSON pointer to the value in the object, such as `/spec/replicas`.
     #[schemars(length(max = PATH))]
     pub path: String,
@@ -369,7 +369,10 @@ pub struct Change {
     pub after: Option<String>,
 }
 
-impl std::fmt::Display for Change {
+#[doc(hidden)]
+pub use FieldChange as Change;
+
+impl std::fmt::Display for FieldChange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "none".to_owned());
         write!(

@@ -39,9 +39,12 @@ impl Flags {
 
 /// Command-line flags for one role of the program, such as [`super::CORE_ROLE`].
 #[derive(Clone, Debug, Default)]
-pub struct Of<const ROLE: u8>(pub Flags);
+pub struct RoleFlags<const ROLE: u8>(pub Flags);
 
-impl<const ROLE: u8> Args for Of<ROLE> {
+#[doc(hidden)]
+pub use RoleFlags as Of;
+
+impl<const ROLE: u8> Args for RoleFlags<ROLE> {
     fn augment_args(command: Command) -> Command {
         augment(command, |setting| setting.roles.any(Roles::new(ROLE)))
     }
@@ -51,7 +54,7 @@ impl<const ROLE: u8> Args for Of<ROLE> {
     }
 }
 
-impl<const ROLE: u8> FromArgMatches for Of<ROLE> {
+impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut flags = Self::default();
         flags.update_from_arg_matches(matches)?;

@@ -37,7 +37,7 @@ pub struct Setting {
     pub place: fn(&mut Config) -> &mut dyn Value,
 }
 
-/// Number that stands for the role `dev`: one bit in a set of [`Roles`]. The type [`super::flags::Of`], which holds
+/// Number that stands for the role `dev`: one bit in a set of [`Roles`]. The type [`super::flags::RoleFlags`], which holds
 /// the command-line flags of one role, has this number as its parameter, because Rust allows only simple values
 /// there.
 pub const DEV_ROLE: u8 = 1;

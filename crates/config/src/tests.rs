@@ -290,7 +290,7 @@ fn durations_and_sizes_are_read_with_their_unit() {
 fn each_role_has_its_flags_and_no_others() {
     use clap::{Args as _, Command};
     fn flags<const ROLE: u8>() -> Vec<String> {
-        let command = flags::Of::<ROLE>::augment_args(Command::new("it"));
+        let command = flags::RoleFlags::<ROLE>::augment_args(Command::new("it"));
         let longs = command.get_arguments().filter_map(|arg| arg.get_long());
         longs.map(str::to_owned).collect()
     }

@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     buckets::Buckets,
-    layout::{Balance, Layout, Place, Wanted},
+    layout::{Balance, Layout, Placement, Wanted},
     names::Holder,
 };
 use base::{Bucket, IngestorUid};
@@ -82,7 +82,7 @@ pub fn assign(wanted: &Wanted) -> Layout {
                 .get(&bucket)
                 .and_then(|id| slots.holder(*id))
                 .cloned();
-            layout.insert(bucket, Place { owner, standby });
+            layout.insert(bucket, Placement { owner, standby });
         }
     }
     layout

@@ -46,7 +46,7 @@ pub enum Deposed {
 
 /// Reason why a message of another replica was ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Refused {
+pub enum MessageRejection {
     /// The sender belongs to another fleet.
     Fleet,
     /// The sender's protocol version differs by more than one.
@@ -57,6 +57,9 @@ pub enum Refused {
     /// The message has an impossible value: a number above the maximum, or a bucket that doesn't exist.
     Malformed,
 }
+
+#[doc(hidden)]
+pub use MessageRejection as Refused;
 
 /// Event of a replica for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +124,7 @@ pub enum Event {
     /// A message of another replica was ignored. Reported once for each sender and reason.
     Ignored {
         from: Holder,
-        why: Refused,
+        why: MessageRejection,
     },
     /// A majority of the replicas can't reach this one, so its buckets move to others.
     Unreachable(Holder),

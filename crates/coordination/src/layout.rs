@@ -60,15 +60,18 @@ pub struct Wanted {
 
 /// The two pods that the assignment chooses for a bucket: its owner, and the pod that takes over if the owner dies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct Placement {
     /// Pod that should own the bucket.
     pub owner: Holder,
     /// Pod that takes the bucket when the owner dies. `None`: there is no other candidate.
     pub standby: Option<Holder>,
 }
 
+#[doc(hidden)]
+pub use Placement as Place;
+
 /// Owner and standby pod of every bucket; empty if no pod may own buckets.
-pub type Layout = BTreeMap<Bucket, Place>;
+pub type Layout = BTreeMap<Bucket, Placement>;
 
 /// Function that chooses an owner and a standby pod for every bucket. Its result must depend on the argument alone.
 pub type Assign = fn(&Wanted) -> Layout;

@@ -15,7 +15,7 @@ use base::Bucket;
 
 /// A change to a fleet, to preview which buckets it would move.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum FleetChange {
     /// The preview assumes that the pod with this name is gone.
     Without(PodName),
     /// This many pods are added. They have the newest build, take the usual share of the load (a weight of 100),
@@ -24,6 +24,9 @@ pub enum Change {
     /// Every pod of a zone is gone.
     ZoneDown(Arc<str>),
 }
+
+#[doc(hidden)]
+pub use FleetChange as Change;
 
 /// Error: the pod or zone whose loss should be tried out doesn't exist, so it wasn't computed which buckets would
 /// move.
@@ -128,10 +131,10 @@ pub fn diff(
 ///
 /// # Errors
 /// The pod or zone in `change` doesn't exist in the fleet.
-pub fn preview(wanted: &Wanted, change: &Change) -> Result<Diff, NoSuch> {
+pub fn preview(wanted: &Wanted, change: &FleetChange) -> Result<Diff, NoSuch> {
     let mut changed = wanted.clone();
     match change {
-        Change::Without(pod) => {
+        FleetChange::Without(pod) => {
             take(&mut changed, |holder, _| holder.pod == *pod).ok_or_else(|| NoSuch::Pod {
                 name: pod.to_string(),
                 known: wanted
@@ -141,7 +144,7 @@ pub fn preview(wanted: &Wanted, change: &Change) -> Result<Diff, NoSuch> {
                     .collect(),
             })?;
         }
-        Change::ZoneDown(zone) => {
+        FleetChange::ZoneDown(zone) => {
             take(&mut changed, |_, candidate| candidate.zone == *zone).ok_or_else(|| {
                 let zones: BTreeSet<&str> = wanted.candidates.values().map(|c| &*c.zone).collect();
                 NoSuch::Zone {
@@ -150,7 +153,7 @@ pub fn preview(wanted: &Wanted, change: &Change) -> Result<Diff, NoSuch> {
                 }
             })?;
         }
-        Change::Add(more) => (0..*more).for_each(|_| add(&mut changed)),
+        FleetChange::Add(more) => (0..*more).for_each(|_| add(&mut changed)),
     }
     Ok(diff(
         &wanted.current,
@@ -162,7 +165,8 @@ pub fn preview(wanted: &Wanted, change: &Change) -> Result<Diff, NoSuch> {
 /// Returns the owner of each bucket in an assignment.
 #[must_use]
 pub fn owners(layout: &Layout) -> BTreeMap<Bucket, Holder> {
-    let owner = |(bucket, place): (&Bucket, &super::layout::Place)| (*bucket, place.owner.clone());
+    let owner =
+        |(bucket, place): (&Bucket, &super::layout::Placement)| (*bucket, place.owner.clone());
     layout.iter().map(owner).collect()
 }
 

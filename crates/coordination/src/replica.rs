@@ -19,7 +19,7 @@ use super::{
     chance::{Backoff, Chance},
     drain::{Drain, Parts},
     elector::Elector,
-    event::{Death, Event, Refused},
+    event::{Death, Event, MessageRejection},
     evidence::{Evidence, Role},
     gate::Gate,
     layout::Assign,
@@ -61,7 +61,7 @@ pub struct Me {
 /// A replica's knowledge of itself: its identity, whether it leads the fleet or is being drained, which version of
 /// the ShardMap it follows, and whether its workers may write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ReplicaStatus {
     /// Identity under which the replica acts, such as `core-0#3`: the name of its pod, and the incarnation, a
     /// number that rises when the pod restarts or was declared dead. `None`: the replica isn't a member of the
     /// fleet at present.
@@ -74,6 +74,9 @@ pub struct Standing {
     pub open: bool,
     pub draining: bool,
 }
+
+#[doc(hidden)]
+pub use ReplicaStatus as Standing;
 
 /// State machine that coordinates one replica with its fleet. It does no I/O.
 #[derive(Clone, Debug)]
@@ -100,9 +103,9 @@ pub struct Replica {
     /// only once.
     unfollowed: Option<u64>,
     /// Pods whose messages were ignored, and why: each pair is reported once.
-    refused: BTreeSet<(PodName, Refused)>,
+    refused: BTreeSet<(PodName, MessageRejection)>,
     /// Number of ignored messages of other replicas, by reason.
-    ignored: BTreeMap<Refused, u64>,
+    ignored: BTreeMap<MessageRejection, u64>,
     refusals: Refusals,
 }
 
@@ -221,8 +224,8 @@ impl Replica {
     }
 
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        Standing {
+    pub fn standing(&self) -> ReplicaStatus {
+        ReplicaStatus {
             holder: self.view.holder.clone(),
             term: self.elector.term(),
             version: self.view.map.as_ref().map_or(0, |map| map.version),

@@ -28,7 +28,7 @@ pub use self::error::Error;
 use self::record::{MARK_LENGTH, Unreadable, encode, header, mark, replay};
 use super::{
     service::Api,
-    store::{Change, Ring, Store},
+    store::{ObjectChange, Ring, Store},
 };
 use base::disk::{Disk, DiskFile, RealDisk};
 
@@ -198,7 +198,7 @@ impl Opened {
     }
 
     /// Writes changes of objects to disk and syncs them. Only used before the writing thread runs.
-    pub(super) fn write(&mut self, changes: &[Change]) -> Result<(), Error> {
+    pub(super) fn write(&mut self, changes: &[ObjectChange]) -> Result<(), Error> {
         let mut buffer = vec![0; MARK_LENGTH];
         for change in changes {
             encode(&mut buffer, change);
@@ -238,7 +238,7 @@ impl Opened {
     /// # Errors
     /// The directory can't be synced, so it is unknown which of the two files a
     /// power cut would leave.
-    fn rewrite(&mut self, revision: u64, objects: &[Change]) -> io::Result<bool> {
+    fn rewrite(&mut self, revision: u64, objects: &[ObjectChange]) -> io::Result<bool> {
         let made = self
             .snapshot(revision, objects)
             .and_then(|made| self.disk.rename(NEXT, NAME).map(|()| made));
@@ -258,7 +258,11 @@ impl Opened {
     }
 
     /// Writes a new log file with a snapshot of all objects, and returns it with its length.
-    fn snapshot(&self, revision: u64, objects: &[Change]) -> io::Result<(Arc<dyn DiskFile>, u64)> {
+    fn snapshot(
+        &self,
+        revision: u64,
+        objects: &[ObjectChange],
+    ) -> io::Result<(Arc<dyn DiskFile>, u64)> {
         let file = self.disk.create(NEXT, 0)?;
         let mut size = 0;
         let mut buffer = header(revision);
@@ -326,7 +330,7 @@ impl Log {
 
     /// Queues changes of objects for the thread that writes them to the API server's file. Clients see a change
     /// only after it is synced to disk.
-    pub(super) fn append(&self, changes: &[Change]) -> Result<(), Arc<str>> {
+    pub(super) fn append(&self, changes: &[ObjectChange]) -> Result<(), Arc<str>> {
         let mut pending = self.shared.pending.lock();
         if let Some(why) = &pending.failed {
             return Err(Arc::clone(why));

@@ -29,7 +29,7 @@ use super::{
     log::{Log, Opened},
     openapi,
     refusal::Refusal,
-    store::{AsOf, At, Change, List, Request, Ring, Store, Watch},
+    store::{AsOf, At, List, ObjectChange, Request, Ring, Store, Watch},
     wire::{OpenApi, ParsedRequest, ResponseForm, WatchRequest},
 };
 use base::{tasks::Tasks, time::Clock};
@@ -271,7 +271,7 @@ impl Api {
 
     /// Queues changes of objects to be written to disk. The caller holds the store's lock, so that they arrive in
     /// order.
-    fn commit(&self, changes: &[Change], revision: u64) -> Result<(), Refusal> {
+    fn commit(&self, changes: &[ObjectChange], revision: u64) -> Result<(), Refusal> {
         if let Some(log) = &self.log {
             return log.append(changes).map_err(|why| not_durable(&why));
         }
@@ -312,7 +312,7 @@ impl Api {
     }
 
     /// Returns the newest `resourceVersion` and all objects. `held` runs while the store is locked.
-    pub(super) fn snapshot<T>(&self, held: impl FnOnce() -> T) -> (u64, Vec<Change>, T) {
+    pub(super) fn snapshot<T>(&self, held: impl FnOnce() -> T) -> (u64, Vec<ObjectChange>, T) {
         let store = self.store.lock();
         let kept = held();
         let (revision, objects) = (store.revision(), store.snapshot());

@@ -29,14 +29,16 @@ use bytes::Bytes;
 use serde::Serialize as _;
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use self::request::{EventType as What, Subresource as Part, WatchEvent as Seen};
 use self::{
     expiry::Expiry,
     shelf::{Shelf, Stored},
 };
 pub use self::{
     request::{
-        Action, Answer, AsOf, At, Body, Delete, Fields, List, Page, Part, Request, Seen, Target,
-        What, Write,
+        Action, Answer, AsOf, At, Body, Delete, EventType, Fields, List, Page, Request,
+        Subresource, Target, WatchEvent, Write,
     },
     watch::Watch,
 };
@@ -70,7 +72,7 @@ impl Default for Limits {
 
 /// A change of a stored object, which is to be made durable.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub struct ObjectChange {
     /// The `resourceVersion` that the change gave the object.
     pub revision: u64,
     /// Name under which the store keeps all objects of this resource, such as `observations.zen.watcher.io`.
@@ -84,6 +86,9 @@ pub struct Change {
     pub for_all: bool,
 }
 
+#[doc(hidden)]
+pub use ObjectChange as Change;
+
 /// Selects the watches to wake after a change of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ring {
@@ -92,7 +97,7 @@ pub(super) struct Ring {
     pub(super) key: Option<Box<str>>,
 }
 
-impl Change {
+impl ObjectChange {
     /// Returns the watches to wake for this change. A change of a CRD also wakes the watches of the kind that it
     /// defines.
     pub(super) fn rings(&self) -> impl Iterator<Item = Ring> {
@@ -120,7 +125,7 @@ pub struct Store {
     /// Namespaces and CRDs that were deleted, and that are removed once none of their objects is left.
     leaving: BTreeSet<Box<str>>,
     expiry: Expiry,
-    changes: Vec<Change>,
+    changes: Vec<ObjectChange>,
 }
 
 pub(super) const NAMESPACES: &str = "namespaces";
@@ -212,9 +217,9 @@ impl Store {
             .get(&target.group, &target.version, &target.plural)
             .ok_or_else(|| Refusal::no_resource(&target.group))?;
         let part = match target.part {
-            Part::Whole => true,
-            Part::Status => kind.status,
-            Part::Finalize => kind.is(BuiltIn::Namespace),
+            Subresource::Whole => true,
+            Subresource::Status => kind.status,
+            Subresource::Finalize => kind.is(BuiltIn::Namespace),
         };
         let placed = target.namespace.is_none() || kind.namespaced;
         match (placed, part) {
@@ -247,7 +252,7 @@ impl Store {
             return Err(Refusal::method_not_allowed());
         }
         if let Action::Create(object, write) = action {
-            if target.name.is_some() || target.part != Part::Whole {
+            if target.name.is_some() || target.part != Subresource::Whole {
                 return Err(Refusal::method_not_allowed());
             }
             return self.create(at, &kind, target.namespace.as_deref(), object, &write);
@@ -344,7 +349,7 @@ impl Store {
             .entry(Arc::clone(resource))
             .or_insert_with(|| Shelf::new(opened))
             .record(revision, key.into(), stored, gone, limits);
-        self.changes.push(Change {
+        self.changes.push(ObjectChange {
             revision,
             shelf: Arc::clone(resource),
             key: key.into(),

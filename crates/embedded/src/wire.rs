@@ -16,7 +16,7 @@ use super::{
     meta,
     patch::Patch,
     refusal::{FieldError, Refusal},
-    store::{Action, AsOf, Delete, Fields, List, Part, Request, Target, Write},
+    store::{Action, AsOf, Delete, Fields, List, Request, Subresource, Target, Write},
 };
 
 /// A parsed HTTP request to the embedded Kubernetes API server.
@@ -217,10 +217,10 @@ fn target(parts: &[&str]) -> Result<Target, Refusal> {
         rest => (None, rest),
     };
     let (plural, name, part) = match rest {
-        [plural] => (*plural, None, Part::Whole),
-        [plural, name] => (*plural, Some(*name), Part::Whole),
-        [plural, name, "status"] => (*plural, Some(*name), Part::Status),
-        [plural, name, "finalize"] => (*plural, Some(*name), Part::Finalize),
+        [plural] => (*plural, None, Subresource::Whole),
+        [plural, name] => (*plural, Some(*name), Subresource::Whole),
+        [plural, name, "status"] => (*plural, Some(*name), Subresource::Status),
+        [plural, name, "finalize"] => (*plural, Some(*name), Subresource::Finalize),
         _ => return Err(Refusal::no_page()),
     };
     let decoded = |text: &str| percent_decode(text, false);

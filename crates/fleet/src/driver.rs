@@ -27,7 +27,7 @@ use super::{
 };
 use base::{Bucket, Epoch, time::Clock};
 use coordination::{
-    event::{Death, Event, Refused},
+    event::{Death, Event, MessageRejection},
     port::{Action, Answer, Input, Moment, Object, Record, RequestId, ResourceVersion, Stored},
     replica::Replica,
 };
@@ -334,10 +334,10 @@ impl Driver {
             .set(i64::try_from(live.count()).unwrap_or(i64::MAX));
         for (why, total) in replica.ignored() {
             let why = match why {
-                Refused::Fleet => Why::Fleet,
-                Refused::Protocol => Why::Protocol,
-                Refused::Incarnation => Why::Incarnation,
-                Refused::Malformed => Why::Malformed,
+                MessageRejection::Fleet => Why::Fleet,
+                MessageRejection::Protocol => Why::Protocol,
+                MessageRejection::Incarnation => Why::Incarnation,
+                MessageRejection::Malformed => Why::Malformed,
             };
             self.metrics
                 .sync_refused(&mut self.reported.ignored, why, *total);

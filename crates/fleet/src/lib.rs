@@ -56,7 +56,7 @@ use coordination::{
     timing::{Timing, TimingError},
 };
 use peer::{Bounds, Credentials, Expected, Role};
-use wire::{Place, Seconds, message::Hello};
+use wire::{FleetNames, Seconds, message::Hello};
 
 /// Capacity of the queue in which watches on Leases and the ShardMap report changes; the watches wait while it is
 /// full.
@@ -96,7 +96,7 @@ pub struct Options {
     /// Address of the replica's admin port, for operators; empty if there is none. Other replicas take this process
     /// for gone only if this port refuses connections, too.
     pub admin: Arc<str>,
-    pub place: Place,
+    pub place: FleetNames,
     pub timing: Timing,
     pub assign: Assign,
     /// Seed for random pauses, and for the random number by which this process recognizes its own member Lease. It

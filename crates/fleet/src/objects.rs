@@ -16,13 +16,13 @@ use ops::kube::{
     failure::{Cause, Verb},
     trouble::explained,
 };
-use wire::{Place, Seconds};
+use wire::{FleetNames, Seconds};
 
 /// Client for the Leases and the ShardMap of one fleet.
 #[derive(Clone)]
 pub(super) struct Objects {
     pub(super) client: Client,
-    pub(super) place: Place,
+    pub(super) place: FleetNames,
     pub(super) lease: Seconds,
     /// Time after which a request to the API server is given up. Nobody knows then whether it was carried out.
     pub(super) limit: Duration,

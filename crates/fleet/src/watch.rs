@@ -23,7 +23,7 @@ use ops::kube::{
     lines::Lines,
     trouble::{MISSING_WAIT, Trouble, explained, tell},
 };
-use wire::Place;
+use wire::FleetNames;
 
 /// Number of objects in one page of a list. Even if all of them are as large as etcd allows, the page fits into
 /// [`MAX_PAGE_BYTES`].
@@ -52,7 +52,7 @@ pub(super) enum Kind {
 pub(super) struct Watch {
     pub(super) kind: Kind,
     pub(super) client: Client,
-    pub(super) place: Place,
+    pub(super) place: FleetNames,
     pub(super) inputs: mpsc::Sender<Input>,
     pub(super) metrics: Metrics,
 }
@@ -344,7 +344,7 @@ fn metadata_text<'v>(value: &'v Value, field: &str) -> Option<&'v str> {
 /// Creates the watch on the fleet's Leases and the watch on its ShardMap.
 pub(super) fn both(
     client: &Client,
-    place: &Place,
+    place: &FleetNames,
     inputs: &mpsc::Sender<Input>,
     metrics: &Metrics,
 ) -> [(&'static str, Watch); 2] {

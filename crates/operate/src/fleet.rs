@@ -31,7 +31,7 @@ use coordination::{
     text::{self, Malformed},
 };
 use ops::kube::{failure::Failure, fence};
-use wire::Place;
+use wire::FleetNames;
 
 /// Reason why the ShardMap of a fleet can't be read. Nothing was changed anywhere.
 #[derive(Debug, thiserror::Error)]
@@ -146,7 +146,7 @@ pub(super) struct BucketLookup {
 /// Reads the objects of one fleet from its cluster.
 pub(crate) struct FleetClient {
     pub(crate) client: Client,
-    pub(crate) names: Place,
+    pub(crate) names: FleetNames,
 }
 
 impl FleetClient {
@@ -166,7 +166,7 @@ impl FleetClient {
                     .unwrap_or(default),
             )
         };
-        let names = Place {
+        let names = FleetNames {
             namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
             release: setting(release, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
             owned: false,
@@ -336,7 +336,7 @@ async fn ingestor_uids(client: &Client) -> Result<Vec<IngestorUid>, Failure> {
 }
 
 /// Returns the contents of a fleet's member Leases. A Lease that can't be read is left out: its own Pod repairs it.
-async fn member_leases(client: &Client, names: &Place) -> Result<Vec<MemberRecord>, Failure> {
+async fn member_leases(client: &Client, names: &FleetNames) -> Result<Vec<MemberRecord>, Failure> {
     let path = Lease::url_path(&(), Some(&names.namespace));
     let object = format!("leases {}/{}-member-*", names.namespace, names.release);
     let member = |object: &Value| {

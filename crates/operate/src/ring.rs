@@ -13,7 +13,7 @@ use coordination::{
     assign::assign,
     explain::explain,
     names::PodName,
-    preview::{self, Change},
+    preview::{self, FleetChange},
 };
 
 use crate::fleet::{self, FleetClient};
@@ -144,10 +144,14 @@ pub async fn run(
 }
 
 /// Returns the change to the fleet that the flags ask to preview; `clap` has made sure that one of them is set.
-fn previewed_change(without: Option<&str>, add: Option<u16>, zone_down: Option<&str>) -> Change {
+fn previewed_change(
+    without: Option<&str>,
+    add: Option<u16>,
+    zone_down: Option<&str>,
+) -> FleetChange {
     match (without, zone_down) {
-        (Some(pod), _) => Change::Without(PodName(pod.into())),
-        (None, Some(zone)) => Change::ZoneDown(zone.into()),
-        (None, None) => Change::Add(add.unwrap_or(1)),
+        (Some(pod), _) => FleetChange::Without(PodName(pod.into())),
+        (None, Some(zone)) => FleetChange::ZoneDown(zone.into()),
+        (None, None) => FleetChange::Add(add.unwrap_or(1)),
     }
 }

@@ -1,7 +1,7 @@
 //! Hides texts that may be secrets from those who read a remediation, and keeps them for its undo in an annotation
 //! of the changed object, whose readers see them anyway.
 
-use api::{annotations::FORMER_VALUES, remediation::Change};
+use api::{annotations::FORMER_VALUES, remediation::FieldChange};
 use serde_json::{Value, json};
 
 /// Replaces a text that may be a secret. It is no JSON, so that no release takes it for a value.
@@ -29,7 +29,7 @@ const OPEN: [&str; 16] = [
 
 /// Returns the changes as people see them: with numbers and booleans, and with texts only where no secret can be.
 #[must_use]
-pub fn redact(changes: &[Change]) -> Vec<Change> {
+pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
     let changes = changes.iter().map(|change| {
         let show = |text: &Option<String>| {
             let value = serde_json::from_str(text.as_ref()?).unwrap_or_default();
@@ -44,7 +44,7 @@ pub fn redact(changes: &[Change]) -> Vec<Change> {
                 }
             }
         }
-        Change {
+        FieldChange {
             path: change.path.clone(),
             before,
             after,
@@ -96,7 +96,7 @@ fn redact_value(value: &Value, (around, name): (&str, &str)) -> String {
 /// Returns the annotation with which the remediation `uid` keeps its changes in the changed object; `None` if its
 /// status has all values.
 #[must_use]
-pub fn annotation(uid: &str, changes: &[Change]) -> Option<String> {
+pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
     let is_shown = redact(changes) == changes;
     (!is_shown).then(|| json!({ uid: changes }).to_string())
 }
@@ -104,8 +104,8 @@ pub fn annotation(uid: &str, changes: &[Change]) -> Option<String> {
 /// Returns the changes of the remediation `uid` with their real values, given those in its status; `None` if they
 /// are lost, because the changed object has no annotation of this remediation.
 #[must_use]
-pub fn restore(uid: &str, stored: Vec<Change>, object: &Value) -> Option<Vec<Change>> {
-    let hides = |one: &Change| is_hidden(one.before.as_ref()) || is_hidden(one.after.as_ref());
+pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Vec<FieldChange>> {
+    let hides = |one: &FieldChange| is_hidden(one.before.as_ref()) || is_hidden(one.after.as_ref());
     if !stored.iter().any(hides) {
         return Some(stored);
     }
@@ -120,9 +120,9 @@ pub fn restore(uid: &str, stored: Vec<Change>, object: &Value) -> Option<Vec<Cha
 mod tests {
     use super::*;
 
-    fn change(path: &str, before: Value, after: Value) -> Change {
+    fn change(path: &str, before: Value, after: Value) -> FieldChange {
         let text = |value: Value| (!value.is_null()).then(|| value.to_string());
-        Change {
+        FieldChange {
             path: path.to_owned(),
             before: text(before),
             after: text(after),

@@ -7,7 +7,7 @@ use crate::Refusal;
 use api::{
     ZenAgentRemediation,
     annotations::REMEDIATION,
-    remediation::{Action, CHANGES, Change, PATCH, SHORT},
+    remediation::{Action, CHANGES, FieldChange, PATCH, SHORT},
 };
 
 /// Maximum number of levels of nested fields in a remediation's patch.
@@ -107,19 +107,19 @@ pub fn check_restartable(object: &Value, title: &str) -> Result<(), Refusal> {
 ///
 /// # Errors
 /// The changes are too many or too large for a status, or the patch has too many levels of nested fields.
-pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<Change>, Refusal> {
+pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<FieldChange>, Refusal> {
     let mut paths = Vec::new();
     if !collect_changed_paths(patch, Some(before), "", DEPTH, &mut paths) {
         let why = format!("spec.action.patch sets fields deeper than {DEPTH} levels");
         return Err(Refusal::new("PlanTooLarge", why));
     }
     let text = |object: &Value, path: &str| object.pointer(path).map(Value::to_string);
-    let changes = paths.into_iter().map(|path| Change {
+    let changes = paths.into_iter().map(|path| FieldChange {
         before: text(before, &path),
         after: text(after, &path),
         path,
     });
-    let changes: Vec<Change> = changes.filter(|one| one.before != one.after).collect();
+    let changes: Vec<FieldChange> = changes.filter(|one| one.before != one.after).collect();
     let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     let bytes: usize = changes
         .iter()
@@ -166,7 +166,7 @@ fn collect_changed_paths(
 /// approval holds for this digest alone. Everybody may see the digest, so `key` keeps them from trying which value
 /// gives it; without a key, the values don't count.
 #[must_use]
-pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[Change]) -> String {
+pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldChange]) -> String {
     let changes = key.map(|_| changes);
     let what = json!([key, uid, action.delete.is_some(), changes]).to_string();
     let digest = Sha256::digest(what.as_bytes());
@@ -177,7 +177,7 @@ pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[Change])
 
 /// Returns a remediation's change in one line, such as `restart`, given the changes as people see them.
 #[must_use]
-pub fn summarize(action: &Action, changes: &[Change]) -> String {
+pub fn summarize(action: &Action, changes: &[FieldChange]) -> String {
     if action.delete.is_some() {
         return "delete".to_owned();
     }
@@ -249,7 +249,7 @@ pub struct UndoPlan {
 
 /// Returns how to undo the changes of a remediation in `object`, given its current values.
 #[must_use]
-pub fn plan_undo(changes: &[Change], object: &Value) -> UndoPlan {
+pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
     let mut undo = UndoPlan {
         patch: json!({}),
         others: Vec::new(),
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!(undo.others, ["/spec/replicas"]);
         assert_eq!(patched(&scaled, &undo.patch)["spec"]["replicas"], 8);
         // The server may have filled in fields that the former value lacks.
-        let change = Change {
+        let change = FieldChange {
             path: "/spec".to_owned(),
             before: Some(json!({ "type": "Recreate" }).to_string()),
             after: Some(json!({ "type": "RollingUpdate", "more": {} }).to_string()),
@@ -375,13 +375,13 @@ mod tests {
     fn digest_covers_target_and_changes() {
         let action = Action::default();
         let change = |after: &str| {
-            vec![Change {
+            vec![FieldChange {
                 path: "/spec/replicas".to_owned(),
                 before: Some("3".to_owned()),
                 after: Some(after.to_owned()),
             }]
         };
-        let digest = |uid: &str, action: &Action, changes: &[Change]| {
+        let digest = |uid: &str, action: &Action, changes: &[FieldChange]| {
             digest(Some("key"), uid, action, changes)
         };
         let plan = digest("u", &action, &change("5"));

@@ -24,7 +24,7 @@ pub const MEMBER: &str = "-member-";
 
 /// Namespace and name prefix of a fleet's Leases and its ShardMap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct FleetNames {
     pub namespace: Arc<str>,
     /// Prefix of the names of the fleet's Leases and its ShardMap.
     pub release: Arc<str>,
@@ -32,6 +32,9 @@ pub struct Place {
     /// are no real Pods (`dev`): the garbage collector would delete a Lease whose owner doesn't exist.
     pub owned: bool,
 }
+
+#[doc(hidden)]
+pub use FleetNames as Place;
 
 /// Value of `leaseDurationSeconds` in a Lease. It tells readers that are not replicas after how many seconds the
 /// Lease is stale: [`coordination::timing::Timing::lease`] in whole seconds.
@@ -68,7 +71,7 @@ impl Malformed {
     }
 }
 
-impl Place {
+impl FleetNames {
     #[must_use]
     pub fn name(&self, object: &Object) -> String {
         match object {

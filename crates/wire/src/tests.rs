@@ -13,8 +13,8 @@ use coordination::{
 
 const LEASE: Seconds = Seconds(15);
 
-fn place() -> Place {
-    Place {
+fn place() -> FleetNames {
+    FleetNames {
         namespace: "zen-system".into(),
         release: "zen-fabric".into(),
         owned: false,
@@ -139,7 +139,7 @@ fn member_lease_without_term_is_read() {
 /// dead, would always fail.
 #[test]
 fn lease_of_unknown_pod_has_no_owner() {
-    let place = Place {
+    let place = FleetNames {
         owned: true,
         ..place()
     };
@@ -175,7 +175,7 @@ fn map_round_trips() {
 #[test]
 fn member_leases_are_owned_by_pods() {
     let object = Object::Member(pod("core-0"));
-    let owned = Place {
+    let owned = FleetNames {
         owned: true,
         ..place()
     };

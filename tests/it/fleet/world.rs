@@ -21,7 +21,7 @@ use zen_fabric::{
         port::Input,
         replica::Me,
         timing::Timing,
-        wire::Place,
+        wire::FleetNames,
     },
     embedded::{self, Server},
     journal::{BUCKETS, Epoch},
@@ -144,7 +144,7 @@ impl Fleet<'_> {
                 protocol: PROTOCOL,
                 buckets: BUCKETS,
             },
-            Place {
+            FleetNames {
                 namespace: "default".into(),
                 release: self.name.into(),
                 owned: false,
@@ -266,7 +266,7 @@ impl Drop for Replica {
 /// Runs a replica in the current async runtime.
 async fn run(
     me: Me,
-    place: Place,
+    place: FleetNames,
     (api, switch): (embedded::Handle, Switch),
     (files, registry, listener): (peer::Files, Registry, std::net::TcpListener),
     recorder: Arc<Recorder>,

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::namespace::NamespaceRemediations;
 use crate::{conditions::created_at, rights};
-use api::{ZenAgentRemediation, remediation::Change};
+use api::{ZenAgentRemediation, remediation::FieldChange};
 use ops::kube::{
     failure::Failure,
     fence::{self, Approvals},
@@ -42,7 +42,7 @@ pub(super) struct Plan {
     pub(super) object: Value,
     /// Merge patch for the target. `None`: the target is to be deleted.
     pub(super) patch: Option<Value>,
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: Vec<FieldChange>,
     pub(super) digest: String,
 }
 

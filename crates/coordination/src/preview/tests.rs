@@ -41,7 +41,7 @@ fn share(diff: &Diff, name: &str) -> (Share, Share) {
 #[test]
 fn without_a_pod_its_buckets_go_to_the_others() {
     let wanted = fleet();
-    let diff = preview(&wanted, &Change::Without(pod("core-1"))).unwrap();
+    let diff = preview(&wanted, &FleetChange::Without(pod("core-1"))).unwrap();
     let (before, after) = share(&diff, "core-1");
     assert_eq!(after, Share::default());
     assert_eq!(diff.moved(), before, "what it had, and nothing else");
@@ -60,7 +60,7 @@ fn without_a_pod_its_buckets_go_to_the_others() {
 #[test]
 fn more_pods_take_their_share() {
     let wanted = fleet();
-    let diff = preview(&wanted, &Change::Add(2)).unwrap();
+    let diff = preview(&wanted, &FleetChange::Add(2)).unwrap();
     for name in ["core-3", "core-4"] {
         let (before, after) = share(&diff, name);
         assert_eq!(before, Share::default());
@@ -72,7 +72,7 @@ fn more_pods_take_their_share() {
 #[test]
 fn a_zone_that_is_down_leaves_what_it_had() {
     let wanted = fleet();
-    let diff = preview(&wanted, &Change::ZoneDown(Arc::from("a"))).unwrap();
+    let diff = preview(&wanted, &FleetChange::ZoneDown(Arc::from("a"))).unwrap();
     assert_eq!(
         share(&diff, "core-1").1,
         Share {
@@ -80,7 +80,7 @@ fn a_zone_that_is_down_leaves_what_it_had() {
             load: 90
         }
     );
-    let diff = preview(&wanted, &Change::ZoneDown(Arc::from("b"))).unwrap();
+    let diff = preview(&wanted, &FleetChange::ZoneDown(Arc::from("b"))).unwrap();
     assert_eq!(share(&diff, "core-1").1, Share::default());
 }
 
@@ -90,7 +90,7 @@ fn removing_the_last_pod() {
     wanted
         .candidates
         .retain(|holder, _| holder.pod == pod("core-1"));
-    let diff = preview(&wanted, &Change::Without(pod("core-1"))).unwrap();
+    let diff = preview(&wanted, &FleetChange::Without(pod("core-1"))).unwrap();
     assert!(diff.shifts.iter().all(|shift| shift.to.is_none()));
     assert_eq!(
         diff.moved(),
@@ -104,12 +104,12 @@ fn removing_the_last_pod() {
 #[test]
 fn unknown_name_lists_known_ones() {
     let wanted = fleet();
-    let error = preview(&wanted, &Change::Without(pod("core-9"))).unwrap_err();
+    let error = preview(&wanted, &FleetChange::Without(pod("core-9"))).unwrap_err();
     assert_eq!(
         error.to_string(),
         "no Active replica is called core-9; there are: core-0, core-1, core-2"
     );
-    let error = preview(&wanted, &Change::ZoneDown(Arc::from("z"))).unwrap_err();
+    let error = preview(&wanted, &FleetChange::ZoneDown(Arc::from("z"))).unwrap_err();
     assert_eq!(
         error.to_string(),
         "no Active replica is in zone z; there are: a, b"

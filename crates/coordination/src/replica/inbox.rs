@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        event::{Event, Refused},
+        event::{Event, MessageRejection},
         message::{Body, Message},
         names::{HEALABLE, Holder, MOST},
         port::{Link, Moment},
@@ -84,16 +84,16 @@ impl Replica {
     }
 
     /// Returns why a message of another replica must be ignored. `None`: it is valid.
-    fn refuses(&self, from: &Holder, message: &Message) -> Option<Refused> {
+    fn refuses(&self, from: &Holder, message: &Message) -> Option<MessageRejection> {
         let me = &self.view.me;
         if message.fleet != me.fleet || from.pod == me.pod {
-            return Some(Refused::Fleet);
+            return Some(MessageRejection::Fleet);
         }
         if message.protocol.abs_diff(me.protocol) > 1 {
-            return Some(Refused::Protocol);
+            return Some(MessageRejection::Protocol);
         }
         if self.view.fate(from) == Fate::Dead && !planted!(self.view.protocol, OldMessageAccepted) {
-            return Some(Refused::Incarnation);
+            return Some(MessageRejection::Incarnation);
         }
         let known = |bucket: &Bucket| bucket.0 < me.buckets;
         let sound = match &message.body {
@@ -105,7 +105,7 @@ impl Replica {
             Body::Load(loads) => loads.iter().all(|(bucket, _)| known(bucket)),
             Body::Remember { highest, .. } => *highest <= MOST,
         };
-        (!sound || message.version > MOST).then_some(Refused::Malformed)
+        (!sound || message.version > MOST).then_some(MessageRejection::Malformed)
     }
 
     pub(super) fn load(&mut self, loads: Vec<(Bucket, u32)>) {

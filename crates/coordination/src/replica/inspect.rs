@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     super::{
-        event::Refused,
+        event::MessageRejection,
         names::Holder,
         port::{Link, Moment},
         records::{MemberRecord, ShardMapSpec},
@@ -71,7 +71,7 @@ impl Replica {
 
     /// Returns how many messages of other replicas were ignored, by reason.
     #[must_use]
-    pub const fn ignored(&self) -> &BTreeMap<Refused, u64> {
+    pub const fn ignored(&self) -> &BTreeMap<MessageRejection, u64> {
         &self.ignored
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::store::{Change, Store};
+use crate::store::{ObjectChange, Store};
 
 /// First bytes of every file with the API server's objects, whatever its format. The format's number as a digit and
 /// a line feed follow. A new format gets a new number if an older build would think that the file is damaged.
@@ -61,7 +61,7 @@ pub(super) fn header(revision: u64) -> Vec<u8> {
 }
 
 /// Appends the record of an object's change to `buffer`.
-pub(super) fn encode(buffer: &mut Vec<u8>, change: &Change) {
+pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; 8]);
     buffer.extend_from_slice(&change.revision.to_le_bytes());
@@ -105,7 +105,7 @@ pub(super) fn replay(bytes: &Bytes, store: &mut Store) -> Result<(u64, usize), U
         } else if let Some(change) = decode(&mut rest) {
             revision = revision.max(change.revision);
             // Copy the object, because a slice would keep the whole file in memory.
-            let change = Change {
+            let change = ObjectChange {
                 object: change.object.map(|object| Bytes::copy_from_slice(&object)),
                 ..change
             };
@@ -142,7 +142,7 @@ fn read_header(bytes: &Bytes) -> Option<(Bytes, u64)> {
     Some((rest, revision))
 }
 
-fn decode(rest: &mut Bytes) -> Option<Change> {
+fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     let mut ahead = rest.clone();
     let length = take_u32(&mut ahead)?;
     let sum = take_u32(&mut ahead)?;
@@ -158,7 +158,7 @@ fn decode(rest: &mut Bytes) -> Option<Change> {
     let key = take_text(&mut payload)?;
     let there = take(&mut payload, 1)?;
     *rest = ahead;
-    Some(Change {
+    Some(ObjectChange {
         revision,
         shelf: shelf.into(),
         key: key.into(),

@@ -26,7 +26,7 @@ fn target(name: Option<&str>) -> Target {
     }
 }
 
-fn create(store: &mut Store, name: &str, size: usize) -> Vec<Change> {
+fn create(store: &mut Store, name: &str, size: usize) -> Vec<ObjectChange> {
     let object = json!({"metadata": {"name": name}, "data": {"k": "x".repeat(size)}});
     let request = Request {
         target: target(None),

@@ -6,7 +6,7 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::store::{Change, Ring};
+use crate::store::{ObjectChange, Ring};
 
 /// Channels that wake watches: for each resource, one for each selection of objects that is watched. The selection
 /// is `""` for all objects, `namespace/`, `namespace/name`, or the name of an object without a namespace.
@@ -93,8 +93,8 @@ impl Drop for Bell {
 
 /// Returns which watches to wake for these changes. If several changes wake the same watches, these are returned
 /// only once.
-pub(super) fn rings(changes: &[Change]) -> Vec<Ring> {
-    let mut rings: Vec<_> = changes.iter().flat_map(Change::rings).collect();
+pub(super) fn rings(changes: &[ObjectChange]) -> Vec<Ring> {
+    let mut rings: Vec<_> = changes.iter().flat_map(ObjectChange::rings).collect();
     rings.sort();
     rings.dedup();
     rings

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Api, render};
 use crate::{
     refusal::Refusal,
-    store::{Seen, Watch, What},
+    store::{EventType, Watch, WatchEvent},
     wire::{ResponseForm, WatchRequest},
 };
 
@@ -177,7 +177,7 @@ impl Timers {
 }
 
 struct Next {
-    seen: Vec<Seen>,
+    seen: Vec<WatchEvent>,
     upto: u64,
     /// True if the watched kind is still defined as it was when the watch began.
     current: bool,
@@ -209,17 +209,17 @@ struct Lines {
 
 impl Lines {
     fn present(&mut self, objects: &[Bytes]) -> Bytes {
-        let seen: Vec<Seen> = objects
+        let seen: Vec<WatchEvent> = objects
             .iter()
-            .map(|object| Seen {
-                what: What::Added,
+            .map(|object| WatchEvent {
+                what: EventType::Added,
                 object: object.clone(),
             })
             .collect();
         self.changes(&seen)
     }
 
-    fn changes(&mut self, seen: &[Seen]) -> Bytes {
+    fn changes(&mut self, seen: &[WatchEvent]) -> Bytes {
         let mut chunk = Vec::with_capacity(seen.iter().map(|one| one.object.len() + 40).sum());
         for one in seen {
             let object = render::watched(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{
-    At, Change, DEFINITIONS, Store, encode,
+    At, DEFINITIONS, ObjectChange, Store, encode,
     shelf::{Shelf, Stored},
     storage_form,
 };
@@ -14,14 +14,14 @@ impl Store {
     /// Returns the changes since the last call, in order. They must be made durable before any
     /// client sees them.
     #[must_use]
-    pub fn take_changes(&mut self) -> Vec<Change> {
+    pub fn take_changes(&mut self) -> Vec<ObjectChange> {
         std::mem::take(&mut self.changes)
     }
 
     /// Returns all objects as changes, CRDs first, for a snapshot from which [`Store::restore`] can rebuild the
     /// store.
     #[must_use]
-    pub fn snapshot(&self) -> Vec<Change> {
+    pub fn snapshot(&self) -> Vec<ObjectChange> {
         let mut changes = Vec::with_capacity(self.count());
         let first: Arc<str> = DEFINITIONS.into();
         let others = self.shelves.keys().filter(|shelf| **shelf != first);
@@ -44,7 +44,7 @@ impl Store {
                         }
                     },
                 );
-                changes.push(Change {
+                changes.push(ObjectChange {
                     revision: self.revision,
                     shelf: Arc::clone(shelf),
                     key: key.into(),
@@ -57,7 +57,7 @@ impl Store {
     }
 
     /// Applies a change of an object that was read from disk, to rebuild the store.
-    pub fn restore(&mut self, change: Change) {
+    pub fn restore(&mut self, change: ObjectChange) {
         self.revision = self.revision.max(change.revision);
         self.opened = self.revision;
         if &*change.shelf == DEFINITIONS {

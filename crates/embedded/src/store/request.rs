@@ -38,12 +38,12 @@ pub struct Target {
     /// The object's name; `None` for a request about several objects, and for a create.
     pub name: Option<String>,
     /// The subresource that the request is for, if any.
-    pub part: Part,
+    pub part: Subresource,
 }
 
 /// An object as a whole, or one of its subresources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Part {
+pub enum Subresource {
     /// The request is for the object itself, and not for a subresource.
     #[default]
     Whole,
@@ -170,16 +170,16 @@ pub struct Page {
 
 /// A change, as a watch shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct WatchEvent {
     /// Type of the watch event: added, modified or deleted.
-    pub what: What,
+    pub what: EventType,
     /// The object as JSON; for a deleted object its last state.
     pub object: Bytes,
 }
 
 /// Kind of change of an object, from the point of view of one watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum EventType {
     /// The object was created, or matches the watch's selector only now.
     Added,
     /// The object was changed.
@@ -188,7 +188,7 @@ pub enum What {
     Deleted,
 }
 
-impl What {
+impl EventType {
     /// Returns the type of the watch event, such as `ADDED`.
     #[must_use]
     pub const fn name(self) -> &'static str {

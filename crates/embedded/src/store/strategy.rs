@@ -3,7 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value, json};
 
-use super::Part;
+use super::Subresource;
 use crate::{
     kind::{BuiltIn, Kind, Traits},
     meta, names,
@@ -144,7 +144,12 @@ fn prepare_secret(object: &mut Value) {
 
 /// Undoes changes in parts of `object` that a request for the subresource `part` must not change, such as the spec
 /// in a request for the status. `old` is the object before the request.
-pub(super) fn restore_other_subresources(kind: &Kind, part: Part, object: &mut Value, old: &Value) {
+pub(super) fn restore_other_subresources(
+    kind: &Kind,
+    part: Subresource,
+    object: &mut Value,
+    old: &Value,
+) {
     let keep = |object: &mut Map<String, Value>, field: &str| match old.get(field) {
         Some(value) => {
             object.insert(field.to_owned(), value.clone());
@@ -154,12 +159,12 @@ pub(super) fn restore_other_subresources(kind: &Kind, part: Part, object: &mut V
         }
     };
     match part {
-        Part::Whole => {
+        Subresource::Whole => {
             if let Some(map) = object.as_object_mut().filter(|_| kind.status) {
                 keep(map, "status");
             }
         }
-        Part::Status => {
+        Subresource::Status => {
             let status = object.get("status").cloned();
             *object = old.clone();
             if let Some(map) = object.as_object_mut() {
@@ -169,7 +174,7 @@ pub(super) fn restore_other_subresources(kind: &Kind, part: Part, object: &mut V
                 };
             }
         }
-        Part::Finalize => {
+        Subresource::Finalize => {
             let finalizers = object.pointer("/spec/finalizers").cloned();
             *object = old.clone();
             if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
@@ -187,7 +192,7 @@ pub(super) fn restore_other_subresources(kind: &Kind, part: Part, object: &mut V
         }
     }
     if kind.is(BuiltIn::Namespace)
-        && part == Part::Whole
+        && part == Subresource::Whole
         && let Some(map) = object.as_object_mut()
     {
         keep(map, "spec");

@@ -151,7 +151,10 @@ fn a_watch_by_label_sees_objects_come_and_go() {
     delete(&mut store, "a").unwrap();
     let (seen, _) = store.changes(&watch, from, u64::MAX, 10).unwrap();
     let whats: Vec<_> = seen.iter().map(|one| one.what).collect();
-    assert_eq!(whats, [What::Deleted, What::Added, What::Deleted]);
+    assert_eq!(
+        whats,
+        [EventType::Deleted, EventType::Added, EventType::Deleted]
+    );
     let left = value(&seen[0].object);
     assert_eq!(
         left["metadata"]["labels"]["n"], "a",
@@ -276,9 +279,9 @@ proptest! {
             for one in seen {
                 let name = name(&one.object);
                 match one.what {
-                    What::Added => prop_assert!(known.insert(name, one.object).is_none()),
-                    What::Modified => prop_assert!(known.insert(name, one.object).is_some()),
-                    What::Deleted => prop_assert!(known.remove(&name).is_some()),
+                    EventType::Added => prop_assert!(known.insert(name, one.object).is_none()),
+                    EventType::Modified => prop_assert!(known.insert(name, one.object).is_some()),
+                    EventType::Deleted => prop_assert!(known.remove(&name).is_some()),
                 }
             }
             cursor = upto;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::json;
 
 use super::{
-    List, Part, Seen, Store, Target, What, decode, encode,
+    EventType, List, Store, Subresource, Target, WatchEvent, decode, encode,
     shelf::{Event, Stored},
     shown, viewed,
 };
@@ -40,7 +40,7 @@ impl Watch {
     }
 
     /// Returns the watch event for a change of an object, or `None` if the watch doesn't select the object.
-    fn event_for(&self, event: &Event) -> Option<Seen> {
+    fn event_for(&self, event: &Event) -> Option<WatchEvent> {
         let name = event.key.strip_prefix(&*self.prefix)?;
         let name = name.rsplit('/').next();
         if self.only.is_some() && self.only.as_deref() != name {
@@ -53,15 +53,15 @@ impl Watch {
         let before = event.before.as_ref().filter(|before| matches(before));
         let now = !event.gone && matches(&event.after);
         let (what, object) = match (before, now) {
-            (None, true) => (What::Added, shown(&self.kind, &event.after)),
-            (Some(_), true) => (What::Modified, shown(&self.kind, &event.after)),
-            (Some(_), false) if event.gone => (What::Deleted, shown(&self.kind, &event.after)),
+            (None, true) => (EventType::Added, shown(&self.kind, &event.after)),
+            (Some(_), true) => (EventType::Modified, shown(&self.kind, &event.after)),
+            (Some(_), false) if event.gone => (EventType::Deleted, shown(&self.kind, &event.after)),
             // The object no longer matches. It is shown as it was, with the version at
             // which it stopped to.
-            (Some(before), false) => (What::Deleted, self.left(before, event.revision)),
+            (Some(before), false) => (EventType::Deleted, self.left(before, event.revision)),
             (None, false) => return None,
         };
-        Some(Seen { what, object })
+        Some(WatchEvent { what, object })
     }
 
     fn left(&self, before: &Stored, revision: u64) -> Bytes {
@@ -79,7 +79,7 @@ impl Store {
     /// (400).
     pub fn watch(&self, target: &Target, labels: &str, fields: &str) -> Result<Watch, Refusal> {
         let kind = self.kind(target)?;
-        if target.part != Part::Whole {
+        if target.part != Subresource::Whole {
             return Err(Refusal::method_not_allowed());
         }
         let mut selector = Selector::parse(&kind, labels, fields)?;
@@ -134,7 +134,7 @@ impl Store {
         after: u64,
         until: u64,
         max: usize,
-    ) -> Result<(Vec<Seen>, u64), Refusal> {
+    ) -> Result<(Vec<WatchEvent>, u64), Refusal> {
         let until = until.min(self.revision);
         let Some(objects) = self.shelves.get(&watch.kind.shelf) else {
             return if after < self.opened {

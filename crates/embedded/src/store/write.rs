@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, NAMESPACES, Part, Store, Stored, Target, Write,
+    Answer, At, NAMESPACES, Store, Stored, Subresource, Target, Write,
     admit::{admit, check},
     decode, encode,
     expiry::EVENTS,
@@ -91,7 +91,7 @@ impl Store {
         check_named(&object, name)?;
         let key = Kind::key(namespace, name);
         let Some(stored) = self.stored(kind, &key).cloned() else {
-            if target.part == Part::Whole && strategy::creates_on_update(kind) {
+            if target.part == Subresource::Whole && strategy::creates_on_update(kind) {
                 let mut answer = self.create(at, kind, namespace, object, &write)?;
                 answer.warnings.append(&mut warnings);
                 return Ok(answer);
@@ -184,7 +184,7 @@ impl Store {
         strategy::bump_generation(kind, &mut object, &old);
         check(kind, &object, Some(&old), name)?;
         strategy::to_storage(kind, &mut object);
-        if kind.is(BuiltIn::Definition) && target.part == Part::Whole {
+        if kind.is(BuiltIn::Definition) && target.part == Subresource::Whole {
             warnings.extend(self.accept_definition(at, &mut object)?);
         }
         let key = Kind::key(target.namespace.as_deref(), name);

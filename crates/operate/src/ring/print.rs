@@ -73,7 +73,7 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
         .into_iter()
         .map(|(holder, member)| {
             let standby =
-                |place: &&coordination::layout::Place| place.standby.as_ref() == Some(&holder);
+                |place: &&coordination::layout::Placement| place.standby.as_ref() == Some(&holder);
             let grants = fleet
                 .map
                 .grants
