@@ -256,7 +256,8 @@ impl Reporter {
     }
 
     async fn report_exhausted_epochs(&mut self, now: Instant) {
-        let stuck = self.stuck.iter();
+        let is_owned = |uid: &&IngestorUid| self.view.epoch(Bucket::of(uid)).is_some();
+        let stuck = self.stuck.iter().filter(is_owned);
         let stuck = stuck.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
         let stuck: Vec<_> = stuck.collect();
         self.exhausted.report_one(&self.events, now, stuck).await;

@@ -14,6 +14,6 @@ pub(crate) struct ApiResource {
     #[serde(default)]
     pub(crate) kind: String,
     pub(crate) namespaced: bool,
-    #[serde(default)]
-    pub(crate) verbs: Vec<String>,
+    /// Some aggregated APIs send `null`.
+    pub(crate) verbs: Option<Vec<String>>,
 }

@@ -248,7 +248,7 @@ fn find_resource(body: &[u8], resource: &str) -> Found {
     let Some(found) = found else {
         return Found::Nothing;
     };
-    let has = |verb: &str| found.verbs.iter().any(|one| one == verb);
+    let has = |verb: &str| found.verbs.iter().flatten().any(|one| one == verb);
     if has("list") && has("watch") {
         Found::Kind {
             namespaced: found.namespaced,
@@ -373,6 +373,7 @@ mod tests {
         let body = br#"{"resources":[
             {"name":"pods","namespaced":true,"verbs":["get","list","watch"]},
             {"name":"nodes","namespaced":false,"verbs":["list","watch"]},
+            {"name":"pods/proxy","namespaced":true,"verbs":null},
             {"name":"bindings","namespaced":true,"verbs":["create"]}]}"#;
         let kind = |namespaced| Found::Kind { namespaced };
         assert_eq!(find_resource(body, "pods"), kind(true));
