@@ -67,7 +67,7 @@ pub fn source_yaml(
     let denied = denied.map_or_else(|| kind.clone(), |part| format!("{kind}/{part}"));
     let name = part.map_or_else(String::new, |part| format!("-{part}"));
     let within = (!watched.all_namespaces).then_some(namespace);
-    grant(
+    grant_yaml(
         &format!("{verb} {denied} {place}"),
         (namespace, ACCOUNT, core),
         &format!("{ACCOUNT}-{kind}{name}"),
@@ -79,7 +79,7 @@ pub fn source_yaml(
 /// Returns the YAML of a role with these rules and of its binding to a service account, `within` a namespace or
 /// everywhere. Outside of its own namespace (`home`), the account is one in the core's namespace, which the core has
 /// to be allowed to impersonate. `denied` says what is missing, such as `list pods in namespace a`.
-pub(crate) fn grant(
+pub(crate) fn grant_yaml(
     denied: &str,
     (home, account, core): (&str, &str, Option<&CoreAccount>),
     name: &str,

@@ -278,16 +278,16 @@ mod tests {
             "pagerDuty": { "secretRef": { "name": "pagerduty" } }, "minSeverity": "critical",
         }));
         let rules = rules.unwrap();
-        let told = |severity: &str, ended: bool| {
+        let alert = |severity: &str, ended: bool| {
             let mut item = observation(severity, &format!("ended_{ended}"));
             item.spec.ended = Some(ended);
             item
         };
-        let (begins, ends) = (told("critical", false), told("critical", true));
+        let (begins, ends) = (alert("critical", false), alert("critical", true));
         assert_eq!([&begins, &ends].map(|it| rules.resolves(it)), [false, true]);
         assert_eq!(rules.incident(&begins), rules.incident(&ends));
         assert_eq!(rules.choose(&ends), (Choice::Send, None));
-        assert_eq!(rules.choose(&told("high", true)), (Choice::Skip, None));
+        assert_eq!(rules.choose(&alert("high", true)), (Choice::Skip, None));
     }
 
     #[test]

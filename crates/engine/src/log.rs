@@ -190,7 +190,7 @@ impl Log {
         claimed_buckets.get(&bucket).cloned()
     }
 
-    pub(super) fn put(&self, claimed: Arc<ClaimedBucket>) {
+    pub(super) fn insert_claimed(&self, claimed: Arc<ClaimedBucket>) {
         let mut claimed_buckets = self.claimed_buckets.write();
         if let Some(before) = claimed_buckets.insert(claimed.bucket, claimed) {
             before.stop.cancel();
@@ -198,7 +198,7 @@ impl Log {
     }
 
     /// Stops processing any events from this journal, since this core's connection to it has ended.
-    pub(super) fn clear(&self) {
+    pub(super) fn stop_all_buckets(&self) {
         let mut claimed_buckets = self.claimed_buckets.write();
         // Claimed buckets hold a reference to the log, which would else keep itself alive.
         for (_, claimed) in claimed_buckets.drain() {
@@ -206,7 +206,7 @@ impl Log {
         }
     }
 
-    pub(super) fn take(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
+    pub(super) fn remove_claimed(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
         let mut claimed_buckets = self.claimed_buckets.write();
         claimed_buckets.remove(&bucket)
     }
@@ -299,7 +299,7 @@ impl Logs {
         needed: &[LogId],
         now: Instant,
     ) -> Option<Vec<Arc<Log>>> {
-        // The locks are taken in the same order as in `take`.
+        // The locks are taken in the same order as in `detach`.
         let by_id = self.by_id.read();
         let left = self.left.lock();
         let is_away = |log: &LogId| {
@@ -321,12 +321,12 @@ impl Logs {
     }
 
     /// Adds a gateway's journal to those that this core uses. Returns the one with the same id that it replaces.
-    pub(super) fn put(&self, log: Arc<Log>) -> Option<Arc<Log>> {
+    pub(super) fn attach(&self, log: Arc<Log>) -> Option<Arc<Log>> {
         let mut by_id = self.by_id.write();
         by_id.insert(log.id, log)
     }
 
-    pub(super) fn take(&self, log: LogId, now: Instant) -> Option<Arc<Log>> {
+    pub(super) fn detach(&self, log: LogId, now: Instant) -> Option<Arc<Log>> {
         let mut by_id = self.by_id.write();
         let taken = by_id.remove(&log)?;
         let mut left = self.left.lock();

@@ -62,7 +62,7 @@ impl Shared {
                 Action::Begin(..) => {
                     if let Some(session) = log.session() {
                         let claimed = ClaimedBucket::new(&log, bucket, &session, &self.draining);
-                        log.put(Arc::new(claimed));
+                        log.insert_claimed(Arc::new(claimed));
                     }
                 }
                 Action::Drain(..) => {
@@ -75,7 +75,7 @@ impl Shared {
                     }
                 }
                 Action::Stop(..) => {
-                    if let Some(claimed) = log.take(bucket) {
+                    if let Some(claimed) = log.remove_claimed(bucket) {
                         claimed.stop.cancel();
                     }
                     let_go.entry(id).or_default().push(bucket);
@@ -177,7 +177,7 @@ impl Shared {
         session.over.cancel();
         self.update_owned(|owned| owned.close_session(log.id, session.number));
         log.set_session(None);
-        log.clear();
+        log.stop_all_buckets();
     }
 
     pub(super) fn take_pending_claims(&self, log: &Log, session: &Session) -> Vec<Claim> {

@@ -184,7 +184,7 @@ impl Reporter {
         let now = self.shared.clock.instant();
         let known = self.history.keys().chain(&self.stuck);
         for uid in self.view.refresh(&self.shared, now, known) {
-            self.queue.touch(uid);
+            self.queue.mark_stale(uid);
         }
         if self.view.holder().is_none() {
             return;
@@ -203,7 +203,7 @@ impl Reporter {
         let pace = Duration::from_secs(1) / self.per_second;
         let (mut tried, mut refusals) = (0, 0);
         while tried < budget
-            && let Some(uid) = self.queue.next()
+            && let Some(uid) = self.queue.pop_due()
         {
             // Looked at again, since writing the others took time.
             match self.decide_write(&uid, self.shared.clock.instant()) {
@@ -211,7 +211,7 @@ impl Reporter {
                 WriteDecision::Write(due)
                     if due.change == StatusChange::Refusals && refusals > budget / REFUSALS =>
                 {
-                    self.queue.touch(uid);
+                    self.queue.mark_stale(uid);
                     break;
                 }
                 WriteDecision::Write(due) => {
@@ -220,9 +220,9 @@ impl Reporter {
                     if self.write(*due).await {
                         tokio::time::sleep(pace).await;
                     }
-                    self.queue.touch(uid);
+                    self.queue.mark_stale(uid);
                 }
-                WriteDecision::Skip | WriteDecision::Later(_) => self.queue.touch(uid),
+                WriteDecision::Skip | WriteDecision::Later(_) => self.queue.mark_stale(uid),
             }
         }
     }
@@ -232,7 +232,7 @@ impl Reporter {
         let Some(ingestor) = self.shared.ingestors.get(uid) else {
             self.history.remove(uid);
             self.stuck.remove(uid);
-            self.queue.put(uid, None);
+            self.queue.schedule(uid, None);
             return;
         };
         let exhausted = self.view.holder().zip(self.view.epoch(Bucket::of(uid)));
@@ -252,7 +252,7 @@ impl Reporter {
                 ))
             }
         };
-        self.queue.put(uid, schedule);
+        self.queue.schedule(uid, schedule);
     }
 
     async fn report_exhausted_epochs(&mut self, now: Instant) {
@@ -360,7 +360,7 @@ impl Reporter {
         let mut status = project(&StatusInputs {
             ingestor,
             tally,
-            whole: self.view.is_whole(),
+            whole: self.view.has_all_counts(),
             waiting: &waiting,
             facts: facts.as_ref(),
             unserved: self.shared.logs.is_unserved(now),

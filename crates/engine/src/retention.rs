@@ -77,7 +77,7 @@ const LONGEST: u32 = 10;
 
 /// Returns how long to wait after a sweep for expired Observations that took `took`, where `every` is the usual
 /// pause.
-fn pause(every: Duration, took: Duration) -> Duration {
+fn pause_after(every: Duration, took: Duration) -> Duration {
     let most = every.saturating_mul(LONGEST);
     took.saturating_mul(PAUSE).clamp(every, most)
 }
@@ -118,7 +118,7 @@ async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
         let begun = sweeper.clock.instant();
         let swept = sweeper.sweep().await;
         let took = sweeper.clock.instant().saturating_duration_since(begun);
-        wait = pause(every, took);
+        wait = pause_after(every, took);
         match swept {
             Ok(swept) => swept.log_failures(),
             Err(failure) => {
@@ -297,12 +297,12 @@ mod tests {
     fn after_a_long_sweep_comes_a_long_pause() {
         let secs = Duration::from_secs;
         let every = secs(60);
-        assert_eq!(pause(every, Duration::ZERO), every);
-        assert_eq!(pause(every, secs(3)), every, "5 % of the time");
-        assert_eq!(pause(every, secs(10)), secs(190));
-        assert_eq!(pause(every, secs(100)), secs(600));
-        assert_eq!(pause(Duration::ZERO, secs(1)), Duration::ZERO);
-        assert_eq!(pause(Duration::MAX, Duration::MAX), Duration::MAX);
+        assert_eq!(pause_after(every, Duration::ZERO), every);
+        assert_eq!(pause_after(every, secs(3)), every, "5 % of the time");
+        assert_eq!(pause_after(every, secs(10)), secs(190));
+        assert_eq!(pause_after(every, secs(100)), secs(600));
+        assert_eq!(pause_after(Duration::ZERO, secs(1)), Duration::ZERO);
+        assert_eq!(pause_after(Duration::MAX, Duration::MAX), Duration::MAX);
     }
 
     #[test]

@@ -164,9 +164,9 @@ fn spawn(
     tasks: &Tasks,
 ) {
     let [list, events] = GATES.map(|name| readiness.gate(name));
-    let watching = watch::ingestors(Arc::clone(shared), context.client.clone(), list);
+    let watching = watch::sync_ingestors(Arc::clone(shared), context.client.clone(), list);
     spawn_until_stopped("engine: ingestors", watching, shared, tasks);
-    let watching = watch::namespaces(Arc::clone(shared), context.client.clone());
+    let watching = watch::sync_namespaces(Arc::clone(shared), context.client.clone());
     spawn_until_stopped("engine: namespaces", watching, shared, tasks);
     tasks.spawn("engine: events", hold_readiness(Arc::clone(shared), events));
     let load = load::run(Arc::clone(shared));
@@ -249,14 +249,14 @@ impl Handle {
     pub fn attach(&self, source: Arc<dyn Source>) {
         let log = Arc::new(Log::new(source, &self.shared.stop));
         self.detach(log.id);
-        self.shared.logs.put(Arc::clone(&log));
+        self.shared.logs.attach(Arc::clone(&log));
         let following = follow::run(Arc::clone(&self.shared), log, self.tasks.clone());
         self.tasks.spawn("engine: log", following);
     }
 
     /// Stops using the journal of a gateway that has left. Work on its events that is under way is abandoned.
     pub fn detach(&self, log: LogId) {
-        if let Some(log) = self.shared.logs.take(log, self.shared.clock.instant()) {
+        if let Some(log) = self.shared.logs.detach(log, self.shared.clock.instant()) {
             self.shared.detach(&log);
         }
     }
@@ -397,7 +397,9 @@ impl Handle {
     /// that was in flight is finished.
     pub async fn drain(&self, deadline: Duration) -> bool {
         self.shared.draining.cancel();
-        let finished = tokio::time::timeout(deadline, self.idle()).await.is_ok();
+        let finished = tokio::time::timeout(deadline, self.wait_until_idle())
+            .await
+            .is_ok();
         if finished {
             info!("engine drained");
         } else {
@@ -418,7 +420,7 @@ impl Handle {
         self.shared.stop.clone()
     }
 
-    async fn idle(&self) {
+    async fn wait_until_idle(&self) {
         // A queue's last act is to leave its slot; there is no event for the last of many.
         let mut tick = tokio::time::interval(Duration::from_millis(5));
         while self.shared.slots.len() > 0 && !self.shared.stop.is_cancelled() {

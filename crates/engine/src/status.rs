@@ -96,14 +96,17 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
     let refused_before = before.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event(&inputs.tally, before);
-    let degraded = missing_gateways(waiting).unwrap_or_else(|| degraded(inputs));
-    let silent = silence::silent(inputs, last_event_time.as_deref());
+    let degraded = missing_gateways(waiting).unwrap_or_else(|| degraded_condition(inputs));
+    let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let states = [
-        (ConditionType::Accepted, Some(accepted(inputs))),
-        (ConditionType::Ready, Some(ready(inputs))),
+        (ConditionType::Accepted, Some(accepted_condition(inputs))),
+        (ConditionType::Ready, Some(ready_condition(inputs))),
         (ConditionType::Degraded, Some(degraded)),
-        (ConditionType::Unauthenticated, unauthenticated(inputs)),
-        (ConditionType::Protected, protected(inputs)),
+        (
+            ConditionType::Unauthenticated,
+            unauthenticated_condition(inputs),
+        ),
+        (ConditionType::Protected, protected_condition(inputs)),
         (ConditionType::Silent, silent),
     ];
     let old = before.map_or(&[][..], |status| status.conditions.as_slice());
@@ -164,9 +167,9 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     }
 }
 
-fn accepted(inputs: &StatusInputs<'_>) -> ConditionState {
+fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.inside().is_some() {
-        return source::accepted(inputs);
+        return source::accepted_condition(inputs);
     }
     if let Some(owner) = inputs.conflict {
         let message = format!(
@@ -209,12 +212,12 @@ const fn reason(refused: &Refusal) -> Reason {
     }
 }
 
-fn ready(inputs: &StatusInputs<'_>) -> ConditionState {
+fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if !inputs.ingestor.spec.enabled {
         return condition_false(Reason::Disabled, "spec.enabled is false");
     }
     if let Some(inside) = inputs.ingestor.spec.source.inside() {
-        return source::ready(inputs, inside);
+        return source::ready_condition(inputs, inside);
     }
     if inputs.conflict.is_some() {
         return condition_false(Reason::PathConflict, "the path belongs to another Ingestor");
@@ -286,7 +289,7 @@ fn missing_gateways(waiting: &[Waiting]) -> Option<ConditionState> {
     Some(condition_true(Reason::GatewayMissing, message))
 }
 
-fn degraded(inputs: &StatusInputs<'_>) -> ConditionState {
+fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let recent = |failure: Option<&(Millis, String)>| {
         failure
             .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT)
@@ -305,7 +308,7 @@ fn degraded(inputs: &StatusInputs<'_>) -> ConditionState {
             "maxPerMinute is 0; events wait in the journal",
         );
     }
-    if let Some(degraded) = source::degraded(inputs) {
+    if let Some(degraded) = source::degraded_condition(inputs) {
         return degraded;
     }
     if let Some(letter) = recent(inputs.letter) {
@@ -318,7 +321,7 @@ fn degraded(inputs: &StatusInputs<'_>) -> ConditionState {
     condition_false(Reason::AsExpected, message)
 }
 
-fn unauthenticated(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     if paths::accepts_unsigned(inputs.ingestor) {
         let message = "auth has an entry `none`: anybody can send events";
         return Some(condition_true(Reason::AuthNone, message));
@@ -330,7 +333,7 @@ fn unauthenticated(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     Some(condition_true(Reason::AnyonesToken, message))
 }
 
-fn protected(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+fn protected_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let placement = inputs.ingestor.spec.placement.as_ref();
     placement.filter(|placement| placement.copies > 1)?;
     Some(if inputs.facts.is_some_and(|facts| facts.single) {

@@ -26,7 +26,7 @@ use super::shared::Shared;
 
 /// Keeps the cache of Ingestors, [`Shared::ingestors`], up to date. The process can report that it is ready once
 /// the first list is complete.
-pub(super) async fn ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
+pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     let api: Api<DeserializeGuard<Ingestor>> = Api::all(client);
     let strip = |object: &mut DeserializeGuard<Ingestor>| object.managed_fields_mut().clear();
@@ -58,7 +58,7 @@ pub(super) async fn ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
 
 /// Keeps the cache of namespaces, [`Shared::namespaces`], up to date. After a failure it is cleared, and all
 /// namespaces are listed anew; until then every write asks the API server for its namespace.
-pub(super) async fn namespaces(shared: Arc<Shared>, client: Client) {
+pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
     let mut waits = Waits::default();
     let mut trouble = Trouble::default();

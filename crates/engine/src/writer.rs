@@ -158,14 +158,16 @@ impl Writer {
                 }
                 Verdict::AskPlain => return self.diagnose_refusal(first, &failure).await,
                 Verdict::Dead(reason) => return Written::dead(&batch.items, reason, &failure),
-                Verdict::HoldName(reason) => return Written::held(reason, Scope::Name, &failure),
+                Verdict::HoldName(reason) => {
+                    return Written::on_hold(reason, Scope::Name, &failure);
+                }
                 Verdict::HoldIngestor(reason) => {
-                    return Written::held(reason, Scope::Ingestor, &failure);
+                    return Written::on_hold(reason, Scope::Ingestor, &failure);
                 }
             }
         }
         last.map_or_else(Written::default, |failure| {
-            Written::held(HoldReason::Conflict, Scope::Name, &failure)
+            Written::on_hold(HoldReason::Conflict, Scope::Name, &failure)
         })
     }
 
@@ -283,10 +285,10 @@ impl Writer {
                 Written::dead(std::slice::from_ref(work), DeadReason::Refused, failure)
             }
             Verdict::Dead(reason) => Written::dead(std::slice::from_ref(work), reason, cause),
-            Verdict::HoldName(reason) => Written::held(reason, Scope::Name, cause),
-            Verdict::HoldIngestor(reason) => Written::held(reason, Scope::Ingestor, cause),
+            Verdict::HoldName(reason) => Written::on_hold(reason, Scope::Name, cause),
+            Verdict::HoldIngestor(reason) => Written::on_hold(reason, Scope::Ingestor, cause),
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
-                Written::held(HoldReason::Policy, Scope::Ingestor, cause)
+                Written::on_hold(HoldReason::Policy, Scope::Ingestor, cause)
             }
         }
     }
@@ -375,12 +377,12 @@ fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemE
         && annotation(RECORD).is_some_and(|made_by| aggregate::behind(work.id, made_by))
     {
         let message = "it was refused before another item of its record made the observation";
-        return dead(work, DeadReason::Refused, message.to_owned());
+        return dead_letter(work, DeadReason::Refused, message.to_owned());
     }
     let is_other = |made_of: &str| made_of != payload && !work.is_rewritten;
     if work.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(is_other) {
         let made_by = annotation(RECORD).unwrap_or("something else");
-        return dead(
+        return dead_letter(
             work,
             DeadReason::KeyReused,
             format!(
@@ -393,7 +395,7 @@ fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemE
 }
 
 /// Returns the result for an event, or a part of a split event, that becomes a dead letter, as retries can't help.
-pub(super) fn dead(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
+pub(super) fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
     ItemEnd::Dead(Letter {
         index: work.id.index,
         reason: Arc::from(reason.as_str()),
@@ -426,7 +428,7 @@ impl Written {
     pub(super) fn dead_letters(items: &[Work], reason: DeadReason, message: &str) -> Self {
         let ends = items.iter();
         Self::all(
-            ends.map(|work| dead(work, reason, message.to_owned()))
+            ends.map(|work| dead_letter(work, reason, message.to_owned()))
                 .collect(),
         )
     }
@@ -440,7 +442,7 @@ impl Written {
         }
     }
 
-    fn held(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
+    fn on_hold(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
         Self::not_written(Trouble::from_failure(reason, scope, failure))
     }
 }

@@ -175,7 +175,7 @@ impl NamespaceRemediations {
             Some(namespace) => format!("in namespace {namespace}"),
             None => "in the cluster".to_owned(),
         };
-        rights::grant(
+        rights::grant_yaml(
             &format!("{verb} {kind} {place}"),
             (home, ACCOUNT, self.context.core_account()),
             &format!("{ACCOUNT}-{needed}-{kind}"),

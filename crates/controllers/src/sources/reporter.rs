@@ -51,7 +51,7 @@ pub(super) struct Reporter {
 }
 
 impl SourceProgress<'_> {
-    fn seen(self) -> u64 {
+    fn events_sent(self) -> u64 {
         match self {
             Self::Objects(progress) => progress.told,
             Self::Lines(lines) => lines.told,
@@ -184,10 +184,10 @@ impl Reporter {
             && to == log
             && now.instant.saturating_duration_since(at) < REPORT_EVERY
         {
-            self.is_late = seen != progress.seen();
+            self.is_late = seen != progress.events_sent();
             return;
         }
-        self.last_check = Some((now.instant, progress.seen(), log));
+        self.last_check = Some((now.instant, progress.events_sent(), log));
         self.is_late = false;
         self.count_gaps(progress.gaps());
         let followed = Followed {

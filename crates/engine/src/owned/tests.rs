@@ -48,6 +48,14 @@ fn granted(owned: &mut Owned, log: LogId, session: u64) -> Vec<Action> {
     owned.on_claims_answered(log, session, &claims, Some(&[]))
 }
 
+/// Returns the state of a core that owns nothing, and the number of its subscription to one journal.
+fn subscribed() -> (Owned, u64) {
+    let mut owned = Owned::default();
+    owned.set_holder(Some(holder("me#1")));
+    let a = owned.open_session(A);
+    (owned, a)
+}
+
 /// Returns the state of a core that owns the bucket at epoch 5 and processes its events from two journals.
 fn working() -> (Owned, u64, u64) {
     let mut owned = Owned::default();
@@ -62,9 +70,7 @@ fn working() -> (Owned, u64, u64) {
 
 #[test]
 fn many_buckets_are_one_claim_for_each_log() {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
-    let a = owned.open_session(A);
+    let (mut owned, a) = subscribed();
     for bucket in 0..341 {
         owned.own(Bucket(bucket), Epoch(9));
     }
@@ -122,9 +128,7 @@ fn a_higher_epoch_rises_log_by_log_without_a_pause() {
 
 #[test]
 fn epoch_raised_during_claim_is_reclaimed() {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
-    let a = owned.open_session(A);
+    let (mut owned, a) = subscribed();
     owned.own(BUCKET, Epoch(5));
     let claims = owned.take_pending_claims(A, a);
     owned.own(BUCKET, Epoch(6));
@@ -247,9 +251,7 @@ fn fence_stops_bucket_and_notifies_once() {
 
 #[test]
 fn a_claim_that_is_refused_leaves_the_other_buckets() {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
-    let a = owned.open_session(A);
+    let (mut owned, a) = subscribed();
     owned.own(BUCKET, Epoch(5));
     owned.own(Bucket(8), Epoch(5));
     let claims = owned.take_pending_claims(A, a);
@@ -281,9 +283,7 @@ fn a_claim_that_a_release_overtakes_is_made_again() {
 
 #[test]
 fn stale_fence_is_ignored_during_first_claim() {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
-    let a = owned.open_session(A);
+    let (mut owned, a) = subscribed();
     owned.own(BUCKET, Epoch(9));
     let claims = owned.take_pending_claims(A, a);
     let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));

@@ -1,9 +1,9 @@
 //! Decides which Ingestors' statuses are checked and written next, and in which order. It does no I/O.
 //!
 //! ```text
-//!  touch ──▶ stale ──look──▶ due, by urgency ──next──▶ a write
-//!              ▲                └──▶ later ──┐
-//!              └─────────── its time ────────┘
+//!  mark_stale ──▶ stale ──schedule──▶ due, by urgency ──pop_due──▶ a write
+//!                   ▲                    └──▶ later ──┐
+//!                   └───────────── its time ──────────┘
 //! ```
 //!
 //! An Ingestor of which nothing changes is in none of them, and costs nothing.
@@ -39,11 +39,11 @@ pub(super) enum Schedule {
 
 impl WriteQueue {
     /// Marks an Ingestor's status to be checked, since something may have changed.
-    pub(super) fn touch(&mut self, uid: IngestorUid) {
+    pub(super) fn mark_stale(&mut self, uid: IngestorUid) {
         self.stale.insert(uid);
     }
 
-    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`WriteQueue::put`] after
+    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`WriteQueue::schedule`] after
     /// that.
     pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
@@ -58,7 +58,7 @@ impl WriteQueue {
 
     /// Schedules when the status of an Ingestor is written or checked next. If `schedule` is `None`, nothing happens
     /// until something changes.
-    pub(super) fn put(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
+    pub(super) fn schedule(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
         match self.schedules.remove(uid) {
             Some(Schedule::Due(change, tried)) => {
                 self.due.remove(&(Reverse(change), tried, uid.clone()));
@@ -82,7 +82,7 @@ impl WriteQueue {
     }
 
     /// Returns the Ingestor whose status is to be written next, and removes it from the schedule.
-    pub(super) fn next(&mut self) -> Option<IngestorUid> {
+    pub(super) fn pop_due(&mut self) -> Option<IngestorUid> {
         let (_, _, uid) = self.due.pop_first()?;
         self.schedules.remove(&uid);
         Some(uid)
@@ -112,7 +112,7 @@ mod tests {
             let (at, tried) = (some(), Some(some()));
             match random.random_range(0..6_u8) {
                 0 => {
-                    queue.put(&uid, None);
+                    queue.schedule(&uid, None);
                     schedules.remove(&uid);
                 }
                 kind @ 1..4 => {
@@ -121,7 +121,7 @@ mod tests {
                         2 => Schedule::Due(StatusChange::Counters, tried),
                         _ => Schedule::Due(StatusChange::Conditions, tried.filter(|_| at > now)),
                     };
-                    queue.put(&uid, Some(schedule));
+                    queue.schedule(&uid, Some(schedule));
                     schedules.insert(uid, schedule);
                 }
                 4 => {
@@ -132,12 +132,12 @@ mod tests {
                             Schedule::Later(_) => None,
                         });
                     let next = due.min().map(|(_, _, uid)| uid.clone());
-                    assert_eq!(queue.next(), next);
+                    assert_eq!(queue.pop_due(), next);
                     next.map(|next| schedules.remove(&next));
                 }
                 _ => {
                     now = (now + Duration::from_millis(500)).max(began);
-                    queue.touch(uid.clone());
+                    queue.mark_stale(uid.clone());
                     let is_over =
                         |schedule: &Schedule| matches!(schedule, Schedule::Later(at) if *at <= now);
                     let over = schedules.iter().filter(|(_, schedule)| is_over(schedule));

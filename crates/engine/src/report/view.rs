@@ -168,7 +168,7 @@ impl View {
 
     /// Returns whether this core has the event counts of every gateway, so that their sums are complete. It needs
     /// none of gateways that have been unreachable for two minutes or more.
-    pub(super) const fn is_whole(&self) -> bool {
+    pub(super) const fn has_all_counts(&self) -> bool {
         self.whole
     }
 

@@ -21,7 +21,7 @@ const COMES_BACK: Duration = Duration::from_hours(1);
 const RECHECK_AFTER: Duration = Duration::from_secs(5);
 
 /// Returns the condition `Silent`. `None`: people needn't know whether events come.
-pub(super) fn silent(
+pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
 ) -> Option<ConditionState> {

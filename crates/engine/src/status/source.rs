@@ -60,7 +60,7 @@ pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a
     })
 }
 
-pub(super) fn accepted(inputs: &StatusInputs<'_>) -> ConditionState {
+pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let pending = |message| condition_unknown(Reason::Pending, message);
     let Some(facts) = inputs.facts else {
         return pending("no gateway has it yet");
@@ -88,7 +88,7 @@ pub(super) fn accepted(inputs: &StatusInputs<'_>) -> ConditionState {
     }
 }
 
-pub(super) fn ready(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
+pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
     let (kind, place) = (
@@ -182,7 +182,7 @@ pub(crate) fn gap_shown_for(
 
 /// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
 /// wait in the gateway, or if some of their changes were missed lately.
-pub(super) fn degraded(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let standing = inputs.source.map(|state| &state.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
         let message = format!("{why}; the source continues when there is room");

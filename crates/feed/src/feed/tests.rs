@@ -355,8 +355,8 @@ fn refusing_journal_closes_the_watch() {
         assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
         bench.feed.on_watch_opened(bench.now().instant);
         // Once is no reason to tell; and then it is told until something is taken.
-        let told = bench.feed.standing() == FeedState::Stands(full.clone());
-        assert_eq!(told, round > 1);
+        let is_stalled = bench.feed.standing() == FeedState::Stands(full.clone());
+        assert_eq!(is_stalled, round > 1);
         bench.receive(WatchEvent::Put(object("a", 41)));
         assert_eq!(bench.feed.take_batch().unwrap().len(), 1);
         bench.receive(WatchEvent::Put(object("b", 42)));

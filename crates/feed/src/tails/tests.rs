@@ -127,8 +127,8 @@ fn log_resumes_after_last_stored_line() {
     bench.write_line("web", SECOND / 2, "too old");
     bench.write_line("web", 2 * SECOND + 7, "one");
     bench.write_line("web", 2 * SECOND + 7, "two");
-    let told = bench.append_batch();
-    assert_eq!(told, ["line/web/a/2000000007/0", "line/web/a/2000000007/1"]);
+    let ids = bench.append_batch();
+    assert_eq!(ids, ["line/web/a/2000000007/0", "line/web/a/2000000007/1"]);
 
     // Another core.
     let mut bench = Bench::new(bench.tails.progress().clone());

@@ -156,7 +156,7 @@ fn is_already_exists(failure: &Failure) -> bool {
 /// Returns how an Observation goes on after the API server has refused a call for its Job.
 fn classify_job_failure(failure: Failure, home: &str) -> StepError {
     let grant = || {
-        rights::grant(
+        rights::grant_yaml(
             &format!("{} {} in namespace {home}", failure.verb, failure.object),
             (home, ACCOUNT, None),
             &format!("{ACCOUNT}-jobs"),

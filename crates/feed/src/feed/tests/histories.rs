@@ -88,15 +88,15 @@ impl Server {
 
     /// Returns the next change from the open watch.
     fn next(&mut self) -> Option<WatchEvent> {
-        let told = self.watch?;
-        if told < self.floor {
+        let sent = self.watch?;
+        if sent < self.floor {
             self.watch = None;
             return (!self.is_silent).then(|| WatchEvent::Error {
                 code: 410,
                 message: String::new(),
             });
         }
-        let (version, (id, exists)) = self.changes.range(told + 1..).next()?;
+        let (version, (id, exists)) = self.changes.range(sent + 1..).next()?;
         self.watch = Some(*version);
         let object = shown(*id, *version);
         Some(if *exists {
@@ -301,9 +301,9 @@ impl World {
         let mut due: BTreeSet<String> = newest.map(Object::id).collect();
         if self.following.deletions && !self.excused {
             let lives: BTreeSet<&str> = there.iter().map(|object| &*object.uid).collect();
-            let told = self.journal.iter();
-            let told = told.filter_map(|id| id.split('/').nth(1));
-            let gone = told.filter(|uid| !lives.contains(uid));
+            let sent = self.journal.iter();
+            let sent = sent.filter_map(|id| id.split('/').nth(1));
+            let gone = sent.filter(|uid| !lives.contains(uid));
             due.extend(gone.map(|uid| format!("object/{uid}/deleted")));
         }
         &due - &self.journal

@@ -133,7 +133,7 @@ impl World {
         let mut ended = Vec::new();
         for (container, (start, at, follow)) in &mut self.open {
             let written = &self.pods[&container.pod];
-            let told = self.bench.tails.buffer.len();
+            let buffered = self.bench.tails.buffer.len();
             for _ in 0..self.random.random_range(0..4) {
                 if let Some(nanos) = written.starts[*start].get(*at) {
                     let line = format!("{} x", time(*nanos));
@@ -145,7 +145,7 @@ impl World {
             }
             let is_over = *start + 1 < written.starts.len() || !written.runs || !*follow;
             // A node that dies while it answers.
-            let has_new = self.bench.tails.buffer.len() > told;
+            let has_new = self.bench.tails.buffer.len() > buffered;
             let is_cut_short = !*follow && has_new && self.random.random_ratio(1, 10);
             if is_cut_short || is_over && *at == written.starts[*start].len() {
                 ended.push(container.clone());
