@@ -4,6 +4,7 @@
 
 pub(super) mod contain;
 mod fetch;
+mod rate_limit;
 mod tenant;
 mod wait;
 mod write;
@@ -22,7 +23,6 @@ use base::{
     wait::{optional, sleep_until},
 };
 use journal::{Ended, FetchLimit, SubscriptionError};
-use ops::kube::failure::Verb;
 
 use self::fetch::Fetched;
 use super::{
@@ -239,26 +239,6 @@ impl Queue {
             Ok(()) = self.gate.changed() => Event::Gate,
             () = claimed.draining.cancelled(), if !self.is_draining() => Event::Draining,
             () = sleep_until(&*shared.clock, wake) => Event::Time,
-        }
-    }
-
-    /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
-    /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
-    async fn apply_rate_limit(&mut self) {
-        let known = self.shared.ingestors.get(&self.uid);
-        let per_minute = if let Some(ingestor) = known {
-            ingestor.spec.output.observation.max_per_minute
-        } else {
-            tokio::select! {
-                biased;
-                () = self.claimed.stop.cancelled() => return,
-                () = self.claimed.draining.cancelled() => return,
-                per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
-            }
-        };
-        let mut ledger = self.account.lock();
-        if ledger.pace.set(per_minute) {
-            self.parked = None;
         }
     }
 
@@ -479,26 +459,4 @@ fn is_full(window: &Window) -> bool {
     window.len() >= MOST_RECORDS / 2
         || window.items() >= MOST_ITEMS / 2
         || window.bytes() >= MOST_BYTES / 2
-}
-
-/// Asks the API server for the `maxPerMinute` of an Ingestor that this core's watch hasn't reported yet.
-async fn fetch_rate_limit(
-    shared: &Shared,
-    claimed: &ClaimedBucket,
-    uid: &IngestorUid,
-) -> Option<u32> {
-    let call = claimed.log.begin_call(shared.clock.instant());
-    let text = claimed.log.standing.spec_in_force(uid).await;
-    drop(call);
-    let text = text?;
-    let digest = text.digest;
-    let decider = shared.specs.get(digest, || Some(text.text)).ok()??;
-    let identity = &decider.compiled.spec().ingestor;
-    let writer = &shared.writer;
-    let read = writer
-        .observations()
-        .ingestor(&identity.namespace, &identity.name);
-    let ingestor = writer.call(Verb::Get, read).await.ok()?;
-    let same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
-    same.then_some(ingestor.spec.output.observation.max_per_minute)?
 }
