@@ -21,7 +21,7 @@ pub trait Value {
 }
 
 /// A size, written as `1024`, `64MiB` or `8GiB`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bytes(pub u64);
 
 impl Bytes {
@@ -274,12 +274,12 @@ impl Value for Vec<IpNet> {
 }
 
 /// Reads an optional setting. An empty text unsets it, so that a flag can take back what the environment set.
-impl<T: Value + Blank> Value for Option<T> {
+impl<T: Value + Default> Value for Option<T> {
     fn set(&mut self, text: &str) -> Result<(), String> {
         *self = if text.is_empty() {
             None
         } else {
-            let mut value = T::blank();
+            let mut value = T::default();
             value.set(text)?;
             Some(value)
         };
@@ -288,37 +288,6 @@ impl<T: Value + Blank> Value for Option<T> {
 
     fn show(&self) -> String {
         self.as_ref().map(Value::show).unwrap_or_default()
-    }
-}
-
-/// Makes an empty value for an optional setting that has none yet. The code that reads a setting's text needs it,
-/// because that code can only change an existing value.
-pub(crate) trait Blank {
-    /// Returns an empty value, such as an empty text or 0. The setting's text is then read into it.
-    fn blank() -> Self;
-}
-
-impl Blank for PathBuf {
-    fn blank() -> Self {
-        Self::new()
-    }
-}
-
-impl Blank for String {
-    fn blank() -> Self {
-        Self::new()
-    }
-}
-
-impl Blank for Bytes {
-    fn blank() -> Self {
-        Self(0)
-    }
-}
-
-impl Blank for SecretString {
-    fn blank() -> Self {
-        Self::from("")
     }
 }
 
