@@ -293,15 +293,16 @@ impl Store {
         self.shelves.get(&kind.shelf)?.get(key)
     }
 
+    /// Gives an object the next `resourceVersion`, and returns it as JSON.
+    fn next_version(&mut self, object: &mut Value) -> Bytes {
+        self.revision = self.revision.saturating_add(1);
+        meta::set(object, "resourceVersion", json!(self.revision.to_string()));
+        encode(object)
+    }
+
     /// Stores an object, which must be in its storage version, and returns it as stored.
     fn put(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        self.revision = self.revision.saturating_add(1);
-        meta::set(
-            &mut object,
-            "resourceVersion",
-            json!(self.revision.to_string()),
-        );
-        let bytes = encode(&object);
+        let bytes = self.next_version(&mut object);
         // Epoch 0 makes the object be pruned and defaulted again when it is read, because it was
         // checked against the schema of another version.
         let epoch = if kind.version == kind.storage_version {
@@ -323,13 +324,7 @@ impl Store {
 
     /// Removes an object and returns its last state.
     fn remove(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        self.revision = self.revision.saturating_add(1);
-        meta::set(
-            &mut object,
-            "resourceVersion",
-            json!(self.revision.to_string()),
-        );
-        let bytes = encode(&object);
+        let bytes = self.next_version(&mut object);
         let stored = Stored {
             bytes: bytes.clone(),
             epoch: kind.epoch,
@@ -476,4 +471,4 @@ fn shown(kind: &Kind, stored: &Stored) -> Bytes {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

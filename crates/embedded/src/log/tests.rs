@@ -6,30 +6,16 @@ use serde_json::{Value, json};
 use tempfile::tempdir;
 
 use super::*;
-use crate::store::{Action, At, Body, Limits, List, Request, Target, Write};
-use base::{Millis, disk::OpenDirError};
-
-fn at(entropy: u128) -> At {
-    At {
-        now: Millis(1_700_000_000_000),
-        entropy,
-    }
-}
-
-fn target(name: Option<&str>) -> Target {
-    Target {
-        version: "v1".to_owned(),
-        plural: "configmaps".to_owned(),
-        namespace: Some("default".to_owned()),
-        name: name.map(str::to_owned),
-        ..Target::default()
-    }
-}
+use crate::store::{
+    Action, Body, Limits, List, Request, Write,
+    tests::{at, maps},
+};
+use base::disk::OpenDirError;
 
 fn create(store: &mut Store, name: &str, size: usize) -> Vec<ObjectChange> {
     let object = json!({"metadata": {"name": name}, "data": {"k": "x".repeat(size)}});
     let request = Request {
-        target: target(None),
+        target: maps(None),
         action: Action::Create(object, Write::default()),
     };
     store.apply(&at(7), request).unwrap();
@@ -38,7 +24,7 @@ fn create(store: &mut Store, name: &str, size: usize) -> Vec<ObjectChange> {
 
 fn names(store: &mut Store) -> Vec<String> {
     let request = Request {
-        target: target(None),
+        target: maps(None),
         action: Action::List(List::default()),
     };
     let Body::List(page) = store.apply(&at(0), request).unwrap().body else {
@@ -84,7 +70,7 @@ fn compaction_keeps_objects_and_shrinks() {
         written.extend(create(&mut store, &format!("m{number}"), 100));
         if number > 0 {
             let request = Request {
-                target: target(Some(&format!("m{}", number - 1))),
+                target: maps(Some(&format!("m{}", number - 1))),
                 action: Action::Delete(crate::store::Delete::default()),
             };
             store.apply(&at(3), request).unwrap();

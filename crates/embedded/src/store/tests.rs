@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 use super::*;
 use base::Millis;
 
-fn at(entropy: u128) -> At {
+pub(crate) fn at(entropy: u128) -> At {
     At {
         now: Millis(1_700_000_000_000),
         entropy,
     }
 }
 
-fn maps(name: Option<&str>) -> Target {
+pub(crate) fn maps(name: Option<&str>) -> Target {
     Target {
         version: "v1".to_owned(),
         plural: "configmaps".to_owned(),

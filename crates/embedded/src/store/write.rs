@@ -112,18 +112,13 @@ impl Store {
                 &[error],
             ));
         }
-        self.replace(
-            at,
-            kind,
-            target,
-            object,
-            Update {
-                stored: &stored,
-                write,
-                warnings,
-                patched: false,
-            },
-        )
+        let update = Update {
+            stored: &stored,
+            write,
+            warnings,
+            patched: false,
+        };
+        self.replace(at, kind, target, object, update)
     }
 
     pub(super) fn patch(
@@ -145,18 +140,13 @@ impl Store {
         let text = object.to_string();
         let warnings = admit(kind, &mut object, namespace, &write, Some(&text))?;
         check_named(&object, name)?;
-        self.replace(
-            at,
-            kind,
-            target,
-            object,
-            Update {
-                stored: &stored,
-                write,
-                warnings,
-                patched: true,
-            },
-        )
+        let update = Update {
+            stored: &stored,
+            write,
+            warnings,
+            patched: true,
+        };
+        self.replace(at, kind, target, object, update)
     }
 
     /// Replaces the stored object by `object`.
