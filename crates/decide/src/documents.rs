@@ -300,15 +300,30 @@ fn kubectl_name(name: &str) -> Option<String> {
     (read != name).then_some(read)
 }
 
+/// Returns whether a node is a collection in `{ }` or `[ ]`.
+fn is_flow(node: &Spanned<Node>, text: &str) -> bool {
+    let written = text_at(node.referenced, text).unwrap_or_default();
+    match &node.value {
+        Node::Scalar(_) => false,
+        Node::Fields(_) => written.starts_with('{'),
+        // A list whose dashes aren't indented has the location of its first item.
+        Node::Items(items) => {
+            let first = items.first().map(|first| first.referenced);
+            written.starts_with('[') && first.and_then(|at| text_at(at, text)) != Some(written)
+        }
+    }
+}
+
 /// Splits a YAML node into its value and its line numbers. `in_flow` is true within `{ }` or `[ ]`.
 fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option<(Value, Lines)> {
     let depth = depth.checked_sub(1)?;
     let line = Some(node.referenced.line()).filter(|line| *line > 0);
     let is_plain_value = is_plain(node.referenced, text);
     let written = text_at(node.referenced, text).unwrap_or_default();
-    let needs_quotes = in_flow
-        && matches!(&node.value, Node::Scalar(Value::String(word)) if word.contains('?') && written.starts_with(word));
-    let in_flow = in_flow || written.starts_with(['{', '[']);
+    let is_cut = |word: &str| word.contains('?') && written.starts_with(word);
+    let needs_quotes =
+        in_flow && matches!(&node.value, Node::Scalar(Value::String(word)) if is_cut(word));
+    let in_flow = in_flow || is_flow(&node, text);
     let (value, below) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
             let value = vocabulary::truth(&word).map_or(Value::String(word), Value::Bool);

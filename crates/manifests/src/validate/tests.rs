@@ -628,4 +628,6 @@ fn question_mark_in_flow_style_needs_quotes() {
     for readable in [" { expression: 'body.?a' }", "\n      expression: body.?a"] {
         assert_eq!(check(&severity(readable)).findings, [], "{readable}");
     }
+    let mixed = "  filters:\n  - { name: a, keepIf: body.a == 1 }\n  - name: b\n    keepIf: body.?b.hasValue()\n";
+    assert_eq!(check(&with(mixed)).findings, []);
 }
