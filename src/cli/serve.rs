@@ -31,8 +31,8 @@ where
     }
     let threads = (role == Roles::CORE).then_some(CORE_THREADS);
     let runtime = threads::runtime("zen-fabric", threads)?;
-    let told = std::mem::replace(&mut streams.told, Box::new(io::sink()));
-    let printer = Printer::start(told)?;
+    let out = std::mem::replace(&mut streams.told, Box::new(io::sink()));
+    let printer = Printer::start(out)?;
     let outcome = runtime.block_on(serve(loaded, printer));
     runtime.shutdown_timeout(RUNTIME_GRACE);
     outcome?;

@@ -136,7 +136,7 @@ pub fn owners<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Owners {
         let Some((namespace, path)) = path_of(ingestor) else {
             continue;
         };
-        let Some(candidate) = Owner::of(ingestor) else {
+        let Some(candidate) = Owner::for_ingestor(ingestor) else {
             continue;
         };
         by_path
@@ -152,7 +152,7 @@ pub fn owners<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Owners {
 }
 
 impl Owner {
-    fn of(ingestor: &Ingestor) -> Option<Self> {
+    fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         Some(Self {
             uid: ingestor.metadata.uid.clone()?,
             name: ingestor.metadata.name.clone()?,
@@ -169,7 +169,7 @@ impl Claims {
     /// Adds an Ingestor. If it becomes the owner of its webhook path, returns the UIDs of the other Ingestors that
     /// use the path.
     pub fn add(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::of(ingestor)) else {
+        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
         };
         let claims = self.by_path.entry(path).or_default();
@@ -184,7 +184,7 @@ impl Claims {
     /// Removes an Ingestor, which must be the same as when it was added. If it owned its webhook path, returns the
     /// UIDs of the other Ingestors that use the path.
     pub fn remove(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::of(ingestor)) else {
+        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
         };
         let Some(claims) = self.by_path.get_mut(&path) else {

@@ -110,7 +110,7 @@ impl Elector {
 
     /// Checks the state of the leader Lease that a watch has shown. If this replica leads and did not write that
     /// state, it reads the Lease again.
-    pub(super) fn seen(&mut self, view: &View) {
+    pub(super) fn on_lease_seen(&mut self, view: &View) {
         let (Some(leading), Some(observed)) = (&self.leading, &view.leader) else {
             return;
         };

@@ -446,7 +446,7 @@ impl Leader {
             issued,
             moves: map.moves.len(),
         });
-        context.out.seen(map.version);
+        context.out.set_seen_version(map.version);
         for (peer, _) in context.view.peers() {
             context.out.send(peer, Body::Hint);
         }

@@ -86,7 +86,7 @@ impl Out {
 
     /// Sets the highest version of the ShardMap that this replica has seen. Each message to another replica
     /// mentions it, so that the other one learns of newer versions.
-    pub(super) const fn seen(&mut self, version: u64) {
+    pub(super) const fn set_seen_version(&mut self, version: u64) {
         self.version = version;
     }
 

@@ -120,7 +120,7 @@ impl Register {
     /// identity `pod#incarnation`, because others have declared it dead or another process has replaced it. If the
     /// Lease is unexpected in another way, the replica first reads it from the API server, since the watch may be
     /// late.
-    pub(super) fn seen(&mut self, view: &View, stored: Option<&Stored>) -> Option<Death> {
+    pub(super) fn on_lease_seen(&mut self, view: &View, stored: Option<&Stored>) -> Option<Death> {
         let Some(Stored {
             record: Record::Member(record),
             resource_version,

@@ -161,7 +161,7 @@ impl Replica {
                     self.answered(now, &pending, &answer);
                 }
             }
-            Input::Seen { object, stored } => self.seen(now, &object, stored.as_ref()),
+            Input::Seen { object, stored } => self.on_watch_event(now, &object, stored.as_ref()),
             Input::Current => self.gate.mapped(now),
             Input::Link { holder, link } => self.link(now, holder, link),
             Input::Message { from, message } => self.message(now, &from, message),
@@ -240,7 +240,7 @@ impl Replica {
         if self.register.has_ended() {
             return;
         }
-        self.out.seen(self.view.highest);
+        self.out.set_seen_version(self.view.highest);
         let mapped = Register::mapped(&self.view);
         let death = mapped.or_else(|| self.register.step(now, &self.view, &mut self.out));
         if let Some(death) = death {
@@ -360,7 +360,7 @@ impl Replica {
         self.out.emit(Event::Died(death));
     }
 
-    fn seen(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
+    fn on_watch_event(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
         match object {
             Object::Map => match self.view.observe_map(now, stored, None) {
                 MapComparison::Newer | MapComparison::Same => self.gate.mapped(now),
@@ -368,12 +368,12 @@ impl Replica {
             },
             Object::Leader => {
                 self.view.observe(now, object, stored, None);
-                self.elector.seen(&self.view);
+                self.elector.on_lease_seen(&self.view);
             }
             Object::Member(pod) => {
                 self.view.observe(now, object, stored, None);
                 if *pod == self.view.me.pod
-                    && let Some(death) = self.register.seen(&self.view, stored)
+                    && let Some(death) = self.register.on_lease_seen(&self.view, stored)
                 {
                     self.die(now, death);
                 }

@@ -237,7 +237,7 @@ impl ChildCores {
                 Ok(()) = map.changed() => {
                     let now = self.clock.instant();
                     let seen = map.borrow_and_update();
-                    let done = seen.as_ref().map(|map| takeovers.seen(map, now));
+                    let done = seen.as_ref().map(|map| takeovers.observe_map(map, now));
                     for takeover in done.iter().flatten() {
                         fleet.tell(self.clock.now(), takeover.to_string());
                         lines.push_back(takeover.to_string());

@@ -69,7 +69,7 @@ impl Takeovers {
 
     /// Records a new version of the `ShardMap`, which assigns buckets to cores. Returns a report for each dead core
     /// whose buckets now all have new owners.
-    pub(super) fn seen(&mut self, map: &ShardMapSpec, now: Instant) -> Vec<Takeover> {
+    pub(super) fn observe_map(&mut self, map: &ShardMapSpec, now: Instant) -> Vec<Takeover> {
         let owners = map.grants.iter();
         self.owners = owners
             .map(|(bucket, grant)| (*bucket, grant.owner.clone()))
@@ -154,26 +154,35 @@ mod tests {
         let start = SystemClock.instant();
         let at = |ms| start + Duration::from_millis(ms);
         let mut takeovers = Takeovers::default();
-        assert_eq!(takeovers.seen(&map(1, &["a#1", "b#1", "b#1"]), at(0)), []);
+        assert_eq!(
+            takeovers.observe_map(&map(1, &["a#1", "b#1", "b#1"]), at(0)),
+            []
+        );
         takeovers.died(&PodName(Arc::from("b")), at(10));
         // Half of it is no takeover.
-        assert_eq!(takeovers.seen(&map(2, &["a#1", "a#1", "b#1"]), at(50)), []);
-        let done = takeovers.seen(&map(3, &["a#1", "a#1", "c#1"]), at(210));
+        assert_eq!(
+            takeovers.observe_map(&map(2, &["a#1", "a#1", "b#1"]), at(50)),
+            []
+        );
+        let done = takeovers.observe_map(&map(3, &["a#1", "a#1", "c#1"]), at(210));
         assert_eq!(
             done.iter().map(ToString::to_string).collect::<Vec<_>>(),
             ["the 2 buckets of b are owned by a#1 (1) and c#1 (1) after 200 ms"]
         );
-        assert_eq!(takeovers.seen(&map(4, &["a#1", "a#1", "c#1"]), at(300)), []);
+        assert_eq!(
+            takeovers.observe_map(&map(4, &["a#1", "a#1", "c#1"]), at(300)),
+            []
+        );
     }
 
     #[test]
     fn restarted_core_counts_as_heir() {
         let start = SystemClock.instant();
         let mut takeovers = Takeovers::default();
-        takeovers.seen(&map(1, &["b#1"]), start);
+        takeovers.observe_map(&map(1, &["b#1"]), start);
         takeovers.died(&PodName(Arc::from("c")), start);
         takeovers.died(&PodName(Arc::from("b")), start);
-        let done = takeovers.seen(&map(2, &["b#2"]), start);
+        let done = takeovers.observe_map(&map(2, &["b#2"]), start);
         assert_eq!(done.len(), 1);
         assert_eq!(done[0].heirs, BTreeMap::from([(holder("b#2"), 1)]));
     }

@@ -42,7 +42,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    fn of(ingestor: &Ingestor) -> Option<Self> {
+    fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         ingestor.spec.source.inside()?;
         if !ingestor.spec.enabled {
             return None;
@@ -81,7 +81,7 @@ impl Follower {
 /// are behind, and details of the first few. Disabled Ingestors and those with a webhook are ignored.
 #[must_use]
 pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Followers {
-    let all = ingestors.into_iter().filter_map(Follower::of);
+    let all = ingestors.into_iter().filter_map(Follower::for_ingestor);
     let mut first: Vec<Follower> = all.collect();
     first.sort_by_cached_key(Follower::rank);
     let (count, behind) = (

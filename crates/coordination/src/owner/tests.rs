@@ -78,8 +78,8 @@ fn release_is_acknowledged_until_taken() {
     owner.released(secs(1), (bucket, Epoch(7)), &view, &mut out);
     assert_eq!(drain(&mut out), [], "of another time");
     owner.released(secs(1), (bucket, epoch), &view, &mut out);
-    let told = [(holder(1), 2), (holder(2), 2)];
-    assert_eq!(acknowledged(&drain(&mut out)), told);
+    let expected = [(holder(1), 2), (holder(2), 2)];
+    assert_eq!(acknowledged(&drain(&mut out)), expected);
     owner.step(secs(1), &view, assign, &mut out);
     assert_eq!(acknowledged(&drain(&mut out)), [], "once is enough for now");
     owner.step(secs(2), &view, assign, &mut out);
@@ -120,8 +120,8 @@ fn lease_carries_unheard_release() {
             "one still works"
         );
         owner.released(secs(1), (Bucket(3), Epoch(1)), &view, &mut out);
-        let told = if reached { 0 } else { map.version };
-        assert_eq!(owner.unacknowledged_version(secs(1), &view), told);
+        let expected = if reached { 0 } else { map.version };
+        assert_eq!(owner.unacknowledged_version(secs(1), &view), expected);
         assert_eq!(
             owner.unacknowledged_version(secs(2), &view),
             map.version,

@@ -187,7 +187,7 @@ fn challenge_is_answered_during_renewal() {
     let mut asked = renewal.clone();
     asked.challenge = Some(Challenge { by: holder(1) });
     let asked = stored(Record::Member(asked), "3");
-    assert_eq!(rig.register.seen(&rig.view, Some(&asked)), None);
+    assert_eq!(rig.register.on_lease_seen(&rig.view, Some(&asked)), None);
     let done = stored(Record::Member(renewal), "2");
     rig.answer(secs(6), Answer::Done(done));
     assert_eq!(rig.step(secs(6)), Some(Op::Read));
@@ -207,7 +207,7 @@ fn mark_leads_to_higher_incarnation() {
         ..mine
     };
     let marked = stored(Record::Member(marked), "2");
-    let death = rig.register.seen(&rig.view, Some(&marked));
+    let death = rig.register.on_lease_seen(&rig.view, Some(&marked));
     assert_eq!(death, Some(Death::Marked));
     rig.view.holder = None;
     rig.register.die(secs(2), &mut rig.chance);
@@ -229,10 +229,10 @@ fn another_process_under_the_same_name_supersedes() {
     later.holder.incarnation = 2;
     let later = stored(Record::Member(later), "2");
     let mut rig = rig;
-    let death = rig.register.seen(&rig.view, Some(&later));
+    let death = rig.register.on_lease_seen(&rig.view, Some(&later));
     assert_eq!(death, Some(Death::Superseded));
     let same = stored(Record::Member(member(0)), "2");
-    let death = rig.register.seen(&rig.view, Some(&same));
+    let death = rig.register.on_lease_seen(&rig.view, Some(&same));
     assert_eq!(
         death,
         Some(Death::Superseded),
@@ -243,14 +243,14 @@ fn another_process_under_the_same_name_supersedes() {
 #[test]
 fn recently_renewed_lease_is_recreated() {
     let mut rig = Rig::live();
-    rig.register.seen(&rig.view, None);
+    rig.register.on_lease_seen(&rig.view, None);
     assert_eq!(rig.step(secs(2)), Some(Op::Read));
     rig.answer(secs(2), Answer::Absent);
     let (record, at) = rig.write(secs(2), "9");
     assert_eq!((record.holder, at), (holder(0), None));
 
     let mut rig = Rig::live();
-    rig.register.seen(&rig.view, None);
+    rig.register.on_lease_seen(&rig.view, None);
     rig.step(secs(700));
     rig.answer(secs(700), Answer::Absent);
     let death = rig.register.step(secs(700), &rig.view, &mut rig.out);
@@ -268,7 +268,7 @@ fn a_lower_incarnation_or_nonsense_is_overwritten() {
         record: Record::Malformed(Arc::from("?")),
         ..stored(Record::Member(member(0)), "5")
     };
-    rig.register.seen(&rig.view, Some(&strange));
+    rig.register.on_lease_seen(&rig.view, Some(&strange));
     rig.step(secs(2));
     assert_eq!(rig.answer(secs(2), Answer::Done(strange)), None);
     let (record, at) = rig.write(secs(2), "6");
