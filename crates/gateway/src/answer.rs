@@ -75,6 +75,17 @@ pub(super) enum Connection {
     Close,
 }
 
+impl Connection {
+    /// Closes an HTTP/1 connection if it `ends` with this response. HTTP/2 has no header for that.
+    pub(super) fn after(ends: bool, version: http::Version) -> Self {
+        if ends && version < http::Version::HTTP_2 {
+            Self::Close
+        } else {
+            Self::Keep
+        }
+    }
+}
+
 /// HTTP headers that all responses of the gateway have in common.
 #[derive(Debug)]
 pub(super) struct Base {

@@ -46,6 +46,7 @@ const MOST_DOUBLINGS: u32 = 7;
 /// task has access to it.
 pub(super) struct Control {
     shared: Arc<Shared>,
+    log: Arc<dyn Log>,
     endpoints: Arc<dyn Endpoints>,
     client: Client,
     catalog: Catalog,
@@ -80,6 +81,7 @@ impl Control {
             catalog: Catalog::new(public_url, namespaces)
                 .allowing(shared.options.limits.tenant)
                 .at_any_host(shared.options.public_url.is_none()),
+            log: Arc::clone(&shared.intake.store.log),
             shared,
             endpoints,
             client,
@@ -137,7 +139,7 @@ impl Control {
             scopes.push(None);
         }
         for scope in scopes {
-            let log = Arc::clone(&self.shared.log);
+            let log = Arc::clone(&self.log);
             let (client, sender) = (self.client.clone(), self.sender.clone());
             let sight = Arc::clone(&self.shared.sight);
             let watching = watch::ingestors(client, scope, log, sender, stop.clone(), sight);
@@ -165,10 +167,10 @@ impl Control {
         if let Some(table) = settled.table {
             let routes = i64::try_from(table.len()).unwrap_or(i64::MAX);
             self.shared.metrics.routes.set(routes);
-            self.shared.table.store(Arc::new(table));
+            self.shared.intake.table.store(Arc::new(table));
         }
         self.shared.sources.update(settled.sources);
-        self.shared.facts.update(settled.facts);
+        self.shared.intake.facts.update(settled.facts);
         self.watch_secrets(settled.watches, &settled.unread);
         self.forget_strangers();
         match self.catalog.waiting() {
@@ -185,7 +187,7 @@ impl Control {
     }
 
     fn start(&self, action: Action) {
-        let log = Arc::clone(&self.shared.log);
+        let log = Arc::clone(&self.log);
         let work: BoxFuture<'static, Option<Input>> = match action {
             Action::PutSpec { ingestor, text } => Box::pin(async move {
                 let put = match log.put_spec(&ingestor, text).await {
@@ -253,7 +255,7 @@ impl Control {
         }
         self.strangers_forgotten = true;
         for (ingestor, _) in self.endpoints.tallies() {
-            let Some(spec) = self.shared.log.spec_in_force(&ingestor) else {
+            let Some(spec) = self.log.spec_in_force(&ingestor) else {
                 continue;
             };
             if !self.catalog.knows(&ingestor) && self.is_ours(&spec) {

@@ -15,29 +15,28 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Body;
-use rand::Rng as _;
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument as _, Span};
+use tracing::Instrument as _;
 use uuid::Uuid;
 
 use super::{
     access::Sight,
     answer::{Answer, Base, Connection, REQUEST_ID},
     body::{self, Budget, Payload},
-    facts::FactTable,
     fetched::Fetched,
     framing::Framing,
+    intake::Intake,
     metrics::Metrics,
     options::Options,
+    request::{Pending, random_uuid},
     sender_score::{Outcome, SenderScore},
     sources::Sources,
 };
@@ -47,10 +46,9 @@ use endpoint::{
     handshake::{self, Greeting},
     limits::Addresses,
     problem::{Kind, Problem},
-    routes::{self, Route, Table},
+    routes::{self, Route},
 };
-use journal::port::{Letters, Log};
-use ops::{ready::Readiness, recent::Recent, telemetry::context};
+use ops::{ready::Readiness, telemetry::context};
 
 /// Delay of the response to a request over a rate limit. Some senders repeat such a request at once, over all of
 /// their connections. Without the delay, refusing them would take the CPU time that the limit should leave to
@@ -65,25 +63,18 @@ pub(super) const LATE_AT_ONCE: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) options: Options,
-    pub(super) table: ArcSwap<Table>,
-    pub(super) log: Arc<dyn Log>,
-    pub(super) letters: Arc<dyn Letters>,
-    pub(super) place: region::KnownRegions,
+    pub(super) intake: Arc<Intake>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) started: Instant,
     pub(super) metrics: Metrics,
-    pub(super) facts: Arc<FactTable>,
     pub(super) sight: Arc<Sight>,
     /// Limits the rate of events that come from inside the cluster instead of from senders.
     pub(super) sources: Arc<Sources>,
     /// Fetches keys to verify requests with from URLs, and remembers them.
     pub(super) fetched: Arc<Fetched>,
-    pub(super) addresses: Arc<Addresses>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
     pub(super) in_vain: Addresses,
     pub(super) bodies: Arc<Budget>,
-    pub(super) waiters: Arc<Semaphore>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`LATE_AT_ONCE`].
     pub(super) late: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
@@ -91,12 +82,8 @@ pub(super) struct Shared {
     /// Cancelled when the gateway accepts no more events.
     pub(super) draining: CancellationToken,
     pub(super) tasks: Tasks,
-    /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.
-    pub(super) home: Handle,
     /// Conditions under which `/readyz` reports the process as ready, and which of them fail.
     pub(super) readiness: Readiness,
-    /// Newest events, for the page on the admin port.
-    pub(super) recent: Arc<Recent>,
     pub(super) base: Base,
 }
 
@@ -158,39 +145,21 @@ impl From<Problem> for Refusal {
     }
 }
 
-/// A request in progress. If this value is dropped before the request was counted, the sender went away, and the
-/// request counts as aborted.
-struct Pending<'a> {
-    metrics: &'a Metrics,
-    span: Span,
-    counted: bool,
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        if !self.counted {
-            self.metrics.reject(Kind::Aborted);
-        }
-    }
-}
-
 impl Shared {
-    /// Returns how long the gateway has run. The limits use this time.
-    pub(super) fn uptime(&self) -> Duration {
-        self.clock.instant().saturating_duration_since(self.started)
-    }
-
     /// Counts a request that the HTTP library refused because it couldn't parse it. Behind a proxy, the client is
     /// unknown, so the refusal counts for the proxy's address.
     pub(super) fn refused_unparsed(&self, kind: Kind, peer: IpAddr) {
         self.metrics.reject(kind);
         if kind.charges_address() {
-            self.addresses.charge(peer, self.uptime());
+            self.intake
+                .limits
+                .addresses
+                .charge(peer, self.intake.uptime());
         }
     }
 
     pub(super) async fn serve<B>(
-        self: &Arc<Self>,
+        &self,
         request: Request<B>,
         origin: Origin<'_>,
     ) -> Response<Full<Bytes>>
@@ -221,12 +190,7 @@ impl Shared {
         match outcome {
             Ok(reply) => {
                 let ends = leaving || origin.unread.load(Ordering::Relaxed);
-                let closes = ends && head.version < http::Version::HTTP_2;
-                let connection = if closes {
-                    Connection::Close
-                } else {
-                    Connection::Keep
-                };
+                let connection = Connection::after(ends, head.version);
                 let response = match reply {
                     Reply::Accepted(answer) => self.base.accepted(&answer, request_id, connection),
                     Reply::Greeted(greeting) => {
@@ -243,7 +207,8 @@ impl Shared {
                 self.metrics.reject(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());
-                    self.addresses.charge_at(tenant, client, self.uptime());
+                    let addresses = &self.intake.limits.addresses;
+                    addresses.charge_at(tenant, client, self.intake.uptime());
                 }
                 if kind.status() == StatusCode::TOO_MANY_REQUESTS {
                     self.answer_late().await;
@@ -254,11 +219,7 @@ impl Shared {
                 let ends = leaving
                     || origin.unread.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
-                let connection = if ends && head.version < http::Version::HTTP_2 {
-                    Connection::Close
-                } else {
-                    Connection::Keep
-                };
+                let connection = Connection::after(ends, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
                 let response = self
                     .base
@@ -296,14 +257,10 @@ impl Shared {
     fn health(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
         let request_id = request_id(&head.headers);
         let leaving = self.leaving.is_cancelled();
-        let connection = if leaving && head.version < http::Version::HTTP_2 {
-            Connection::Close
-        } else {
-            Connection::Keep
-        };
+        let connection = Connection::after(leaving, head.version);
         let problem = if leaving {
             Kind::Draining.because("the gateway is shutting down: send no more here")
-        } else if !self.table.load().is_synced() {
+        } else if !self.intake.table.load().is_synced() {
             Kind::NotInSync.because("the gateway is starting")
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
@@ -314,7 +271,7 @@ impl Shared {
     }
 
     async fn process<B>(
-        self: &Arc<Self>,
+        &self,
         head: &http::request::Parts,
         body: B,
         client: IpAddr,
@@ -325,7 +282,12 @@ impl Shared {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let found = self.table.load().find(head.uri.path()).map(Arc::clone);
+        let found = self
+            .intake
+            .table
+            .load()
+            .find(head.uri.path())
+            .map(Arc::clone);
         if let Ok(route) = &found
             && let Some(greeted) = self.greet(head, route, client, origin, pending)
         {
@@ -359,7 +321,7 @@ impl Shared {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let max = route.endpoint.max_body.min(self.options.limits.body_bytes);
+        let max = self.intake.max_body(route);
         let limit = self.options.limits.body_timeout;
         // Where even the client is a trusted proxy, the body counts only against the whole budget.
         let trusted = address::within(&self.options.trusted_proxies, client);
@@ -381,9 +343,9 @@ impl Shared {
 
     /// Processes a request whose body has been read, and returns the response's content.
     async fn reply(
-        self: &Arc<Self>,
+        &self,
         head: &http::request::Parts,
-        route: &Arc<Route>,
+        route: &Route,
         payload: Payload,
         client: IpAddr,
         pending: &mut Pending<'_>,
@@ -395,15 +357,12 @@ impl Shared {
         if let Some(greeting) = self.fulfil(head, route, &payload.bytes, pending).await? {
             return Ok(Reply::Greeted(greeting));
         }
-        let answer = self.accept(head, route, payload, client, pending).await;
+        let answer = self
+            .intake
+            .accept(head, route, payload, client, pending)
+            .await;
         answer.map(Reply::Accepted)
     }
-}
-
-/// Returns the path and the query of a request's URL as they were received.
-fn target(head: &http::request::Parts) -> &str {
-    let target = head.uri.path_and_query();
-    target.map_or("/", |target| target.as_str())
 }
 
 /// Returns whether a request is a load balancer's health check. GKE sends it to the port for senders.
@@ -420,14 +379,6 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
         return given.clone();
     }
     let mut text = Uuid::encode_buffer();
-    let made = made_here().hyphenated().encode_lower(&mut text);
+    let made = random_uuid().hyphenated().encode_lower(&mut text);
     HeaderValue::from_str(made).unwrap_or_else(|_| HeaderValue::from_static("none"))
-}
-
-/// Creates a random UUID with the thread's random number generator. The system's generator would cost a system call
-/// per request.
-fn made_here() -> Uuid {
-    let mut bytes = [0; 16];
-    rand::rng().fill_bytes(&mut bytes);
-    uuid::Builder::from_random_bytes(bytes).into_uuid()
 }

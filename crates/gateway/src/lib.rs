@@ -26,11 +26,13 @@ mod frames;
 mod framing;
 mod gauges;
 mod handler;
+mod intake;
 mod listener;
 mod metrics;
 pub mod options;
 mod refusals;
 mod remainder;
+mod request;
 pub mod secrets;
 mod sender_score;
 mod serving;
@@ -61,7 +63,8 @@ use self::{
     facts::FactTable,
     fetched::Fetched,
     gauges::{Levels, Refusing},
-    handler::{Shared, region::KnownRegions},
+    handler::{Shared, region::RegionTaker},
+    intake::{EventStore, Intake, IntakeLimits, KnownRegions},
     listener::{Host, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
@@ -228,33 +231,46 @@ impl Prepared {
             draining.cancel();
         }
         let guard = fetch::Guard::new(self.options.fetch.clone());
-        Ok(Arc::new(Shared {
+        let recent = ops::recent::Recent::new(self.options.recent_bytes, with.clock.now());
+        let store = EventStore {
+            log: Arc::<Parts<_>>::clone(journal),
+            letters: Arc::<Parts<_>>::clone(journal),
+            recent: Arc::new(recent),
+            metrics: metrics.clone(),
+            tasks: with.tasks.clone(),
+            runtime: Runtime::current(),
+        };
+        let intake = Intake {
             table: ArcSwap::from_pointee(Table::default()),
-            facts,
+            store: Arc::new(store),
+            limits: IntakeLimits {
+                body_bytes: limits.body_bytes,
+                wait: limits.wait,
+                waiters,
+                addresses,
+            },
+            regions: self.place,
+            clock: Arc::clone(&with.clock),
             started: with.clock.instant(),
-            addresses,
+            facts,
+            metrics: metrics.clone(),
+            draining: draining.clone(),
+        };
+        Ok(Arc::new(Shared {
+            intake: Arc::new(intake),
             in_vain: Addresses::new(Quota::new(listener::IN_VAIN.0, listener::IN_VAIN.1)),
             bodies,
-            waiters,
             late: Semaphore::new(handler::LATE_AT_ONCE),
             leaving: CancellationToken::new(),
             draining,
             base: Base::new(self.certificates.is_some()),
             fetched: Arc::new(Fetched::new(guard, Arc::clone(&with.clock))),
             sources: Arc::new(Sources::new(Arc::clone(&with.clock))),
-            log: Arc::<Parts<_>>::clone(journal),
-            letters: Arc::<Parts<_>>::clone(journal),
-            place: self.place,
             clock: Arc::clone(&with.clock),
             metrics,
             sight: Arc::<Sight>::default(),
             tasks: with.tasks.clone(),
-            home: Runtime::current(),
             readiness: with.readiness.clone(),
-            recent: Arc::new(ops::recent::Recent::new(
-                self.options.recent_bytes,
-                with.clock.now(),
-            )),
             options: self.options,
         }))
     }
@@ -290,7 +306,7 @@ impl Gateway {
             with.tasks.clone(),
             &shared.options.fetch,
             shared.options.receivers.clone(),
-            Arc::clone(&shared.place.region),
+            Arc::clone(&shared.intake.regions.region),
         );
         let (sight, client) = (&shared.sight, with.client.clone());
         sight.follow(client, &shared.options, access, with.tasks);
@@ -361,7 +377,7 @@ impl Handle {
 
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
-        Arc::<FactTable>::clone(&self.shared.facts)
+        Arc::<FactTable>::clone(&self.shared.intake.facts)
     }
 
     /// Returns the rate limits for events of sources inside the cluster.
@@ -373,7 +389,7 @@ impl Handle {
     /// Returns the newest events, for the page on the admin port.
     #[must_use]
     pub fn recent(&self) -> Arc<ops::recent::Recent> {
-        Arc::clone(&self.shared.recent)
+        Arc::clone(&self.shared.intake.store.recent)
     }
 
     /// Returns the sender that delivers Observations to Destinations.
@@ -385,7 +401,10 @@ impl Handle {
     /// Returns the service that accepts events from other regions.
     #[must_use]
     pub fn taker(&self) -> Arc<dyn Taker> {
-        Arc::new(handler::region::Taking(Arc::clone(&self.shared)))
+        Arc::new(RegionTaker {
+            intake: Arc::clone(&self.shared.intake),
+            leaving: self.shared.leaving.clone(),
+        })
     }
 
     /// Announces that the gateway will stop, and accepts events for the time `notice` longer. Load balancers notice

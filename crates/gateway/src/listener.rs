@@ -78,8 +78,8 @@ impl Listener {
                 () = shared.draining.cancelled() => break,
                 Some(ended) = connections.join_next() => host.ended(ended, &mut connections),
                 _ = sweep.tick() => {
-                    shared.addresses.sweep(shared.uptime());
-                    shared.in_vain.sweep(shared.uptime());
+                    shared.intake.limits.addresses.sweep(shared.intake.uptime());
+                    shared.in_vain.sweep(shared.intake.uptime());
                     shared.tell_left_out();
                 }
                 accepted = self.socket.accept(), if connections.len() < limits.connections => {
@@ -126,9 +126,9 @@ impl Host {
     fn begin(&self, stream: TcpStream, peer: IpAddr, place: OpenConnection) -> Serving {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
-        let is_apart = shared.in_vain.check(peer, shared.uptime()).is_err();
+        let is_apart = shared.in_vain.check(peer, shared.intake.uptime()).is_err();
         let score = Arc::new(SenderScore::new(!is_proxy, is_apart));
-        let asks = shared.table.load().asks_clients();
+        let asks = shared.intake.table.load().asks_clients();
         let tls = self.certificates.as_ref();
         let tls = tls.map(|certificates| TlsAcceptor::from(certificates.current(asks)));
         let socket = Socket::new(stream, Arc::clone(&score));
@@ -141,7 +141,7 @@ impl Host {
             };
             connection::serve(Arc::clone(&shared), socket, other, tls).await;
             if record.was_in_vain() {
-                shared.in_vain.charge(peer, shared.uptime());
+                shared.in_vain.charge(peer, shared.intake.uptime());
             }
         })
     }

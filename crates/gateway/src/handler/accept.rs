@@ -2,10 +2,7 @@
 //! and responds.
 
 use core::net::IpAddr;
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::atomic::Ordering, time::Duration};
 
 use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_ENCODING, request::Parts};
@@ -14,13 +11,14 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span, warn};
 
 use super::{
-    Pending, Shared, checks,
     deliver::{Delivered, Verified},
-    made_here, region,
+    region,
 };
 use crate::{
     answer::{Answer, Reads},
     body::{BodyMemory, Payload},
+    intake::{Intake, closed_problem},
+    request::{self, Pending, certificates, random_uuid},
 };
 use base::{Millis, PayloadDigest, RecordId};
 use decide::body;
@@ -32,26 +30,26 @@ use endpoint::{
 };
 use journal::{AppendError, End};
 use ops::telemetry::context;
-use verify::{Accepted, Refused, Rejected, Request};
+use verify::{Accepted, Refused, Rejected};
 
 /// Maximum growth of a body that is unpacked before its signature has been verified, as a factor. JSON shrinks to a
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
 const UNSIGNED_GROWTH: usize = 100;
 
-impl Shared {
+impl Intake {
     /// Verifies a request, applies the rate limits, and stores and answers the event (`docs/contract.md`).
-    pub(super) async fn accept(
-        self: &Arc<Self>,
+    pub(crate) async fn accept(
+        &self,
         head: &Parts,
-        route: &Arc<Route>,
+        route: &Route,
         mut payload: Payload,
         client: IpAddr,
         pending: &mut Pending<'_>,
     ) -> Result<Answer, Problem> {
         let State::Open { spec, .. } = &route.state else {
-            return Err(checks::closed(Kind::Closed));
+            return Err(closed_problem(Kind::Closed));
         };
-        self.address_limit(route, client)?;
+        self.check_address_limit(route, client)?;
         let long = is_long(head, &payload);
         let mut work = || self.verified(head, route, &mut payload, client, &pending.span);
         let verified = if long { apart(work)? } else { work()? };
@@ -63,7 +61,9 @@ impl Shared {
         let begun = self.clock.instant();
         // From here on the append counts the request, even if the sender hangs up.
         pending.counted = true;
-        let appending = self.deliver(head, route, spec, verified, payload.memory);
+        let appending = self
+            .store
+            .deliver(head, route, spec, verified, payload.memory);
         let delivered = appending.instrument(context::append_span()).await;
         let took = self.clock.instant().saturating_duration_since(begun);
         self.metrics.append.observe(took.as_secs_f64());
@@ -87,7 +87,7 @@ impl Shared {
             waited: None,
             reads,
         };
-        let max = self.options.limits.wait.as_secs();
+        let max = self.limits.wait.as_secs();
         if let Some(seconds) = prefer::wait_seconds(&head.headers, max) {
             self.wait(&mut answer, &route.endpoint.namespace, record, seconds)
                 .await;
@@ -126,7 +126,7 @@ impl Shared {
         }
         let accepted = verdict.map_err(|refused| {
             self.metrics.unverified(refused.why);
-            checks::unverified(head, route, refused)
+            unverified_problem(head, route, refused)
         })?;
         body::check(content_type, body)
             .map_err(|error| Kind::InvalidBody.because(error.to_string()))?;
@@ -138,7 +138,7 @@ impl Shared {
             &accepted,
             &head.headers,
             &digest,
-            made_here(),
+            random_uuid(),
         )?;
         context::brought(span, &route.ingestor.0, &delivery.event_id);
         let traceparent = context::carry_on(span, context::traceparent(head));
@@ -204,7 +204,7 @@ impl Shared {
         else {
             return Ok(None);
         };
-        let mut max = route.endpoint.max_body.min(self.options.limits.body_bytes);
+        let mut max = self.max_body(route);
         if verdict.is_err() {
             max = max.min(sent.len().saturating_mul(UNSIGNED_GROWTH));
         }
@@ -237,14 +237,7 @@ impl Shared {
             return Err(Rejected::MissingSignature.into());
         };
         let begun = self.clock.instant();
-        let at = |now: Millis| Request {
-            headers: &head.headers,
-            body,
-            now: now.0.div_euclid(1_000),
-            method: &head.method,
-            target: super::target(head),
-            certificates: super::keys::certificates(head),
-        };
+        let at = |now| request::to_verify(head, body, now);
         let (request, by_own) = (at(now), at(self.clock.own()));
         let mut verdict = verify::judge(verifiers, security, request);
         // Where the machine's clock and the API server's differ, either may be the one that is right, and
@@ -297,12 +290,12 @@ impl Shared {
     /// Waits until the event is processed, unless too many other requests wait already. The status of the response
     /// becomes 201 if the event became exactly one Observation.
     async fn wait(&self, answer: &mut Answer, namespace: &str, record: RecordId, seconds: u64) {
-        let Ok(_place) = self.waiters.try_acquire() else {
+        let Ok(_place) = self.limits.waiters.try_acquire() else {
             return;
         };
         answer.waited = Some(seconds);
         let ended = tokio::select! {
-            ended = self.log.ended(record) => ended,
+            ended = self.store.log.ended(record) => ended,
             () = tokio::time::sleep(Duration::from_secs(seconds)) => None,
             () = self.draining.cancelled() => None,
         };
@@ -350,4 +343,17 @@ fn apart<T>(work: impl FnOnce() -> T) -> T {
 /// Returns whether a request was refused for this reason.
 fn is(verdict: &Result<Accepted<'_>, Refused>, why: Rejected) -> bool {
     verdict.as_ref().is_err_and(|refused| refused.why == why)
+}
+
+/// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
+/// accept it, the sender is asked to try again, because most senders give up after a 401.
+fn unverified_problem(head: &Parts, route: &Route, refused: Refused) -> Problem {
+    let State::Open { absent, .. } = &route.state else {
+        return Problem::unverified(refused);
+    };
+    if !absent.may_verify(&head.headers, !certificates(head).is_empty()) {
+        return Problem::unverified(refused);
+    }
+    let problem = Kind::Closed.because("the endpoint is not ready; try again");
+    problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why")
 }

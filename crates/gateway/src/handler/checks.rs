@@ -18,14 +18,13 @@ use http::{
 use http_body_util::BodyExt as _;
 use hyper::body::Body;
 
-use super::{Origin, Refusal, Shared, keys::certificates};
-use crate::framing::Framing;
+use super::{Origin, Refusal, Shared};
+use crate::{framing::Framing, intake::closed_problem};
 use endpoint::{
     address, encoding, media,
     problem::{Kind, Problem},
     routes::{Route, State},
 };
-use verify::Refused;
 
 /// Maximum number of bytes that are read of a refused request's body. The connection can then continue, and the
 /// sender sees the response instead of a reset.
@@ -95,19 +94,6 @@ impl Shared {
         Ok(())
     }
 
-    /// Refuses a client whose requests failed too often. This is checked before a body is read, and again before
-    /// the body is verified, because many more may have failed meanwhile.
-    pub(super) fn address_limit(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
-        let tenant = &route.endpoint.namespace;
-        let checked = self.addresses.check_at(tenant, client, self.uptime());
-        checked.map_err(|wait| {
-            let why = "too many requests of this address failed";
-            let mut problem = Kind::AddressLimited.because(why);
-            problem.retry_after = Some(wait.max(Duration::from_secs(1)));
-            problem
-        })
-    }
-
     /// Checks that the client's address is allowed, and that its requests haven't failed too often.
     pub(super) fn may_send(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
         let networks = &route.endpoint.networks;
@@ -115,7 +101,7 @@ impl Shared {
             let problem = Kind::AddressRefused.because("this address may not send here");
             return Err(problem.inside("the client's address is in none of allowedCIDRs"));
         }
-        self.address_limit(route, client)
+        self.intake.check_address_limit(route, client)
     }
 
     fn endpoint_checks(
@@ -131,38 +117,16 @@ impl Shared {
         }
         self.may_send(route, client)?;
         if let State::Closed(kind) = route.state {
-            return Err(closed(kind));
+            return Err(closed_problem(kind));
         }
         media::check(endpoint, &head.headers)?;
         encoding::declared(&head.headers)?;
-        let max = endpoint.max_body.min(self.options.limits.body_bytes);
-        if length.is_some_and(|length| {
-            usize::try_from(length).is_ok_and(|length| length > max)
-                || usize::try_from(length).is_err()
-        }) {
+        let max = self.intake.max_body(route);
+        if length.is_some_and(|length| usize::try_from(length).unwrap_or(usize::MAX) > max) {
             return Err(Problem::too_large(max));
         }
         Ok(())
     }
-}
-
-/// Creates the response of an endpoint that accepts no events at present.
-pub(super) fn closed(kind: Kind) -> Problem {
-    let problem = kind.because("the endpoint is not ready; try again");
-    problem.inside("the endpoint is closed; the Ingestor's condition Ready says why")
-}
-
-/// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
-/// accept it, the sender is asked to try again, because most senders give up after a 401.
-pub(super) fn unverified(head: &Parts, route: &Route, refused: Refused) -> Problem {
-    let State::Open { absent, .. } = &route.state else {
-        return Problem::unverified(refused);
-    };
-    if !absent.may_verify(&head.headers, !certificates(head).is_empty()) {
-        return Problem::unverified(refused);
-    }
-    let problem = Kind::Closed.because("the endpoint is not ready; try again");
-    problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why")
 }
 
 /// Returns the value of a header, if the header occurs once and is text.

@@ -15,8 +15,7 @@ use decide::body;
 use http::{HeaderMap, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
-use super::Shared;
-use crate::{answer::Reads, body::BodyMemory};
+use crate::{answer::Reads, body::BodyMemory, intake::EventStore};
 use base::{Event, Key, LetterId, Millis, Origin, PayloadDigest, Record, RecordId, SpecDigest};
 use endpoint::{
     media,
@@ -108,7 +107,7 @@ impl Verified {
     }
 }
 
-impl Shared {
+impl EventStore {
     /// Stores a verified request as an event in the journal.
     pub(super) async fn deliver(
         self: &Arc<Self>,
@@ -148,7 +147,7 @@ impl Shared {
         by_id: bool,
         (ingestor, client): (Arc<str>, Option<IpAddr>),
     ) -> Outcome {
-        let shared = Arc::clone(self);
+        let store = Arc::clone(self);
         let (id, spec) = (Arc::clone(&event.event_id), event.spec);
         let copy = self.recent.copy(&event).map(|(event, has_payload)| {
             let headers = owned(headers);
@@ -159,26 +158,26 @@ impl Shared {
             let appended = match storing.await {
                 Ok(Appended::Accepted(record)) => Ok(Delivered::Anew(record, id)),
                 // Boxed, because repeated deliveries are rare, and every event would need the memory.
-                Ok(Appended::Replayed(seen)) => Box::pin(shared.again(seen, spec)).await,
+                Ok(Appended::Replayed(seen)) => Box::pin(store.again(seen, spec)).await,
                 Err(AppendError::Conflict(seen)) if by_id => {
-                    Box::pin(shared.again(seen, spec)).await
+                    Box::pin(store.again(seen, spec)).await
                 }
                 Err(error) => Err(error),
             };
             let record = match &appended {
                 Ok(Delivered::Anew(record, _)) => {
-                    shared.metrics.accepted.inc();
+                    store.metrics.accepted.inc();
                     Some((*record, false))
                 }
                 Ok(Delivered::Before(seen)) => {
-                    shared.metrics.replayed.inc();
+                    store.metrics.replayed.inc();
                     Some((seen.record, true))
                 }
                 Err(_) => None,
             };
             if let (Some(copy), Some((id, is_repeat))) = (copy, record) {
                 let (event, has_payload) = *copy;
-                shared.recent.keep(RecentEvent {
+                store.recent.keep(RecentEvent {
                     record: Record { id, event },
                     ingestor,
                     client,
@@ -189,7 +188,7 @@ impl Shared {
             (appended, memory)
         });
         Finished {
-            shared: self,
+            store: self,
             appending: Some(appending),
         }
         .await
@@ -233,7 +232,7 @@ type Appending = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 /// Future that appends an event to the journal. If it is dropped before the append is done, because the sender has
 /// hung up, the append continues in a task of its own.
 struct Finished<'a> {
-    shared: &'a Shared,
+    store: &'a EventStore,
     appending: Option<Appending>,
 }
 
@@ -253,11 +252,11 @@ impl Future for Finished<'_> {
 impl Drop for Finished<'_> {
     fn drop(&mut self) {
         if let Some(appending) = self.appending.take() {
-            let metrics = self.shared.metrics.clone();
+            let metrics = self.store.metrics.clone();
             metrics.hung_up.inc();
             // The append must not end with the thread for refused senders, on which this may run.
-            let _home = self.shared.home.enter();
-            let tasks = &self.shared.tasks;
+            let _runtime = self.store.runtime.enter();
+            let tasks = &self.store.tasks;
             tasks.spawn_contained("gateway-append", async move {
                 if appending.await.0.is_err() {
                     metrics.reject(Kind::Aborted);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use http::request::Parts;
 
-use super::{Origin, Pending, Refusal, Shared, checks::framing};
+use super::{Origin, Refusal, Shared, checks::framing};
+use crate::request::Pending;
 use endpoint::{
     handshake::{self, Greeting},
     routes::{Route, State},
@@ -57,7 +58,7 @@ impl Shared {
             else {
                 return None;
             };
-            let mut requests = self.asked(head, body);
+            let mut requests = self.by_either_clock(head, body);
             let is_signed =
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();
             question.answer(verifiers, requests.find(is_signed)?)

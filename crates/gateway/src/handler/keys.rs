@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use fetch::Bounds;
 use http::{HeaderValue, Version, header::HOST, request::Parts};
-use rustls::pki_types::CertificateDer;
 use tracing::{info, warn};
 
-use super::{Pending, Shared};
+use super::Shared;
+use crate::request::{self, Pending};
 use endpoint::{
     address,
     handshake::Greeting,
@@ -17,7 +17,7 @@ use endpoint::{
     routes::{Route, State},
 };
 use peer::clients::{self, Chain};
-use verify::{Request, Verifier, Wish};
+use verify::{Request, Wish};
 
 /// Size and time limits for the request that confirms a subscription, such as one of Amazon SNS. The response has
 /// some hundred bytes of XML, and must come within the time that senders wait.
@@ -25,12 +25,6 @@ const CONFIRMATION: Bounds = Bounds {
     bytes: 64 * 1_024,
     time: Duration::from_secs(8),
 };
-
-/// Returns the TLS certificates that the client of a request has proved to own.
-pub(super) fn certificates(head: &Parts) -> &[CertificateDer<'static>] {
-    let chain = head.extensions.get::<Chain>();
-    chain.map(|chain| &**chain).unwrap_or_default()
-}
 
 /// Copies the host of an HTTP/2 request into the `Host` header, as in HTTP/1. Signatures may cover this header, and
 /// an Ingestor's expressions may read it.
@@ -70,9 +64,10 @@ impl Shared {
         route: &Route,
         body: &[u8],
     ) -> Result<(), Problem> {
-        let Some((verifiers, request)) = self.open(head, route, body) else {
+        let State::Open { verifiers, .. } = &route.state else {
             return Ok(());
         };
+        let request = request::to_verify(head, body, self.clock.now());
         for verifier in verifiers {
             let Some(url) = verifier.lacks(&request) else {
                 continue;
@@ -102,7 +97,7 @@ impl Shared {
         let State::Open { verifiers, .. } = &route.state else {
             return Ok(None);
         };
-        let mut requests = self.asked(head, body);
+        let mut requests = self.by_either_clock(head, body);
         let wish = requests.find_map(|request| {
             let mut entries = verifiers.iter();
             entries.find_map(|entry| entry.wish(&request))
@@ -130,40 +125,17 @@ impl Shared {
         Ok(Some(Greeting::text("")))
     }
 
-    /// Returns the endpoint's verifiers, and the request in the form that they check. `None`: the endpoint accepts
-    /// no requests at present, for example because none of its keys can be used.
-    fn open<'a>(
-        &self,
-        head: &'a Parts,
-        route: &'a Route,
-        body: &'a [u8],
-    ) -> Option<(&'a [Verifier], Request<'a>)> {
-        let State::Open { verifiers, .. } = &route.state else {
-            return None;
-        };
-        Some((verifiers, self.asked(head, body).next()?))
-    }
-
     /// Returns the request as verifiers check it, with the API server's time as the current time. If this machine's
     /// clock shows another time, returns a second copy with that time, because either clock may be right.
-    pub(super) fn asked<'a>(
+    pub(super) fn by_either_clock<'a>(
         &self,
         head: &'a Parts,
         body: &'a [u8],
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
-        let [now, own] = [self.clock.now(), self.clock.own()].map(|at| at.0.div_euclid(1_000));
-        let request = Request {
-            headers: &head.headers,
-            body,
-            now,
-            method: &head.method,
-            target: super::target(head),
-            certificates: certificates(head),
-        };
-        let by_own = (own != now).then_some(Request {
-            now: own,
-            ..request
-        });
-        [Some(request), by_own].into_iter().flatten()
+        let request = request::to_verify(head, body, self.clock.now());
+        let by_own = request::to_verify(head, body, self.clock.own());
+        [Some(request), (by_own.now != request.now).then_some(by_own)]
+            .into_iter()
+            .flatten()
     }
 }

@@ -6,12 +6,13 @@ use std::{sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::BoxFuture};
 use http::request::Parts;
 use sha2::{Digest as _, Sha256};
+use tokio_util::sync::CancellationToken;
 
-use super::{
-    Shared,
-    deliver::{Delivered, Verified},
+use super::deliver::{Delivered, Verified};
+use crate::{
+    answer::{Answer, Reads},
+    intake::Intake,
 };
-use crate::answer::{Answer, Reads};
 use api::ingestor::Placement;
 use base::{Event, PayloadDigest};
 use endpoint::{
@@ -20,36 +21,31 @@ use endpoint::{
     routes::{Route, Spec, State},
 };
 use journal::{AppendError, port::owned};
-use region::{Handed, Outcome, Placed, Regions, Standing, Taker};
-
-/// Region of this gateway, and the other regions that it knows.
-#[derive(Clone, Debug)]
-pub(crate) struct KnownRegions {
-    pub(crate) region: Arc<str>,
-    /// Other regions, if the gateway knows any.
-    pub(crate) others: Option<Arc<Regions>>,
-}
+use region::{Handed, Outcome, Placed, Standing, Taker};
 
 /// Accepts events that other regions hand over to this gateway.
 #[derive(Debug)]
-pub(crate) struct Taking(pub(crate) Arc<Shared>);
+pub(crate) struct RegionTaker {
+    pub(crate) intake: Arc<Intake>,
+    /// Cancelled when the gateway will stop soon.
+    pub(crate) leaving: CancellationToken,
+}
 
-impl Taker for Taking {
+impl Taker for RegionTaker {
     fn standing(&self) -> Standing {
-        let shared = &self.0;
-        let ended = shared.draining.is_cancelled();
+        let ended = self.intake.draining.is_cancelled();
         Standing {
             refuses: ended.then(|| "the gateway is shutting down".to_owned()),
-            alone: ended || shared.leaving.is_cancelled(),
+            alone: ended || self.leaving.is_cancelled(),
         }
     }
 
     fn take(&self, event: Handed) -> BoxFuture<'_, Outcome> {
-        self.0.take(event).boxed()
+        self.intake.take(event).boxed()
     }
 }
 
-impl Shared {
+impl Intake {
     /// Hands the event over to another region, if `spec.placement` says so, and returns the response for the
     /// sender. `None`: this region must store the event.
     pub(super) async fn hand_over(
@@ -63,12 +59,12 @@ impl Shared {
         let Some(placement) = &endpoint.placement else {
             return Ok(None);
         };
-        let Some(regions) = &self.place.others else {
+        let Some(regions) = &self.regions.others else {
             return self.keep_alone(route, placement).map(|()| None);
         };
         let way = regions.way(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
-        let before = |key| self.log.remembers(&route.ingestor, &key, verified.at);
+        let before = |key| self.store.log.remembers(&route.ingestor, &key, verified.at);
         // A delivery that was stored here before its home changed stays here. With two copies that isn't
         // enough: the gateway of another region may have handed its copy over to this one, and died before it
         // stored its own.
@@ -112,10 +108,10 @@ impl Shared {
 
     /// Checks whether `spec.placement` lets this region store an event. Used if the gateway knows no other region.
     fn keep_alone(&self, route: &Route, placement: &Placement) -> Result<(), Problem> {
-        if !placement.names(&self.place.region) {
+        if !placement.names(&self.regions.region) {
             let why = format!(
                 "spec.placement doesn't name this region, {}, and the gateway knows no other one: start it with --regions",
-                self.place.region
+                self.regions.region
             );
             return Err(nowhere().told(NO_REGION, why));
         }
@@ -149,7 +145,7 @@ impl Shared {
     }
 
     /// Stores an event that a gateway of another region has verified.
-    async fn take(self: &Arc<Self>, event: Handed) -> Outcome {
+    async fn take(&self, event: Handed) -> Outcome {
         let refused = |why: &str| Outcome::Refused(why.to_owned());
         if self.draining.is_cancelled() {
             return refused("the gateway is shutting down");
@@ -163,13 +159,13 @@ impl Shared {
             return refused("no Ingestor of this name is served that has spec.placement");
         };
         let placement = route.endpoint.placement.as_ref();
-        if !placement.is_some_and(|placement| placement.names(&self.place.region)) {
+        if !placement.is_some_and(|placement| placement.names(&self.regions.region)) {
             return refused("spec.placement doesn't name this region");
         }
         let State::Open { spec, .. } = &route.state else {
             return refused("the endpoint is closed");
         };
-        if event.body.len() > route.endpoint.max_body.min(self.options.limits.body_bytes) {
+        if event.body.len() > self.max_body(&route) {
             return refused("its body is larger than maxBodyBytes");
         }
         if let Err(problem) = self.spend(&route) {
@@ -197,7 +193,11 @@ impl Shared {
             body: event.body,
         };
         // The port between regions counts the memory that it takes.
-        match self.deliver(&head, &route, spec, verified, None).await {
+        match self
+            .store
+            .deliver(&head, &route, spec, verified, None)
+            .await
+        {
             Ok(Delivered::Anew(_, event_id)) => {
                 self.share_has_room(&route);
                 Outcome::Stored {

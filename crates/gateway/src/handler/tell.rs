@@ -35,7 +35,7 @@ impl Shared {
             at: self.clock.now(),
         };
         // What is wrong with the header alone is found before the route.
-        let table = self.table.load();
+        let table = self.intake.table.load();
         let route = refusal.route.as_ref();
         let route = route.or_else(|| table.find(head.uri.path()).ok());
         let of = route.map(|route| (&route.ingestor, &route.endpoint.title));
@@ -43,7 +43,11 @@ impl Shared {
         if of.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
-        let Some(left_out) = self.facts.refused(of, &refused, self.uptime()) else {
+        let Some(left_out) = self
+            .intake
+            .facts
+            .refused(of, &refused, self.intake.uptime())
+        else {
             return;
         };
         let left_out = (left_out > 0).then_some(left_out);
@@ -58,7 +62,7 @@ impl Shared {
             ingestor,
             requests,
             count,
-        } in self.facts.left_out(self.uptime())
+        } in self.intake.facts.left_out(self.intake.uptime())
         {
             let (reason, detail) = (&*requests.reason, requests.detail);
             info!(

@@ -1,0 +1,111 @@
+//! Turns a request whose body has been read into an event in the journal. Knows nothing of sockets, TLS, watches or
+//! readiness.
+//!
+//! ```text
+//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ deliver ──▶ journal
+//!                       another region ──▶ region: limits ───────────┘
+//! ```
+
+use core::net::IpAddr;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use arc_swap::ArcSwap;
+use tokio::{runtime::Handle, sync::Semaphore};
+use tokio_util::sync::CancellationToken;
+
+use super::{facts::FactTable, metrics::Metrics};
+use ::region::Regions;
+use base::{tasks::Tasks, time::Clock};
+use endpoint::{
+    limits::Addresses,
+    problem::{Kind, Problem},
+    routes::{Route, Table},
+};
+use journal::port::{Letters, Log};
+use ops::recent::Recent;
+
+/// Accepts events: from senders, and from gateways of other regions.
+#[derive(Debug)]
+pub(crate) struct Intake {
+    pub(crate) table: ArcSwap<Table>,
+    pub(crate) store: Arc<EventStore>,
+    pub(crate) limits: IntakeLimits,
+    pub(crate) regions: KnownRegions,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) started: Instant,
+    pub(crate) facts: Arc<FactTable>,
+    pub(crate) metrics: Metrics,
+    /// Cancelled when the gateway accepts no more events.
+    pub(crate) draining: CancellationToken,
+}
+
+/// Limits that hold for all endpoints, beside those in each route.
+#[derive(Debug)]
+pub(crate) struct IntakeLimits {
+    /// Maximum size of a body, in bytes.
+    pub(crate) body_bytes: usize,
+    /// Maximum time that a sender may ask to wait until its event is processed.
+    pub(crate) wait: Duration,
+    /// Limits how many senders wait so at once.
+    pub(crate) waiters: Arc<Semaphore>,
+    /// Limits the failed requests of each client address.
+    pub(crate) addresses: Arc<Addresses>,
+}
+
+/// Appends events to the journal, and finishes an append even if its sender hangs up.
+#[derive(Debug)]
+pub(crate) struct EventStore {
+    pub(crate) log: Arc<dyn Log>,
+    pub(crate) letters: Arc<dyn Letters>,
+    /// Newest events, for the page on the admin port.
+    pub(crate) recent: Arc<Recent>,
+    pub(crate) metrics: Metrics,
+    pub(crate) tasks: Tasks,
+    /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.
+    pub(crate) runtime: Handle,
+}
+
+/// Region of this gateway, and the other regions that it knows.
+#[derive(Clone, Debug)]
+pub(crate) struct KnownRegions {
+    pub(crate) region: Arc<str>,
+    /// Other regions, if the gateway knows any.
+    pub(crate) others: Option<Arc<Regions>>,
+}
+
+impl Intake {
+    /// Returns how long the gateway has run. The limits use this time.
+    pub(crate) fn uptime(&self) -> Duration {
+        self.clock.instant().saturating_duration_since(self.started)
+    }
+
+    /// Returns the maximum size of a body at this endpoint, in bytes.
+    pub(crate) fn max_body(&self, route: &Route) -> usize {
+        route.endpoint.max_body.min(self.limits.body_bytes)
+    }
+
+    /// Refuses a client whose requests failed too often. This is checked before a body is read, and again before
+    /// the body is verified, because many more may have failed meanwhile.
+    pub(crate) fn check_address_limit(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
+        let tenant = &route.endpoint.namespace;
+        let checked = self
+            .limits
+            .addresses
+            .check_at(tenant, client, self.uptime());
+        checked.map_err(|wait| {
+            let why = "too many requests of this address failed";
+            let mut problem = Kind::AddressLimited.because(why);
+            problem.retry_after = Some(wait.max(Duration::from_secs(1)));
+            problem
+        })
+    }
+}
+
+/// Creates the response of an endpoint that accepts no events at present.
+pub(crate) fn closed_problem(kind: Kind) -> Problem {
+    let problem = kind.because("the endpoint is not ready; try again");
+    problem.inside("the endpoint is closed; the Ingestor's condition Ready says why")
+}
