@@ -1,12 +1,9 @@
 //! Handles one request, from its header to its response. The checks have the order that the contract with senders
 //! (`docs/contract.md`) gives.
 
-mod accept;
 mod checks;
-mod deliver;
 mod greet;
 mod keys;
-pub(super) mod region;
 mod tell;
 
 use core::net::IpAddr;

@@ -6,6 +6,10 @@
 //!                       another region ──▶ region: limits ───────────┘
 //! ```
 
+mod accept;
+mod deliver;
+pub(crate) mod region;
+
 use core::net::IpAddr;
 use std::{
     sync::Arc,
