@@ -20,17 +20,14 @@ use std::{
 };
 
 use k8s_openapi::jiff::Timestamp;
+use kube::core::ObjectMeta;
 
 pub use self::input::{Action, Found, Input, Listing, NamespaceRead, Settled, Unreadable};
 use self::{entry::Entry, key_objects::AllKeyObjects};
 use super::secrets::{Holder, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::Allowance};
 use base::IngestorUid;
-use endpoint::{
-    routes::{Spec, Table},
-    tenant::Tenant,
-};
-use journal::SpecText;
+use endpoint::{routes::Table, tenant::Tenant};
 use verify::Place;
 
 /// Namespace and name of a Kubernetes object, such as an Ingestor.
@@ -296,7 +293,10 @@ impl Catalog {
     }
 
     fn list_ingestors(&mut self, namespace: Option<&str>, all: Listing) {
-        let readable = all.found.iter().map(|found| name_of(&found.ingestor));
+        let readable = all
+            .found
+            .iter()
+            .map(|found| name_of(&found.ingestor.metadata));
         let unreadable = all.unreadable.iter().map(|one| one.name.clone());
         let listed: BTreeSet<Name> = readable.chain(unreadable).collect();
         let known = self.entries.keys().chain(self.unreadable.keys());
@@ -332,7 +332,7 @@ impl Catalog {
     }
 
     fn apply_ingestor(&mut self, found: Found) {
-        let name = name_of(&found.ingestor);
+        let name = name_of(&found.ingestor.metadata);
         let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
         let uid = IngestorUid(uid.into());
         self.make_way(&name, &uid);
@@ -444,8 +444,7 @@ impl Catalog {
     }
 }
 
-fn name_of(ingestor: &Ingestor) -> Name {
-    let metadata = &ingestor.metadata;
+pub(crate) fn name_of(metadata: &ObjectMeta) -> Name {
     (
         metadata.namespace.clone().unwrap_or_default(),
         metadata.name.clone().unwrap_or_default(),
@@ -455,10 +454,4 @@ fn name_of(ingestor: &Ingestor) -> Name {
 /// Returns the namespace and the path at which an Ingestor wants its endpoint.
 fn claim_of(ingestor: &Ingestor) -> Option<Name> {
     paths::path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
-}
-
-/// Parses the text of a decision spec (the rules that turn an Ingestor's events into Observations), and returns the
-/// properties that the gateway needs.
-fn spec_of(text: &SpecText) -> Spec {
-    entry::spec(text.digest, &text.text)
 }

@@ -29,7 +29,7 @@ use self::asked::Ahead;
 pub(super) use self::asked::Asked;
 use super::{
     access::Sight,
-    catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable},
+    catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable, name_of},
     secrets::{Holder, SecretRead, WatchKey},
 };
 use api::{
@@ -160,7 +160,7 @@ pub(super) async fn ingestors(
             Ok(Found { ingestor, in_force })
         }
         Err(invalid) => {
-            let name = name(&invalid.metadata);
+            let name = name_of(&invalid.metadata);
             warn!(namespace = name.0, name = name.1, error = %invalid.error, "Ingestor can't be read; what is served of it stays as it is");
             let uid = IngestorUid(invalid.metadata.uid.unwrap_or_default().into());
             Err(Unreadable { name, uid })
@@ -185,7 +185,7 @@ pub(super) async fn ingestors(
                 Ok(found) => Input::IngestorApplied(found),
                 Err(unreadable) => Input::IngestorUnreadable(unreadable),
             },
-            WatchChange::Deleted(object) => Input::IngestorDeleted(name(object.meta())),
+            WatchChange::Deleted(object) => Input::IngestorDeleted(name_of(object.meta())),
         })
     };
     let changes = changes(api, client::watching());
@@ -420,13 +420,6 @@ fn secret_input<K: Holds>(key: &WatchKey, change: WatchChange<K>) -> Input {
 
 fn values(held: impl Holds) -> SecretRead {
     SecretRead::Values(held.values())
-}
-
-fn name(meta: &kube::core::ObjectMeta) -> Name {
-    (
-        meta.namespace.clone().unwrap_or_default(),
-        meta.name.clone().unwrap_or_default(),
-    )
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ mod queue;
 mod table;
 
 use std::{
-    collections::HashMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -123,6 +122,15 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
     }))
 }
 
+/// Creates the error of a call that comes after this client has ended.
+fn stopped() -> SubscriptionError {
+    SubscriptionError::Unreachable("the source is over".to_owned())
+}
+
+fn stream_ended() -> Status {
+    Status::unavailable("the gateway ended the stream")
+}
+
 fn malformed(error: codec::Malformed) -> Status {
     Status::data_loss(error.to_string())
 }
@@ -178,7 +186,7 @@ impl Shared {
         loop {
             let standing = match standings.message().await {
                 Ok(Some(standing)) => standing,
-                Ok(None) => return Status::unavailable("the gateway ended the stream"),
+                Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
             if LogId(standing.log) != self.log {
@@ -217,8 +225,7 @@ impl Shared {
 
     fn is_over(&self) -> Result<(), SubscriptionError> {
         if self.stop.is_cancelled() {
-            let why = "the source is over".to_owned();
-            return Err(SubscriptionError::Unreachable(why));
+            return Err(stopped());
         }
         Ok(())
     }
@@ -303,7 +310,7 @@ impl Standing for Remote {
     }
 
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
-        let facts: HashMap<IngestorUid, Facts> = self.shared.table.lock().facts.clone();
+        let facts = self.shared.table.lock().facts.clone();
         facts.into_iter().collect()
     }
 

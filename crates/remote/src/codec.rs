@@ -217,7 +217,7 @@ pub fn from_ended(ended: Ended) -> pb::Ended {
     let letter = |letter: Letter| pb::Letter {
         index: letter.index,
         reason: letter.reason.as_ref().to_owned(),
-        message: cut(letter.message, share),
+        message: truncated(letter.message, share),
     };
     pb::Ended {
         position: ended.position.0,
@@ -228,11 +228,8 @@ pub fn from_ended(ended: Ended) -> pb::Ended {
     }
 }
 
-fn cut(mut text: String, longest: usize) -> String {
-    if text.len() > longest {
-        let whole = (0..=longest).rev().find(|at| text.is_char_boundary(*at));
-        text.truncate(whole.unwrap_or_default());
-    }
+fn truncated(mut text: String, longest: usize) -> String {
+    text.truncate(text.floor_char_boundary(longest));
     text
 }
 
@@ -244,8 +241,10 @@ fn cut(mut text: String, longest: usize) -> String {
 pub fn from_error(error: SubscriptionError) -> Option<pb::failed::Why> {
     match error {
         SubscriptionError::Fenced(fenced) => Some(pb::failed::Why::Fenced(from_fenced(&fenced))),
-        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(cut(why, PIECE))),
-        SubscriptionError::Unreachable(why) => Some(pb::failed::Why::Unreachable(cut(why, PIECE))),
+        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(truncated(why, PIECE))),
+        SubscriptionError::Unreachable(why) => {
+            Some(pb::failed::Why::Unreachable(truncated(why, PIECE)))
+        }
         SubscriptionError::Closing => None,
     }
 }

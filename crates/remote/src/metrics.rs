@@ -1,12 +1,12 @@
 //! Metrics of a gateway about the cores that it serves.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
-use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use tracing::warn;
 
 use base::with_names;
+use peer::{PeerIdentity, told::Told};
 
 with_names! {
     /// Reason why a gateway refused a core's request.
@@ -26,16 +26,12 @@ with_names! {
     }
 }
 
-/// Maximum number of log messages about requests of cores that this gateway refuses, one for each core and reason.
-/// Further refusals are only counted.
-const TOLD: usize = 1_024;
-
 #[derive(Clone, Debug)]
 pub struct Metrics {
     pub(super) sessions: IntGauge,
     pub(super) records: IntCounter,
     refused: IntCounterVec,
-    told: Arc<Mutex<BTreeSet<(String, Refused)>>>,
+    logged: Arc<Told<Refused>>,
 }
 
 impl Metrics {
@@ -69,16 +65,15 @@ impl Metrics {
             sessions,
             records,
             refused,
-            told: Arc::default(),
+            logged: Arc::default(),
         })
     }
 
     /// Counts a refused request of a core, and logs the first refusal for each pair of core and reason.
-    pub(super) fn refuse(&self, peer: &str, reason: Refused, why: &str) {
+    pub(super) fn refuse(&self, peer: &PeerIdentity, reason: Refused, why: &str) {
+        let peer = &*peer.to_string();
         self.refused.with_label_values(&[reason.as_str()]).inc();
-        let mut told = self.told.lock();
-        if told.len() < TOLD && told.insert((peer.to_owned(), reason)) {
-            drop(told);
+        if self.logged.first(peer, reason) {
             warn!(
                 peer,
                 reason = reason.as_str(),

@@ -254,8 +254,7 @@ impl Shared {
         match &peer.pod {
             Some(of_certificate) if **of_certificate != *pod => {
                 let why = format!("the certificate is of pod {of_certificate}, not of {pod}");
-                self.metrics
-                    .refuse(&peer.to_string(), Refused::Holder, &why);
+                self.metrics.refuse(peer, Refused::Holder, &why);
                 Err(Status::permission_denied(why))
             }
             Some(_) | None => Ok(()),
@@ -265,8 +264,7 @@ impl Shared {
     /// Counts a core's message that breaks a rule of the protocol, and returns the gRPC status that says so.
     fn malformed(&self, peer: &PeerIdentity, error: codec::Malformed) -> Status {
         let why = error.to_string();
-        self.metrics
-            .refuse(&peer.to_string(), Refused::Malformed, &why);
+        self.metrics.refuse(peer, Refused::Malformed, &why);
         Status::invalid_argument(why)
     }
 }

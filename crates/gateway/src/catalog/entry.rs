@@ -7,7 +7,7 @@ use std::sync::{
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Found, Name, claim_of, key_objects::AllKeyObjects, name_of, spec_of};
+use super::{Found, Name, claim_of, key_objects::AllKeyObjects, name_of};
 use crate::secrets::{Holder, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
@@ -55,7 +55,10 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn new(uid: IngestorUid, found: Found) -> Self {
-        let spec = found.in_force.as_ref().map(spec_of);
+        let spec = found
+            .in_force
+            .as_ref()
+            .map(|stored| spec(stored.digest, &stored.text));
         Self {
             uid,
             path: Arc::from(""),
@@ -105,7 +108,7 @@ impl Entry {
     /// Returns the Secrets, `ConfigMap`s and URLs from which the Ingestor takes keys, each with the Ingestor's
     /// namespace.
     pub(super) fn references(&self) -> impl Iterator<Item = (Holder, Name)> {
-        let (namespace, _) = name_of(&self.ingestor);
+        let (namespace, _) = name_of(&self.ingestor.metadata);
         let endpoint = self.endpoint.as_ref().ok();
         let entries = endpoint.into_iter().flat_map(|endpoint| &endpoint.auth);
         entries.filter_map(source).map(move |(holder, name)| {
@@ -413,7 +416,7 @@ fn state(holder: Holder, name: &str, fault: Fault) -> SecretState {
 
 /// Returns what the gateway needs of a decision spec (an Ingestor's rules for events): its digest, and data to
 /// predict the names of the Ingestor's Observations. That data is missing if `text` can't be parsed.
-pub(super) fn spec(digest: SpecDigest, text: &str) -> Spec {
+fn spec(digest: SpecDigest, text: &str) -> Spec {
     let read: Option<DecisionSpec> = serde_json::from_str(text).ok();
     let named =
         |spec: &DecisionSpec| spec.explode.is_none() && spec.dedup.strategy == Strategy::Event;

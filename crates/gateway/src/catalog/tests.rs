@@ -10,7 +10,10 @@ use serde_json::json;
 use super::*;
 use base::SpecDigest;
 use endpoint::{problem::Kind, routes::State};
-use journal::facts::{Facts, Refusal, SecretState};
+use journal::{
+    SpecText,
+    facts::{Facts, Refusal, SecretState},
+};
 
 fn ingestor(name: &str, created: &str, patch: &serde_json::Value) -> Ingestor {
     let mut value = json!({

@@ -17,7 +17,7 @@ use self::state::State;
 use super::{
     Backoff, PATIENCE, Shared, malformed,
     queue::{Ending, Queue},
-    unreachable,
+    stopped, stream_ended, unreachable,
 };
 use crate::{
     CALLS, FETCHES,
@@ -85,16 +85,15 @@ impl Link {
         tasks.spawn("journal link", async move {
             let stop = inner.stop.clone();
             stop.run_until_cancelled(inner.keep(&opening)).await;
-            inner.disconnect(&over());
+            inner.disconnect(&stopped());
         });
         let first = opened.wait_for(Option::is_some).await;
-        let first = first.map_or_else(|_gone| Err(over()), |first| first.clone().unwrap_or(Ok(())));
+        let first = first.map_or_else(
+            |_gone| Err(stopped()),
+            |first| first.clone().unwrap_or(Ok(())),
+        );
         first.map(|()| link)
     }
-}
-
-fn over() -> SubscriptionError {
-    SubscriptionError::Unreachable("the source is over".to_owned())
 }
 
 impl Inner {
@@ -180,13 +179,13 @@ impl Inner {
         };
         queue.put(Asked::Claim(message));
         loop {
-            let told = next(tells).await?.ok_or_else(ended)?;
+            let told = next(tells).await?.ok_or_else(stream_ended)?;
             self.take(told).map_err(malformed)?;
             match answer.try_recv() {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => return Err(Status::unavailable(error.to_string())),
                 Err(oneshot::error::TryRecvError::Empty) => {}
-                Err(oneshot::error::TryRecvError::Closed) => return Err(ended()),
+                Err(oneshot::error::TryRecvError::Closed) => return Err(stream_ended()),
             }
         }
     }
@@ -202,7 +201,7 @@ impl Inner {
             };
             let taken = match next {
                 Ok(Some(told)) => self.take(told),
-                Ok(None) => return ended(),
+                Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
             if let Err(error) = taken {
@@ -246,10 +245,6 @@ async fn next(tells: &mut Streaming<pb::Tell>) -> Result<Option<Told>, Status> {
             .map(Some)
             .ok_or_else(|| malformed(Malformed("nothing is told"))),
     }
-}
-
-fn ended() -> Status {
-    Status::unavailable("the gateway ended the stream")
 }
 
 impl Subscription for Link {

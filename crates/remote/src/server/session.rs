@@ -83,16 +83,12 @@ pub(super) async fn run(
     let pod = holder.0.split('#').next().unwrap_or_default().to_owned();
     let Some((place, replaced)) = shared.sessions.enter(&pod) else {
         let why = "too many subscriptions stand";
-        shared
-            .metrics
-            .refuse(&peer.to_string(), Refused::Sessions, why);
+        shared.metrics.refuse(peer, Refused::Sessions, why);
         return Err(Status::resource_exhausted(why));
     };
     if replaced {
         let why = "its oldest subscription ended for a new one";
-        shared
-            .metrics
-            .refuse(&peer.to_string(), Refused::Sessions, why);
+        shared.metrics.refuse(peer, Refused::Sessions, why);
     }
     let subscription = shared.source.open(holder.clone()).await;
     let session = Session {
@@ -116,7 +112,7 @@ pub(super) async fn run(
     {
         shared
             .metrics
-            .refuse(&peer.to_string(), Refused::Stalled, status.message());
+            .refuse(peer, Refused::Stalled, status.message());
     }
     ended
 }
@@ -279,7 +275,7 @@ impl Session<'_> {
         let named = self.shared.map.bucket(bucket);
         let fenced = view::refusal(named, &self.holder, bucket, epoch)?;
         self.shared.metrics.refuse(
-            &self.peer.to_string(),
+            self.peer,
             Refused::Map,
             "the ShardMap names another for a bucket",
         );

@@ -8,7 +8,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use self::change_tracker::{ChangeTracker, Told};
 use super::{super::pieces, Out};
 use crate::{codec, pb};
-use base::{IngestorUid, LogId};
+use base::IngestorUid;
 use journal::{Heard, Source, Tally, facts::Facts};
 use parking_lot::Mutex;
 
@@ -70,8 +70,9 @@ impl StateFeed {
             if let Some(last) = messages.last_mut() {
                 last.complete = true;
             }
-            for message in messages {
-                out.send(said(log, message)).await?;
+            for mut message in messages {
+                message.log = log.0;
+                out.send(message).await?;
             }
         }
     }
@@ -128,13 +129,6 @@ fn messages(
         ..pb::Standing::default()
     });
     changed.chain(without_tally).chain(without_facts).collect()
-}
-
-fn said(log: LogId, standing: pb::Standing) -> pb::Standing {
-    pb::Standing {
-        log: log.0,
-        ..standing
-    }
 }
 
 fn entry<'a, 'b>(

@@ -10,7 +10,7 @@ use super::{
         PATIENCE,
         answers::{Answer, Fetching},
     },
-    Inner, over,
+    Inner, stopped,
 };
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
@@ -45,7 +45,7 @@ impl Inner {
         drop(waiting);
         match answer {
             Ok(Ok(answer)) => answer.map_err(|error| self.unless_own(error)),
-            Ok(Err(_gone)) => Err(over()),
+            Ok(Err(_gone)) => Err(stopped()),
             Err(_elapsed) => {
                 // If this was a claim, the gateway may still carry it out, and the answer would
                 // then look like one to a claim that was given up. On a new connection everything
