@@ -56,6 +56,11 @@ fn found(ingestor: Ingestor) -> Found {
     }
 }
 
+/// Reports an Ingestor that differs from the plain one by `patch`.
+fn applied(name: &str, patch: &serde_json::Value) -> Input {
+    Input::IngestorApplied(found(ingestor(name, "2026-01-01T00:00:00Z", patch)))
+}
+
 fn listing(found: Found) -> Listing {
     Listing {
         found: vec![found],
@@ -110,10 +115,7 @@ impl World {
 
     fn with_secret() -> Self {
         let mut world = Self::new();
-        world.apply(Input::IngestorApplied(found(plain(
-            "first",
-            "2026-01-01T00:00:00Z",
-        ))));
+        world.apply(applied("first", &json!({})));
         world.apply(Input::Secret(hook(), values("a long secret")));
         world
     }
@@ -168,6 +170,11 @@ impl World {
         }
     }
 
+    fn secret_watches(&self) -> &BTreeSet<WatchKey> {
+        let secrets = self.catalog.key_objects.of(Holder::Secret);
+        secrets.references.watches()
+    }
+
     fn facts(&self, name: &str) -> &Facts {
         &self.facts[&IngestorUid(format!("uid-{name}").into())]
     }
@@ -202,10 +209,7 @@ fn other_regions_find_an_ingestor_by_name_while_it_has_a_placement() {
 #[test]
 fn an_ingestor_serves_once_its_secret_and_its_spec_are_there() {
     let mut world = World::new();
-    world.apply(Input::IngestorApplied(found(plain(
-        "first",
-        "2026-01-01T00:00:00Z",
-    ))));
+    world.apply(applied("first", &json!({})));
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));
     assert_eq!(world.catalog.waiting(), Some("Secrets are being read"));
     world.apply(Input::Secret(hook(), values("a long secret")));
@@ -364,27 +368,16 @@ fn the_page_learns_from_the_status_why_events_wait() {
 fn a_spec_that_does_not_compile_leaves_the_last_one_in_force() {
     let bad = json!({ "spec": { "filters": [{ "name": "f", "keepIf": "body." }] } });
     let mut world = World::with_secret();
-    world.apply(Input::IngestorApplied(found(ingestor(
-        "first",
-        "2026-01-01T00:00:00Z",
-        &bad,
-    ))));
+    world.apply(applied("first", &bad));
     assert!(world.serves("first").is_ok());
     assert!(
         matches!(&world.facts("first").refused, Some(Refusal::Expression(why)) if why.contains("filters"))
     );
-    world.apply(Input::IngestorApplied(found(plain(
-        "first",
-        "2026-01-01T00:00:00Z",
-    ))));
+    world.apply(applied("first", &json!({})));
     assert_eq!(world.facts("first").refused, None);
     assert_eq!(world.puts, 1);
 
-    world.apply(Input::IngestorApplied(found(ingestor(
-        "new",
-        "2026-01-01T00:00:00Z",
-        &bad,
-    ))));
+    world.apply(applied("new", &bad));
     assert_eq!(world.serves("new"), Err(Kind::Closed));
 }
 
@@ -431,11 +424,7 @@ fn after_an_upgrade_a_spec_goes_on_in_todays_dialect_and_is_not_judged_anew() {
 #[test]
 fn a_journal_that_fails_is_asked_again() {
     let mut world = World::with_secret();
-    world.catalog.apply(Input::IngestorApplied(found(ingestor(
-        "b",
-        "2026-01-01T00:00:00Z",
-        &json!({}),
-    ))));
+    world.catalog.apply(applied("b", &json!({})));
     let asked = |settled: &Settled| {
         settled
             .actions
@@ -467,9 +456,7 @@ fn first() -> Name {
 #[test]
 fn a_generation_is_served_once_the_journal_has_its_spec() {
     let mut world = World::with_secret();
-    let first = |extra: &serde_json::Value| {
-        Input::IngestorApplied(found(ingestor("first", "2026-01-01T00:00:00Z", extra)))
-    };
+    let first = |extra: &serde_json::Value| applied("first", extra);
     world.apply(first(&json!({})));
     assert_eq!(world.facts("first").generation, Some(1));
     let edited = json!({
@@ -553,13 +540,7 @@ fn a_secret_that_the_namespaces_watch_has_passed_over_is_asked_for() {
     for name in &names[..9] {
         world.apply(Input::IngestorApplied(with_secret(name)));
     }
-    let watches = world
-        .catalog
-        .key_objects
-        .of(Holder::Secret)
-        .references
-        .watches()
-        .clone();
+    let watches = world.secret_watches().clone();
     assert_eq!(watches.len(), 1);
     world.apply(Input::SecretsListed("team".into(), read().collect()));
     assert_eq!(world.serves("n8"), Ok("uid-n8".into()));
@@ -568,15 +549,7 @@ fn a_secret_that_the_namespaces_watch_has_passed_over_is_asked_for() {
     let tenth = ("team".to_owned(), "n9".to_owned());
     assert_eq!(world.serves("n9"), Err(Kind::NotInSync));
     assert_eq!(world.unread, [tenth.clone()].into());
-    assert_eq!(
-        *world
-            .catalog
-            .key_objects
-            .of(Holder::Secret)
-            .references
-            .watches(),
-        watches
-    );
+    assert_eq!(*world.secret_watches(), watches);
     assert_eq!(
         BTreeSet::from([world.catalog.watch_of(Holder::Secret, &tenth)]),
         watches
@@ -655,11 +628,7 @@ fn what_the_journal_did_not_forget_is_asked_for_again_unless_it_lives() {
 fn a_configuration_that_can_not_be_served_serves_nothing() {
     let bad = json!({ "spec": { "source": { "webhook": { "allowedCIDRs": ["10.0.0.0/33"] } } } });
     let mut world = World::with_secret();
-    world.apply(Input::IngestorApplied(found(ingestor(
-        "bad",
-        "2026-01-01T00:00:00Z",
-        &bad,
-    ))));
+    world.apply(applied("bad", &bad));
     assert_eq!(world.serves("bad"), Err(Kind::NotFound));
     assert!(
         matches!(&world.facts("bad").refused, Some(Refusal::Configuration(why)) if why.contains("allowedCIDRs"))
@@ -671,15 +640,7 @@ fn a_secret_that_nobody_references_any_more_is_wiped() {
     let mut world = World::with_secret();
     world.apply(Input::IngestorDeleted(("team".into(), "first".into())));
     assert!(world.catalog.key_objects.of(Holder::Secret).read.is_empty());
-    assert!(
-        world
-            .catalog
-            .key_objects
-            .of(Holder::Secret)
-            .references
-            .watches()
-            .is_empty()
-    );
+    assert!(world.secret_watches().is_empty());
     world.apply(Input::Secret(hook(), values("a long secret")));
     assert!(world.catalog.key_objects.of(Holder::Secret).read.is_empty());
 }

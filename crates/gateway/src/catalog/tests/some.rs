@@ -12,7 +12,7 @@ fn other() -> Name {
 /// Creates the message by which the gateway learns that the Ingestor `first` now has these entries of `auth`.
 fn verified_by(auth: &serde_json::Value) -> Input {
     let patch = json!({ "spec": { "source": { "webhook": { "auth": auth } } } });
-    Input::IngestorApplied(found(ingestor("first", "2026-01-01T00:00:00Z", &patch)))
+    applied("first", &patch)
 }
 
 fn both() -> Input {

@@ -69,10 +69,7 @@ fn sources_of_a_namespace_share_a_limit_as_long_as_they_are_there() {
     of(&world, "pods").unwrap().spend_sources(5, NOW);
     assert!(of(&world, "others").unwrap().check_sources(NOW).is_err());
     assert!(tenant_of(&world, "first").take(NOW).is_ok());
-    world.apply(Input::IngestorApplied(found(plain(
-        "pods",
-        "2026-01-01T00:00:00Z",
-    ))));
+    world.apply(applied("pods", &json!({})));
     world.apply(Input::IngestorDeleted(("team".into(), "others".into())));
     assert!(world.sources.is_empty());
 }
