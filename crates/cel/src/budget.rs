@@ -80,19 +80,19 @@ impl Budget {
     }
 
     /// Returns the number of units of work that the expression may still use.
-    pub(super) fn left(&self) -> usize {
+    pub(super) fn remaining(&self) -> usize {
         usize::try_from(self.expression.min(self.event)).unwrap_or(usize::MAX)
     }
 
     /// Returns the cached value of a JSON text that was decoded for this event before.
-    pub(super) fn decoded(&self, text: &Arc<str>) -> Option<&Value> {
+    pub(super) fn cached_json(&self, text: &Arc<str>) -> Option<&Value> {
         let mut known = self.decoded.iter();
         known.find_map(|(known, value)| Arc::ptr_eq(known, text).then_some(value))
     }
 
     /// Caches the value of a JSON text that an expression has decoded. If the cache is full, this replaces the
     /// oldest entry.
-    pub(super) fn remember(&mut self, text: &Arc<str>, value: &Value) {
+    pub(super) fn cache_json(&mut self, text: &Arc<str>, value: &Value) {
         if self.decoded.len() == DECODED {
             self.decoded.remove(0);
         }

@@ -11,7 +11,7 @@ pub(super) fn unescape(content: &str, bytes: bool) -> Result<Vec<u8>, SyntaxErro
         out.extend_from_slice(rest.get(..at).unwrap_or_default().as_bytes());
         let escape = rest.get(at + 1..).unwrap_or_default();
         let offset = content.len() - escape.len() - 1;
-        let length = one(escape, bytes, &mut out).map_err(|message| SyntaxError {
+        let length = unescape_one(escape, bytes, &mut out).map_err(|message| SyntaxError {
             at: offset,
             message,
         })?;
@@ -23,7 +23,7 @@ pub(super) fn unescape(content: &str, bytes: bool) -> Result<Vec<u8>, SyntaxErro
 
 /// Appends the bytes for one escape of a CEL literal, such as `n` or `u00e9` without the backslash. Returns the
 /// escape's length.
-fn one(escape: &str, bytes: bool, out: &mut Vec<u8>) -> Result<usize, String> {
+fn unescape_one(escape: &str, bytes: bool, out: &mut Vec<u8>) -> Result<usize, String> {
     let Some(first) = escape.chars().next() else {
         return Err("a backslash at the end of a text".to_owned());
     };

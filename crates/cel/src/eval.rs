@@ -81,7 +81,7 @@ impl Machine<'_> {
             Kind::Fold(fold) => self.fold(fold),
             Kind::OptMap { of, body, flat } => self.opt_map(of, body, *flat),
             Kind::Call { function, args } => {
-                let args = self.all(args)?;
+                let args = self.eval_all(args)?;
                 function.call(&args, self.budget)
             }
             Kind::Regex {
@@ -92,7 +92,7 @@ impl Machine<'_> {
         }
     }
 
-    fn all(&mut self, nodes: &[Node]) -> Result<Vec<Value>, Fault> {
+    fn eval_all(&mut self, nodes: &[Node]) -> Result<Vec<Value>, Fault> {
         nodes.iter().map(|node| self.eval(node)).collect()
     }
 
@@ -161,7 +161,11 @@ fn optional(found: Option<Value>) -> Value {
 /// Looks up a field or element, with `get`, in `inner`, the content of a CEL optional value. The result is an
 /// optional value, too, and empty if there is no content or no such field. Fails if the content can't have fields,
 /// as a text or a number; the error then names `of`, the expression that gave the optional value.
-fn within(of: &Node, inner: Option<&Value>, get: impl Fn(&Value) -> Option<Value>) -> Outcome {
+fn lookup_in_optional(
+    of: &Node,
+    inner: Option<&Value>,
+    get: impl Fn(&Value) -> Option<Value>,
+) -> Outcome {
     match inner {
         Some(scalar) if !matches!(scalar, Value::Map(_) | Value::List(_)) => Fault::new(format!(
             "{of} is a {}, which has no fields",
@@ -179,7 +183,7 @@ impl Machine<'_> {
                 Some(found) => Ok(found.clone()),
                 None => Fault::new(format!("{of} has no field {field:?}")),
             },
-            Value::Optional(inner) => within(of, inner.as_deref(), |inner| {
+            Value::Optional(inner) => lookup_in_optional(of, inner.as_deref(), |inner| {
                 field_of(inner, field).cloned()
             }),
             other => Fault::new(format!(
@@ -206,7 +210,7 @@ impl Machine<'_> {
         let [of, key] = pair;
         let (value, index) = (self.eval(of)?, self.eval(key)?);
         if let Value::Optional(inner) = &value {
-            return within(of, inner.as_deref(), |inner| element(inner, &index));
+            return lookup_in_optional(of, inner.as_deref(), |inner| element(inner, &index));
         }
         if !matches!(value, Value::Map(_) | Value::List(_)) {
             return Fault::new(format!(
@@ -221,7 +225,7 @@ impl Machine<'_> {
         let mut items = Vec::with_capacity(elements.len());
         for element in elements {
             let value = self.eval(&element.value)?;
-            items.extend(present(element.optional, value)?);
+            items.extend(literal_entry(element.optional, value)?);
         }
         Ok(Value::list(items))
     }
@@ -236,7 +240,7 @@ impl Machine<'_> {
                 return Fault::new(format!("a map has the key {} twice", entry.key));
             }
             let value = self.eval(&entry.value)?;
-            if let Some(value) = present(entry.optional, value)? {
+            if let Some(value) = literal_entry(entry.optional, value)? {
                 self.budget.charge(made.len())?;
                 made.push((key, value));
             }
@@ -256,7 +260,7 @@ fn map_key(value: &Value) -> Result<Key, Fault> {
 
 /// Returns the value that one entry adds to a list or map literal. If the entry is written with `?`, its value must
 /// be optional: its content is added, or nothing if it is absent.
-fn present(optional: bool, value: Value) -> Result<Option<Value>, Fault> {
+fn literal_entry(optional: bool, value: Value) -> Result<Option<Value>, Fault> {
     match (optional, value) {
         (false, value) => Ok(Some(value)),
         (true, Value::Optional(inner)) => Ok(inner.map(|inner| inner.as_ref().clone())),

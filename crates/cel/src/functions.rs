@@ -174,7 +174,7 @@ fn unknown(style: Style, name: &str) -> String {
             Style::Method => format!("{name}() is no method: write {name}(value)"),
         };
     }
-    if super::macros::named(name).is_some() {
+    if super::macros::from_name(name).is_some() {
         return format!("{name}() is a method: write list.{name}(x, …)");
     }
     // Other languages have it as parseJson, fromJson or JSON.parse.
@@ -239,7 +239,7 @@ fn arg(args: &[Value], index: usize) -> &Value {
     args.get(index).unwrap_or(&Value::Null)
 }
 
-fn wrong<T>(function: &str, wanted: &str, got: &Value) -> Result<T, Fault> {
+fn wrong_argument<T>(function: &str, wanted: &str, got: &Value) -> Result<T, Fault> {
     Fault::new(format!(
         "{function}() takes {wanted}, not a {}",
         got.type_name()
@@ -249,7 +249,7 @@ fn wrong<T>(function: &str, wanted: &str, got: &Value) -> Result<T, Fault> {
 fn text<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<str>, Fault> {
     match arg(args, index) {
         Value::String(text) => Ok(text),
-        other => wrong(function, "a text", other),
+        other => wrong_argument(function, "a text", other),
     }
 }
 
@@ -258,14 +258,14 @@ fn int(function: &str, args: &[Value], index: usize) -> Result<i64, Fault> {
         Value::Int(int) => Ok(*int),
         Value::Uint(uint) => i64::try_from(*uint)
             .or_else(|_too_large| Fault::new(format!("{function}(): {uint} is too large"))),
-        other => wrong(function, "an integer", other),
+        other => wrong_argument(function, "an integer", other),
     }
 }
 
 fn list<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<Vec<Value>>, Fault> {
     match arg(args, index) {
         Value::List(items) => Ok(items),
-        other => wrong(function, "a list", other),
+        other => wrong_argument(function, "a list", other),
     }
 }
 

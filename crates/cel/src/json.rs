@@ -67,7 +67,7 @@ pub fn check_json(text: &str, depth: usize, values: usize) -> serde_json::Result
 /// text.
 pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     budget.charge_bytes(text.len())?;
-    let values = budget.left();
+    let values = budget.remaining();
     let mut limits = Limits {
         depth: DEPTH,
         values,
@@ -79,7 +79,7 @@ pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     read.or_else(|error| Fault::new(format!("json.decode(): the text is no JSON: {error}")))
 }
 
-fn read<M: Make>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
+fn read<M: JsonSink>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let whole = *limits;
     let error = match strict(text, limits, build) {
@@ -100,7 +100,7 @@ fn read<M: Make>(text: &str, limits: &mut Limits, build: M) -> serde_json::Resul
     })
 }
 
-fn strict<M: Make>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
+fn strict<M: JsonSink>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
     let mut reader = serde_json::Deserializer::from_str(text);
     let read = Seed { limits, build }.deserialize(&mut reader)?;
     reader.end()?;
@@ -109,7 +109,7 @@ fn strict<M: Make>(text: &str, limits: &mut Limits, build: M) -> serde_json::Res
 
 /// Receives the parts of a JSON document while it is read. `Build` makes a value of them and `Discard` makes
 /// nothing, so that reading and checking share one code.
-trait Make: Copy {
+trait JsonSink: Copy {
     type Out;
     type List: Default;
     type Map: Default;
@@ -123,7 +123,7 @@ trait Make: Copy {
 #[derive(Clone, Copy)]
 struct Build;
 
-impl Make for Build {
+impl JsonSink for Build {
     type Out = Value;
     type List = Vec<Value>;
     type Map = Vec<(Key, Value)>;
@@ -152,7 +152,7 @@ impl Make for Build {
 #[derive(Clone, Copy)]
 struct Discard;
 
-impl Make for Discard {
+impl JsonSink for Discard {
     type Out = ();
     type List = ();
     type Map = ();
@@ -173,7 +173,7 @@ struct Seed<'l, M> {
     build: M,
 }
 
-impl<M: Make> Seed<'_, M> {
+impl<M: JsonSink> Seed<'_, M> {
     fn next(&mut self) -> Seed<'_, M> {
         Seed {
             limits: &mut *self.limits,
@@ -182,7 +182,7 @@ impl<M: Make> Seed<'_, M> {
     }
 }
 
-impl<'de, M: Make> DeserializeSeed<'de> for Seed<'_, M> {
+impl<'de, M: JsonSink> DeserializeSeed<'de> for Seed<'_, M> {
     type Value = M::Out;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<M::Out, D::Error> {
@@ -191,7 +191,7 @@ impl<'de, M: Make> DeserializeSeed<'de> for Seed<'_, M> {
     }
 }
 
-impl<'de, M: Make> Visitor<'de> for Seed<'_, M> {
+impl<'de, M: JsonSink> Visitor<'de> for Seed<'_, M> {
     type Value = M::Out;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -112,7 +112,7 @@ impl Variable {
         }
     }
 
-    fn named(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|known| known.name() == name)
     }
 
@@ -238,7 +238,7 @@ impl Program {
         }
         let tree = parser::parse(text, scope, Vec::new()).map_err(|error| locate(text, error))?;
         let mut uses = Scope::default();
-        tree.roots(&mut |variable| uses = uses.with(variable));
+        tree.visit_variables(&mut |variable| uses = uses.with(variable));
         Ok(Self { tree, uses })
     }
 

@@ -154,7 +154,7 @@ fn visit(node: &Node, needed: bool, found: &mut Vec<Lookup>) {
                 visit(one, needed, found);
                 // `visit` notes a node before its parts, so this lookup is the one that is compared.
                 if let Some(lookup) = found.get_mut(at).filter(|_| path(one).is_some()) {
-                    lookup.compared = texts(*operator, other);
+                    lookup.compared = collect_texts(*operator, other);
                 }
             }
         }
@@ -162,20 +162,20 @@ fn visit(node: &Node, needed: bool, found: &mut Vec<Lookup>) {
     }
 }
 
-fn texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
+fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
     match (operator, &node.kind) {
         (Operator::Equal | Operator::NotEqual, Kind::Const(Value::String(text))) => {
             vec![Arc::clone(text)]
         }
         (Operator::In, Kind::List(elements)) => elements
             .iter()
-            .flat_map(|element| texts(Operator::Equal, &element.value))
+            .flat_map(|element| collect_texts(Operator::Equal, &element.value))
             .collect(),
         _ => Vec::new(),
     }
 }
 
-/// Adds to `texts` the constant texts that a part of a CEL expression can give, such as `high` and `low` for `x ?
+/// Adds to `collect_texts` the constant texts that a part of a CEL expression can give, such as `high` and `low` for `x ?
 /// 'high' : 'low'`. Returns false if this part can give other values, too.
 fn outcomes(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
     match &node.kind {
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_for_is_told_with_what_depends_on_it() {
+    fn lookups_are_found() {
         let none = Vec::new;
         assert_eq!(
             lookups("'github_' + headers['X-GitHub-Event']"),
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_counts_or_compares_gives_no_list() {
+    fn scalar_expressions_never_list() {
         let never = |text: &str| {
             Program::compile(text, Scope::REQUEST)
                 .unwrap()
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn results_that_are_written_out_are_told() {
+    fn constant_outcomes_are_found() {
         let outcomes = |text: &str| {
             let (texts, all) = Program::compile(text, Scope::REQUEST).unwrap().outcomes();
             (texts.join(" "), all)

@@ -18,7 +18,7 @@ pub(super) enum Macro {
 }
 
 /// Returns the macro of this name.
-pub(super) fn named(name: &str) -> Option<Macro> {
+pub(super) fn from_name(name: &str) -> Option<Macro> {
     Some(match name {
         "all" => Macro::Fold(FoldKind::All),
         "exists" => Macro::Fold(FoldKind::Exists),
@@ -62,7 +62,7 @@ impl Parser {
         }
         self.expect(")")?;
         self.locals.truncate(outside);
-        let depth = self.node(parts.iter().chain([&of]))?;
+        let depth = self.node_depth(parts.iter().chain([&of]))?;
         let (Some(body), filter) = (parts.pop(), parts.pop()) else {
             return self.error("a loop without a body");
         };
@@ -86,7 +86,7 @@ impl Parser {
         self.expect(")")?;
         self.locals.truncate(outside);
         Ok(Node {
-            depth: self.node([&of, &body])?,
+            depth: self.node_depth([&of, &body])?,
             kind: Kind::OptMap {
                 of: Box::new(of),
                 body: Box::new(body),

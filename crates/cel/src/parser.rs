@@ -63,17 +63,17 @@ fn describe(kind: &lexer::Kind) -> String {
 
 impl Parser {
     pub(super) fn peek(&self) -> &lexer::Kind {
-        self.look(0)
+        self.peek_at(0)
     }
 
-    fn look(&self, ahead: usize) -> &lexer::Kind {
+    fn peek_at(&self, ahead: usize) -> &lexer::Kind {
         self.tokens
             .get(self.next + ahead)
             .map_or(&lexer::Kind::End, |token| &token.kind)
     }
 
     pub(super) fn comma_follows(&self) -> bool {
-        matches!(self.look(1), lexer::Kind::Mark(","))
+        matches!(self.peek_at(1), lexer::Kind::Mark(","))
     }
 
     pub(super) fn skip(&mut self, tokens: usize) {
@@ -124,7 +124,7 @@ impl Parser {
     }
 
     /// Returns the depth of a syntax tree's node with these children, or an error if the tree gets too deep.
-    pub(super) fn node<'a>(
+    pub(super) fn node_depth<'a>(
         &self,
         children: impl IntoIterator<Item = &'a Node>,
     ) -> Result<usize, SyntaxError> {
@@ -165,7 +165,7 @@ impl Parser {
         let otherwise = self.expression()?;
         let parts = [condition, then, otherwise];
         Ok(Node {
-            depth: self.node(&parts)?,
+            depth: self.node_depth(&parts)?,
             kind: Kind::If(Box::new(parts)),
         })
     }
@@ -193,7 +193,7 @@ impl Parser {
             terms.push(operand(self)?);
         }
         Ok(Node {
-            depth: self.node(&terms)?,
+            depth: self.node_depth(&terms)?,
             kind: kind(terms),
         })
     }
@@ -261,7 +261,7 @@ impl Parser {
     fn binary(&self, operator: Operator, left: Node, right: Node) -> Parsed {
         let pair = [left, right];
         Ok(Node {
-            depth: self.node(&pair)?,
+            depth: self.node_depth(&pair)?,
             kind: Kind::Binary(operator, Box::new(pair)),
         })
     }
@@ -273,7 +273,7 @@ impl Parser {
             // The sign of a number belongs to it: −2^63 has no positive counterpart.
             if mark == "-"
                 && matches!(
-                    self.look(1),
+                    self.peek_at(1),
                     lexer::Kind::Int { .. } | lexer::Kind::Double(_)
                 )
             {
@@ -285,7 +285,7 @@ impl Parser {
         let mut node = self.member()?;
         // Twice is not the same as not at all: the operand must have the right type.
         for _ in 0..(if times > 2 { 2 - times % 2 } else { times }) {
-            let depth = self.node([&node])?;
+            let depth = self.node_depth([&node])?;
             let of = Box::new(node);
             let kind = if mark == "!" {
                 Kind::Not(of)

@@ -67,7 +67,7 @@ fn reads_the_fields_of_a_body() {
 }
 
 #[test]
-fn says_what_is_missing_by_its_path() {
+fn missing_field_error_names_path() {
     let body = r#"{"sender":{"id":1},"name":"x"}"#;
     assert_eq!(
         eval_with("body.sender.login", body).unwrap_err(),
@@ -133,7 +133,7 @@ fn computes_as_cel_does() {
 }
 
 #[test]
-fn json_in_a_text_is_read() {
+fn json_decode_reads_text() {
     let body =
         r#"{"text":"{\"Type\":\"Notification\",\"n\":[1,2.5]}","empty":"","twice":"\"[7]\""}"#;
     assert_eq!(json("json.decode(body.text).Type", body), "Notification");
@@ -168,7 +168,7 @@ fn json_in_a_text_is_read() {
 }
 
 #[test]
-fn reading_json_is_charged_and_bounded() {
+fn json_decode_is_charged_and_bounded() {
     let mut inputs = Inputs::default();
     let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
     let evaluate = |text: &str, inputs: &Inputs, budget: &mut Budget| {

@@ -125,7 +125,7 @@ pub fn text(text: &str) -> Option<Timestamp> {
     };
     rfc3339(text)
         .or_else(number)
-        .or_else(|| iso(text))
+        .or_else(|| parse_iso8601(text))
         .or_else(|| words(text))
 }
 
@@ -140,14 +140,14 @@ pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
         return Ok(None);
     }
     if let Some(inner) = written.strip_prefix("/Date(") {
-        return Ok(milliseconds(inner));
+        return Ok(parse_dotnet(inner));
     }
     let written = with_dashes(written);
     let Some(zone) = zone_name(&written) else {
         return Ok(text(&written));
     };
     if MAIL_ZONES.contains(&zone)
-        && let Some(at) = mail(&written)
+        && let Some(at) = parse_rfc2822(&written)
     {
         return Ok(Some(at));
     }
@@ -162,7 +162,7 @@ pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
 
 /// Reads the part of .NET's `/Date(1797757687123+0100)/` in parentheses: milliseconds in UTC. The offset is that of
 /// the sender's clock, and is ignored.
-fn milliseconds(inner: &str) -> Option<Timestamp> {
+fn parse_dotnet(inner: &str) -> Option<Timestamp> {
     let inner = inner.strip_suffix(")/")?;
     let offset = inner.rfind(['+', '-']).filter(|at| *at > 0);
     let (millis, _) = inner.split_at_checked(offset.unwrap_or(inner.len()))?;
@@ -203,7 +203,7 @@ fn zone_name(written: &str) -> Option<&str> {
 
 /// Reads variants of ISO 8601: a comma as decimal point, an offset without a colon, no zone. Go and Ruby put a
 /// space before the offset, and Go adds the zone's name and more.
-fn iso(text: &str) -> Option<Timestamp> {
+fn parse_iso8601(text: &str) -> Option<Timestamp> {
     let mut parts = text.split(' ');
     let date = parts.next()?;
     if !date.starts_with(|c: char| c.is_ascii_digit()) {
@@ -222,13 +222,13 @@ fn iso(text: &str) -> Option<Timestamp> {
         .or_else(|| joined.parse().ok().and_then(utc))
 }
 
-fn mail(text: &str) -> Option<Timestamp> {
+fn parse_rfc2822(text: &str) -> Option<Timestamp> {
     let mail = rfc2822::DateTimeParser::new().relaxed_weekday(true);
     mail.parse_timestamp(text).ok()
 }
 
 fn words(text: &str) -> Option<Timestamp> {
-    if let Some(at) = mail(text) {
+    if let Some(at) = parse_rfc2822(text) {
         return Some(at);
     }
     // What stands in brackets is the zone's name; `date` has it before the year.
@@ -303,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_read_as_the_usual_tools_print_it() {
+    fn common_formats_are_read() {
         const AT: &str = "2026-12-20T09:08:07Z";
         for written in [
             "2026-12-20T09:08:07.123456789Z",
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn later_forms_are_read_too() {
+    fn later_formats_are_read() {
         let wanted: Timestamp = "2026-12-01T08:09:10Z".parse().unwrap();
         for written in [
             "2026/12/01 08:09:10",
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_with_several_meanings_is_told() {
+    fn ambiguous_zone_is_reported() {
         for (written, zone) in [
             ("2026-12-01 08:09:10 CST", "CST"),
             ("2026/12/01 08:09:10 IST", "IST"),
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_none() {
+    fn invalid_time_is_none() {
         for written in [
             "",
             " ",
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_nobody_set_is_known() {
+    fn unset_time_is_recognized() {
         for written in [
             "0001-01-01T00:00:00Z",
             "0001-01-01T00:00:00",
@@ -442,7 +442,7 @@ mod tests {
         assert!(!text("1970-01-02T00:00:00Z").is_some_and(is_unset));
     }
     #[test]
-    fn durations_are_read_as_go_writes_them() {
+    fn go_durations_are_read() {
         let nanos = |text| duration(text).map(|span| span.as_nanos());
         assert_eq!(nanos("1h30m"), Some(5_400_000_000_000));
         assert_eq!(nanos("-1.5s"), Some(-1_500_000_000));

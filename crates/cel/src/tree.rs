@@ -164,11 +164,11 @@ impl fmt::Display for Node {
 impl Node {
     /// Calls `found` with every variable that the expression uses, such as `body`, as often as it uses the
     /// variable.
-    pub(super) fn roots(&self, found: &mut impl FnMut(super::Variable)) {
+    pub(super) fn visit_variables(&self, found: &mut impl FnMut(super::Variable)) {
         if let Kind::Root(variable) = &self.kind {
             found(*variable);
         }
-        self.children(&mut |child| child.roots(found));
+        self.children(&mut |child| child.visit_variables(found));
     }
 
     pub(super) fn children(&self, visit: &mut dyn FnMut(&Self)) {

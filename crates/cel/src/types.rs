@@ -111,7 +111,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
             Kind::Fold(fold) => {
                 let item = element(self.infer(&fold.range)?);
                 let parts = fold.filter.iter().chain([&fold.body]);
-                self.within(fold.two.then_some(Type::Unknown), item, parts)?;
+                self.check_loop_body(fold.two.then_some(Type::Unknown), item, parts)?;
                 match fold.kind {
                     FoldKind::All | FoldKind::Exists | FoldKind::ExistsOne => Type::Bool,
                     FoldKind::Map | FoldKind::Filter | FoldKind::TransformMap => Type::Other,
@@ -119,7 +119,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
             }
             Kind::OptMap { of, body, .. } => {
                 self.infer(of)?;
-                self.within(None, Type::Unknown, [&**body])?;
+                self.check_loop_body(None, Type::Unknown, [&**body])?;
                 Type::Unknown
             }
             _ => {
@@ -143,7 +143,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
     }
 
     /// Checks parts of a loop, which may name its variables.
-    fn within<'n>(
+    fn check_loop_body<'n>(
         &mut self,
         index: Option<Type<S>>,
         item: Type<S>,

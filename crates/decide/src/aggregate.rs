@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_later_item_of_the_same_record_tells_of_a_refusal() {
+    fn only_later_item_of_same_record_is_behind() {
         let item = id(7, 12, 3);
         assert!(behind(item, "00000007/12/4"));
         for made_by in [
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn three_items_of_two_logs_add_up() {
+    fn items_of_two_logs_add_up() {
         let (a, b, c) = (id(1, 5, 0), id(1, 7, 2), id(2, 3, 0));
         let (later, earliest) = (alone(b, 30), alone(c, 10));
         let sum = add(alone(a, 20), [(b, &later), (c, &earliest)]);
@@ -168,7 +168,7 @@ mod tests {
         /// An Observation that counts several events has the same count and times however the events are divided
         /// into writes, and however often a write is repeated.
         #[test]
-        fn any_cut_and_any_repetition_gives_the_same_sum(
+        fn sum_is_independent_of_batches_and_repeats(
             steps in prop::collection::vec((0_u64..3, 0_u32..3, 0_u32..60), 1..40),
             cuts in prop::collection::vec(1_usize..6, 40),
             again in prop::collection::vec(0_usize..8, 40),

@@ -41,20 +41,20 @@ pub enum BodyError {
 
 /// Format in which a body is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+enum BodyFormat {
     Json,
     Urlencoded,
     Text,
 }
 
-fn form(content_type: &str) -> Form {
+fn body_format(content_type: &str) -> BodyFormat {
     let essence = media::essence(content_type).unwrap_or_default();
     if media::is_json(essence) {
-        Form::Json
+        BodyFormat::Json
     } else if essence.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        Form::Urlencoded
+        BodyFormat::Urlencoded
     } else {
-        Form::Text
+        BodyFormat::Text
     }
 }
 
@@ -64,17 +64,17 @@ fn form(content_type: &str) -> Form {
 /// # Errors
 /// The body is no JSON although its type says so, or a form with too many fields.
 pub fn parse(content_type: &str, body: &[u8]) -> Result<Value, BodyError> {
-    match form(content_type) {
-        Form::Json => {
+    match body_format(content_type) {
+        BodyFormat::Json => {
             let text = json_text(content_type, body)?;
             cel::from_json(&text, DEPTH, VALUES).map_err(|e| BodyError::Json(e.to_string()))
         }
-        Form::Urlencoded => {
+        BodyFormat::Urlencoded => {
             let pairs = pairs(&String::from_utf8_lossy(body)).ok_or(BodyError::TooManyFields)?;
             Ok(payload(&pairs).unwrap_or_else(|| joined(&pairs)))
         }
-        Form::Text => Ok(Value::text(
-            &media::characters(content_type, body)
+        BodyFormat::Text => Ok(Value::text(
+            &media::decode_text(content_type, body)
                 .unwrap_or_else(|_no_encoding| String::from_utf8_lossy(body)),
         )),
     }
@@ -85,31 +85,32 @@ pub fn parse(content_type: &str, body: &[u8]) -> Result<Value, BodyError> {
 /// # Errors
 /// [`parse`] can't read the body.
 pub fn check(content_type: &str, body: &[u8]) -> Result<(), BodyError> {
-    match form(content_type) {
-        Form::Json => {
+    match body_format(content_type) {
+        BodyFormat::Json => {
             let text = json_text(content_type, body)?;
             cel::check_json(&text, DEPTH, VALUES).map_err(|e| BodyError::Json(e.to_string()))
         }
-        Form::Urlencoded => {
+        BodyFormat::Urlencoded => {
             let fields = body.split(|b| *b == b'&').filter(|part| !part.is_empty());
             if fields.take(FIELDS + 1).count() > FIELDS {
                 return Err(BodyError::TooManyFields);
             }
             Ok(())
         }
-        Form::Text => Ok(()),
+        BodyFormat::Text => Ok(()),
     }
 }
 
 fn json_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, BodyError> {
-    media::characters(content_type, body).map_err(|valid_up_to| BodyError::NotUtf8 { valid_up_to })
+    media::decode_text(content_type, body).map_err(|valid_up_to| BodyError::NotUtf8 { valid_up_to })
 }
 
 /// Returns the text of the field `payload` if the body is a URL-encoded form without other fields. GitHub, Gitea
 /// and Slack wrap their JSON events in this way.
 #[must_use]
 pub fn wrapped(content_type: &str, body: &[u8]) -> Option<String> {
-    let is_wrapped = form(content_type) == Form::Urlencoded && body.starts_with(b"payload=");
+    let is_wrapped =
+        body_format(content_type) == BodyFormat::Urlencoded && body.starts_with(b"payload=");
     let mut pairs = pairs(std::str::from_utf8(body).ok().filter(|_| is_wrapped)?)?;
     (pairs.len() == 1)
         .then(|| pairs.pop())?
@@ -142,14 +143,14 @@ pub fn pairs(encoded: &str) -> Option<Vec<(String, String)>> {
             return None;
         }
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
-        pairs.push((decode(name), decode(value)));
+        pairs.push((url_decode(name), url_decode(value)));
     }
     Some(pairs)
 }
 
 /// Decodes a name or value of a URL-encoded form: `+` is a space, and `%41` a byte. Invalid escapes stay as they
 /// are (WHATWG URL).
-fn decode(encoded: &str) -> String {
+fn url_decode(encoded: &str) -> String {
     let mut bytes = Vec::with_capacity(encoded.len());
     let mut rest = encoded.as_bytes();
     while let Some((first, tail)) = rest.split_first() {

@@ -9,7 +9,7 @@ use base::{Event, Letter, Origin, Record};
 
 use super::{
     body, dedup, explode,
-    field::Reading,
+    field::Evaluation,
     filter, names,
     normalize::{self, timestamp, whole_seconds},
     pipeline::{CompileError, Decision, DedupKind, ExpressionError, Item, Verdict, WHOLE},
@@ -48,7 +48,7 @@ impl Compiled {
             .filter_map(|(index, f)| filter::Compiled::new(index, f, scope, &mut errors))
             .collect();
         let dedup = dedup::Compiled::new(&spec.dedup, scope, &mut errors);
-        bounds(&spec, &mut errors);
+        check_bounds(&spec, &mut errors);
         if spec.normalize.ended.is_some() && spec.dedup.strategy == Strategy::Aggregate {
             errors.push(CompileError::at(
                 "normalize.ended",
@@ -86,7 +86,7 @@ impl Compiled {
         let mut budget = Budget::default();
         let items = self
             .inputs(&record.event)
-            .and_then(|inputs| self.items(inputs, record, &mut budget, &mut errors));
+            .and_then(|inputs| self.decide_items(inputs, record, &mut budget, &mut errors));
         Decision {
             items: items.unwrap_or_else(|letter| vec![Verdict::Dead(letter)]),
             errors,
@@ -120,7 +120,7 @@ impl Compiled {
                 .find(|(name, _)| &**name == "content-type");
             let content_type = header.map_or("", |(_, value)| value);
             let value = body::parse(content_type, &event.body).map_err(|error| {
-                letter(
+                dead_letter(
                     WHOLE,
                     "BodyUnreadable",
                     format!("the body of {} can't be read: {error}", event.event_id),
@@ -131,7 +131,7 @@ impl Compiled {
         Ok(inputs)
     }
 
-    fn items(
+    fn decide_items(
         &self,
         mut inputs: Inputs,
         record: &Record,
@@ -143,13 +143,13 @@ impl Compiled {
             Some(explode) => Some(
                 explode
                     .items(&inputs, budget)
-                    .map_err(|error| letter(WHOLE, "ExplodeFailed", error.to_string()))?,
+                    .map_err(|error| dead_letter(WHOLE, "ExplodeFailed", error.to_string()))?,
             ),
         };
         let count = items.as_ref().map_or(1, |items| items.len());
         // A body has fewer values than that.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        let chosen = chosen(&record.event.origin, count)?;
+        let chosen = indices_to_process(&record.event.origin, count)?;
         let together = usize::try_from(chosen.end - chosen.start).unwrap_or(usize::MAX);
         let details = limits::EXPLODED_DETAILS_BYTES / together.max(1);
         let mut verdicts = Vec::with_capacity(together);
@@ -158,7 +158,7 @@ impl Compiled {
             if let Some(item) = items.as_ref().and_then(|items| items.get(at)) {
                 inputs.set(Variable::Item, item.clone());
             }
-            let mut reading = Reading {
+            let mut reading = Evaluation {
                 inputs: &mut inputs,
                 budget: &mut *budget,
                 errors: &mut *errors,
@@ -166,7 +166,7 @@ impl Compiled {
                 details: details.min(limits::DETAILS_BYTES),
                 dialect: self.spec.dialect,
             };
-            verdicts.push(self.item(record, index, &mut reading));
+            verdicts.push(self.decide_item(record, index, &mut reading));
         }
         if together > 1 && chosen.end < count {
             let message = format!(
@@ -176,12 +176,16 @@ impl Compiled {
                 most = limits::EXPLODED_ITEMS,
                 next = chosen.end,
             );
-            verdicts.push(Verdict::Dead(letter(chosen.end, "TooManyItems", message)));
+            verdicts.push(Verdict::Dead(dead_letter(
+                chosen.end,
+                "TooManyItems",
+                message,
+            )));
         }
         Ok(verdicts)
     }
 
-    fn item(&self, record: &Record, index: u32, reading: &mut Reading<'_>) -> Verdict {
+    fn decide_item(&self, record: &Record, index: u32, reading: &mut Evaluation<'_>) -> Verdict {
         let event = &record.event;
         let ingestor = &self.spec.ingestor;
         let draft = self
@@ -199,7 +203,7 @@ impl Compiled {
         let mut spec = match self.normalize.finish(draft, ttl, reading) {
             Ok(spec) => spec,
             Err(missing) => {
-                return Verdict::Dead(letter(index, "RequiredFieldAbsent", missing.message));
+                return Verdict::Dead(dead_letter(index, "RequiredFieldAbsent", missing.message));
             }
         };
         let identity =
@@ -209,7 +213,7 @@ impl Compiled {
             Ok(identity) => identity,
             Err(fault) => {
                 let message = format!("the fingerprint can't be made: {fault}");
-                return Verdict::Dead(letter(index, "FingerprintFailed", message));
+                return Verdict::Dead(dead_letter(index, "FingerprintFailed", message));
             }
         };
         if let DedupKind::Aggregate { .. } = dedup {
@@ -283,7 +287,7 @@ impl Compiled {
 /// are the first `limits::EXPLODED_ITEMS`; each further batch of that size waits as one dead letter, with the index
 /// of its first part, until somebody replays it. If a dead letter about one part or batch is replayed, only that is
 /// processed, and if it is about the whole event, the same parts as of a new one.
-fn chosen(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
+fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
     let most = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
     let index = match origin {
         Origin::Replay { letter } if letter.index != WHOLE => letter.index,
@@ -293,7 +297,7 @@ fn chosen(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
         let message = format!(
             "item {index} is to be replayed, and today's spec makes {count} items of this event"
         );
-        return Err(letter(index, "ItemGone", message));
+        return Err(dead_letter(index, "ItemGone", message));
     }
     let behind = if index > 0 && index % most == 0 {
         most
@@ -303,7 +307,7 @@ fn chosen(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
     Ok(index..count.min(index.saturating_add(behind)))
 }
 
-fn letter(index: u32, reason: &str, message: String) -> Letter {
+fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
     Letter {
         index,
         reason: reason.into(),
@@ -313,7 +317,7 @@ fn letter(index: u32, reason: &str, message: String) -> Letter {
 
 /// Checks limits of a decision spec that the API server checks, too. The journal may hold older specs, which the
 /// API server accepted before it had these limits, and one of them could make every event expensive.
-fn bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
+fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
     let mut most = |field: &str, count: usize, limit: usize| {
         if count > limit {
             errors.push(CompileError::at(

@@ -13,7 +13,7 @@ use api::{
 use base::Millis;
 
 use super::{
-    field::Reading,
+    field::Evaluation,
     names,
     pipeline::{CompileError, DedupKind},
 };
@@ -45,7 +45,7 @@ pub(super) enum Compiled {
     /// Strategies `fingerprint` and `aggregate`: two events, or parts of split events, are duplicates if they have
     /// the same fingerprint (a hash of chosen values) and were accepted in the same time window.
     Window {
-        fields: Vec<Part>,
+        fields: Vec<FingerprintField>,
         millis: i64,
         counts: bool,
     },
@@ -53,7 +53,7 @@ pub(super) enum Compiled {
 
 /// One value of a fingerprint: a field of the Observation or a CEL expression.
 #[derive(Clone, Debug)]
-pub(super) struct Part {
+pub(super) struct FingerprintField {
     path: std::sync::Arc<str>,
     text: String,
     source: Source,
@@ -129,7 +129,7 @@ impl Compiled {
                         errors,
                     )?)),
                 };
-                Some(Part {
+                Some(FingerprintField {
                     path: path.into(),
                     text: text.clone(),
                     source,
@@ -168,7 +168,7 @@ impl Compiled {
         event_id: &str,
         index: u32,
         accepted_at: Millis,
-        reading: &mut Reading<'_>,
+        reading: &mut Evaluation<'_>,
     ) -> Result<(String, DedupKind), Fault> {
         match self {
             Self::Event => Ok((names::event(ingestor, event_id, index), DedupKind::Event)),
@@ -201,7 +201,10 @@ fn observation_field(text: &str) -> Option<Vec<String>> {
 
 /// Returns an event's fingerprint: the SHA-256 of each field's name and value. An absent value differs from every
 /// other value. A value is absent if its expression failed or the Observation has no such field.
-fn fingerprint(fields: &[Part], reading: &mut Reading<'_>) -> Result<[u8; 32], Fault> {
+fn fingerprint(
+    fields: &[FingerprintField],
+    reading: &mut Evaluation<'_>,
+) -> Result<[u8; 32], Fault> {
     let mut encoded = Vec::with_capacity(256);
     for part in fields {
         let value = match &part.source {

@@ -18,7 +18,7 @@ const MARKER_NAMES: usize = 16;
 /// Returns the `details` of an Observation as they are stored. If they have more than `most` bytes as JSON, only
 /// the smallest entries are kept, and the entry [`MARKER`] has the size and SHA-256 of the whole.
 #[must_use]
-pub(super) fn cut(details: Map<String, Json>, most: usize) -> Map<String, Json> {
+pub(super) fn fit_to_limit(details: Map<String, Json>, most: usize) -> Map<String, Json> {
     let whole = Json::Object(details);
     let text = whole.to_string();
     let Json::Object(details) = whole else {
@@ -66,12 +66,12 @@ mod tests {
     use api::limits::DETAILS_BYTES;
 
     #[test]
-    fn small_entries_stay_and_large_ones_are_named() {
+    fn large_entries_are_dropped_and_named() {
         let details = json!({ "log": "x".repeat(70_000), "user": "root" });
         let Json::Object(details) = details else {
             panic!()
         };
-        let cut = cut(details, DETAILS_BYTES);
+        let cut = fit_to_limit(details, DETAILS_BYTES);
         assert_eq!(cut["user"], "root");
         assert!(!cut.contains_key("log"));
         assert_eq!(cut[MARKER]["names"], json!(["log"]));
@@ -84,7 +84,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_stored_fits(
+        fn stored_details_fit(
             entries in prop::collection::btree_map("[a-zA-Z0-9\"\u{1}]{1,63}", 0_usize..40_000, 0..64),
         ) {
             let details: Map<String, Json> = entries
@@ -92,7 +92,7 @@ mod tests {
                 .map(|(name, size)| (name.clone(), Json::String("\n".repeat(*size / 2))))
                 .collect();
             let whole = Json::Object(details.clone()).to_string().len();
-            let cut = cut(details.clone(), DETAILS_BYTES);
+            let cut = fit_to_limit(details.clone(), DETAILS_BYTES);
             prop_assert!(Json::Object(cut.clone()).to_string().len() <= DETAILS_BYTES);
             prop_assert_eq!(whole <= DETAILS_BYTES, cut == details);
         }

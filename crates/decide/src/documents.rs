@@ -54,11 +54,11 @@ struct Lines {
     renamed: Option<String>,
     /// True if the value has a `?`, and stands within `{ }` or `[ ]` without quotes.
     needs_quotes: bool,
-    below: Below,
+    below: ChildLines,
 }
 
 #[derive(Clone, Debug, Default)]
-enum Below {
+enum ChildLines {
     #[default]
     Nothing,
     Fields(Vec<(String, Lines)>),
@@ -123,7 +123,7 @@ pub fn read(input: &Input) -> Result<Vec<Document>, Unreadable> {
     let objects = roots
         .into_iter()
         .filter(|(object, _)| !object.is_null())
-        .flat_map(|(object, lines)| unlist(object, lines));
+        .flat_map(|(object, lines)| list_items(object, lines));
     Ok(objects
         .enumerate()
         .map(|(index, (object, lines))| Document {
@@ -159,7 +159,7 @@ fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
 }
 
 /// Returns the items of a Kubernetes list, each with its line numbers. Any other object is returned alone.
-fn unlist(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
+fn list_items(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
     let is_list = object
         .get("kind")
         .and_then(Value::as_str)
@@ -182,33 +182,33 @@ fn unlist(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
 impl Lines {
     fn field(&self, name: &str) -> Option<&Self> {
         match &self.below {
-            Below::Fields(fields) => fields
+            ChildLines::Fields(fields) => fields
                 .iter()
                 .find(|(known, _)| known == name)
                 .map(|(_, l)| l),
-            Below::Nothing | Below::Items(_) => None,
+            ChildLines::Nothing | ChildLines::Items(_) => None,
         }
     }
 
     fn item(&self, index: usize) -> Option<&Self> {
         match &self.below {
-            Below::Items(items) => items.get(index),
-            Below::Nothing | Below::Fields(_) => None,
+            ChildLines::Items(items) => items.get(index),
+            ChildLines::Nothing | ChildLines::Fields(_) => None,
         }
     }
 
     /// Returns all fields and list entries below this one, with their paths.
     fn descendants(&self, path: &str) -> Vec<(String, &Self)> {
         let below: Vec<(String, &Self)> = match &self.below {
-            Below::Nothing => Vec::new(),
-            Below::Fields(fields) => {
+            ChildLines::Nothing => Vec::new(),
+            ChildLines::Fields(fields) => {
                 let fields = fields.iter();
                 let dot = if path.is_empty() { "" } else { "." };
                 fields
                     .map(|(name, one)| (format!("{path}{dot}{name}"), one))
                     .collect()
             }
-            Below::Items(items) => {
+            ChildLines::Items(items) => {
                 let items = items.iter().enumerate();
                 items
                     .map(|(index, one)| (format!("{path}[{index}]"), one))
@@ -225,23 +225,23 @@ impl Lines {
 
     fn find(&self, path: &str) -> Option<u64> {
         let path = path.strip_prefix('.').unwrap_or(path);
-        self.step(path)
+        self.first_path_segment(path)
             .and_then(|(below, rest)| below.find(rest))
             .or(self.line)
     }
 
     /// Returns the field or list entry with which `path` begins, and the rest of the path. Names may contain dots,
     /// so that the path `a.b.c` can begin with the field `a` or with the field `a.b`: the longest name is taken.
-    fn step<'p>(&self, path: &'p str) -> Option<(&Self, &'p str)> {
+    fn first_path_segment<'p>(&self, path: &'p str) -> Option<(&Self, &'p str)> {
         match &self.below {
-            Below::Nothing => None,
-            Below::Items(_) => {
+            ChildLines::Nothing => None,
+            ChildLines::Items(_) => {
                 let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
                 Some((self.item(index.parse().ok()?)?, rest))
             }
-            Below::Fields(fields) => fields
+            ChildLines::Fields(fields) => fields
                 .iter()
-                .filter_map(|(name, below)| Some((name.len(), below, after(path, name)?)))
+                .filter_map(|(name, below)| Some((name.len(), below, path_after(path, name)?)))
                 .max_by_key(|(length, ..)| *length)
                 .map(|(_, below, rest)| (below, rest)),
         }
@@ -249,7 +249,7 @@ impl Lines {
 }
 
 /// Returns the rest of a field's path behind the field `name`. The path may have the name in brackets.
-fn after<'p>(path: &'p str, name: &str) -> Option<&'p str> {
+fn path_after<'p>(path: &'p str, name: &str) -> Option<&'p str> {
     let bare = path
         .strip_prefix(name)
         .filter(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
@@ -327,9 +327,9 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
     let (value, below) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
             let value = vocabulary::truth(&word).map_or(Value::String(word), Value::Bool);
-            (value, Below::Nothing)
+            (value, ChildLines::Nothing)
         }
-        Node::Scalar(value) => (value, Below::Nothing),
+        Node::Scalar(value) => (value, ChildLines::Nothing),
         Node::Fields(fields) => {
             let mut object = serde_json::Map::new();
             let mut known = Vec::new();
@@ -341,7 +341,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
                 object.insert(name.value.clone(), value);
                 known.push((name.value, lines));
             }
-            (Value::Object(object), Below::Fields(known))
+            (Value::Object(object), ChildLines::Fields(known))
         }
         Node::Items(items) => {
             let parts: Option<Vec<_>> = items
@@ -349,7 +349,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
                 .map(|item| split(item, text, depth, in_flow))
                 .collect();
             let (values, lines) = parts?.into_iter().unzip();
-            (Value::Array(values), Below::Items(lines))
+            (Value::Array(values), ChildLines::Items(lines))
         }
     };
     let lines = Lines {

@@ -38,7 +38,7 @@ pub(super) type Check = fn(&str) -> Result<(), String>;
 
 /// Accepts every constant. This is the check for fields that may have any text.
 #[expect(clippy::unnecessary_wraps, reason = "a check, one of several")]
-pub(super) fn any(_: &str) -> Result<(), String> {
+pub(super) fn accept_any(_: &str) -> Result<(), String> {
     Ok(())
 }
 
@@ -114,7 +114,7 @@ impl Field {
 
     /// Returns the field's value for one event, or the replacement that the field's `map` has for it. `None`: the
     /// value is null or absent, or the expression failed.
-    pub(super) fn value(&self, reading: &mut Reading<'_>) -> Option<Value> {
+    pub(super) fn value(&self, reading: &mut Evaluation<'_>) -> Option<Value> {
         match &self.source {
             Source::Constant(text) => Some(Value::String(Arc::clone(text))),
             Source::Expression { program, map, .. } => {
@@ -146,14 +146,14 @@ impl Field {
     /// as `N/A`, which counts as absent.
     pub(super) fn read<T>(
         &self,
-        reading: &mut Reading<'_>,
+        reading: &mut Evaluation<'_>,
         make: impl Fn(&Value) -> Result<Option<T>, String>,
     ) -> Option<T> {
         if let Some(value) = self.value(reading) {
             match make(&value) {
                 Ok(Some(made)) => return Some(made),
-                Ok(None) => reading.empty(&self.path, &value),
-                Err(message) => reading.failed(&self.path, message),
+                Ok(None) => reading.record_empty(&self.path, &value),
+                Err(message) => reading.record_failure(&self.path, message),
             }
         }
         make(&self.default()?).ok().flatten()
@@ -163,7 +163,7 @@ impl Field {
 /// State while an Ingestor's CEL expressions are evaluated for one event, or for one part (item) of a split event:
 /// the variables, the work that is left, and the errors so far.
 #[derive(Debug)]
-pub(super) struct Reading<'r> {
+pub(super) struct Evaluation<'r> {
     pub(super) inputs: &'r mut Inputs,
     pub(super) budget: &'r mut Budget,
     pub(super) errors: &'r mut Vec<ExpressionError>,
@@ -176,7 +176,7 @@ pub(super) struct Reading<'r> {
     pub(super) dialect: u32,
 }
 
-impl Reading<'_> {
+impl Evaluation<'_> {
     /// Returns the value of an expression. `None`: the expression fails, or gives null or an absent optional value.
     pub(super) fn evaluate(&mut self, path: &Arc<str>, program: &Program) -> Option<Value> {
         match program.evaluate(self.inputs, self.budget) {
@@ -184,7 +184,7 @@ impl Reading<'_> {
             Ok(Value::Optional(Some(inner))) => Some(inner.as_ref().clone()),
             Ok(value) => Some(value),
             Err(fault) => {
-                self.failed(path, fault.to_string());
+                self.record_failure(path, fault.to_string());
                 None
             }
         }
@@ -192,7 +192,7 @@ impl Reading<'_> {
 
     /// Records that the expression at `path` below the Ingestor's `spec` has failed. The Observation then lacks the
     /// field that the expression is for, and a failed filter drops nothing.
-    pub(super) fn failed(&mut self, path: &Arc<str>, mut message: String) {
+    pub(super) fn record_failure(&mut self, path: &Arc<str>, mut message: String) {
         if message.len() > MESSAGE {
             let mut end = MESSAGE;
             while !message.is_char_boundary(end) {
@@ -213,7 +213,7 @@ impl Reading<'_> {
 
     /// Records that the field at `path` is absent because the event's value for it is one such as `N/A`, which
     /// means that there is none. This is no error.
-    fn empty(&mut self, path: &Arc<str>, value: &Value) {
+    fn record_empty(&mut self, path: &Arc<str>, value: &Value) {
         self.reasons.push(ExpressionError {
             field: Arc::clone(path),
             message: format!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::ingestor;
 
-use super::{field::Reading, pipeline::CompileError};
+use super::{field::Evaluation, pipeline::CompileError};
 use cel::{Program, Scope, Value, Variable};
 
 #[derive(Clone, Debug)]
@@ -39,18 +39,18 @@ impl Compiled {
 /// Returns the name of the first filter of the Ingestor that drops the event, or this part of it if the event was
 /// split. Only the result `false` drops it. If a filter fails or returns no bool, the event is kept and the failure
 /// is recorded, so that a mistake in an expression loses no events.
-pub(super) fn dropped_by(filters: &[Compiled], reading: &mut Reading<'_>) -> Option<Arc<str>> {
+pub(super) fn dropped_by(filters: &[Compiled], reading: &mut Evaluation<'_>) -> Option<Arc<str>> {
     filters.iter().find_map(|filter| {
         match filter.program.evaluate(reading.inputs, reading.budget) {
             Ok(Value::Bool(true)) => None,
             Ok(Value::Bool(false)) => Some(Arc::clone(&filter.name)),
             Ok(other) => {
                 let message = format!("it gave a {}, not true or false", other.type_name());
-                reading.failed(&filter.path, message);
+                reading.record_failure(&filter.path, message);
                 None
             }
             Err(fault) => {
-                reading.failed(&filter.path, fault.to_string());
+                reading.record_failure(&filter.path, fault.to_string());
                 None
             }
         }

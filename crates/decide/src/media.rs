@@ -66,7 +66,7 @@ fn charset(content_type: &str) -> Option<&'static Encoding> {
 ///
 /// # Errors
 /// The body is no UTF-8, and nothing names its encoding. The error is the number of valid UTF-8 bytes at its start.
-pub(super) fn characters<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, usize> {
+pub(super) fn decode_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, usize> {
     let marked = Encoding::for_bom(body);
     let (mark, behind) = body
         .split_at_checked(marked.map_or(0, |(_, length)| length))
@@ -74,7 +74,7 @@ pub(super) fn characters<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'
     let declared = charset(content_type);
     let wide = marked.map(|(encoding, _)| encoding).or_else(|| {
         let is_declared = declared.is_some_and(|it| it == UTF_16LE || it == UTF_16BE);
-        utf16(behind).or_else(|| declared.filter(|_| is_declared))
+        detect_utf16(behind).or_else(|| declared.filter(|_| is_declared))
     });
     if let Some(wide) = wide.filter(|encoding| *encoding != UTF_8) {
         return Ok(wide.decode_without_bom_handling(behind).0);
@@ -90,7 +90,7 @@ pub(super) fn characters<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'
 
 /// Detects UTF-16 without a byte order mark. JSON and nearly every other text begin with an ASCII character, so one
 /// of the first two bytes is 0 (RFC 4627, section 3). Texts in UTF-8 don't begin like that.
-fn utf16(body: &[u8]) -> Option<&'static Encoding> {
+fn detect_utf16(body: &[u8]) -> Option<&'static Encoding> {
     let zeros = body
         .first_chunk::<2>()
         .map(|start| start.map(|byte| byte == 0));
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_mistakes_leave_the_type_readable() {
+    fn sloppy_media_type_is_readable() {
         for content_type in [
             "application/json",
             " application/json;charset=utf-8",
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_in_the_encoding_that_it_has() {
+    fn text_is_decoded_by_its_charset() {
         let utf16 = |mark: &[u8], unit: fn(u16) -> [u8; 2]| {
             let units = "{\"a\":\"\u{fc}\u{1f600}\"}".encode_utf16().flat_map(unit);
             [mark.to_vec(), units.collect()].concat()
@@ -149,7 +149,7 @@ mod tests {
             ("x/y; charset=utf-16", utf16(b"", u16::to_be_bytes)),
         ] {
             assert_eq!(
-                characters(content_type, &body).as_deref(),
+                decode_text(content_type, &body).as_deref(),
                 Ok(read),
                 "{content_type} {body:?}"
             );
@@ -162,7 +162,7 @@ mod tests {
         ] {
             let content_type = format!("application/json; charset={charset}");
             assert_eq!(
-                characters(&content_type, body).as_deref(),
+                decode_text(&content_type, body).as_deref(),
                 Ok("\"\u{fc}\""),
                 "{charset}"
             );
@@ -170,14 +170,14 @@ mod tests {
     }
 
     #[test]
-    fn what_nothing_declares_is_utf_8_or_unreadable() {
-        assert_eq!(characters("application/json", b"\"\xfc\""), Err(1));
-        assert_eq!(characters("a/b; charset=utf-8", b"\"\xfc\""), Err(1));
-        assert_eq!(characters("a/b; charset=klingon", b"\"\xfc\""), Err(1));
+    fn default_charset_is_utf8() {
+        assert_eq!(decode_text("application/json", b"\"\xfc\""), Err(1));
+        assert_eq!(decode_text("a/b; charset=utf-8", b"\"\xfc\""), Err(1));
+        assert_eq!(decode_text("a/b; charset=klingon", b"\"\xfc\""), Err(1));
         assert_eq!(
-            characters("a/b; charset=latin1", b"\xef\xbb\xbfa\xfc"),
+            decode_text("a/b; charset=latin1", b"\xef\xbb\xbfa\xfc"),
             Err(4)
         );
-        assert_eq!(characters("", b"").as_deref(), Ok(""));
+        assert_eq!(decode_text("", b"").as_deref(), Ok(""));
     }
 }

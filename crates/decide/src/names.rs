@@ -43,7 +43,7 @@ pub fn event(ingestor: &Identity, event_id: &str, index: u32) -> String {
     let index = index.to_string();
     let uid = ingestor.uid.as_bytes();
     let fields = [uid, b"event", event_id.as_bytes(), index.as_bytes()];
-    named(ingestor, &fields)
+    build_name(ingestor, &fields)
 }
 
 /// Returns the name of the Observation for all events of an Ingestor that have the same fingerprint, and so count
@@ -52,14 +52,14 @@ pub fn event(ingestor: &Identity, event_id: &str, index: u32) -> String {
 pub fn window(ingestor: &Identity, fingerprint: &[u8; 32], number: i64) -> String {
     let number = number.to_string();
     let uid = ingestor.uid.as_bytes();
-    named(ingestor, &[uid, b"window", fingerprint, number.as_bytes()])
+    build_name(ingestor, &[uid, b"window", fingerprint, number.as_bytes()])
 }
 
 /// Returns the name of the Observation that follows another one of the same fingerprint and window, because an
 /// alert has ended or fires again. `before` is the UID of that other one.
 #[must_use]
 pub fn after(ingestor: &Identity, before: &str) -> String {
-    named(
+    build_name(
         ingestor,
         &[ingestor.uid.as_bytes(), b"after", before.as_bytes()],
     )
@@ -123,7 +123,7 @@ pub fn event_label(ingestor: &Identity, event_id: &str) -> String {
     hash(&[ingestor.uid.as_bytes(), b"event-label", event_id.as_bytes()])
 }
 
-fn named(ingestor: &Identity, fields: &[&[u8]]) -> String {
+fn build_name(ingestor: &Identity, fields: &[&[u8]]) -> String {
     let prefix = ingestor.name.get(..PREFIX).unwrap_or(&ingestor.name);
     let prefix = prefix.trim_end_matches(['-', '.']);
     [prefix, "-", &hash(fields)].concat()
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_that_is_told_apart_has_the_name_that_a_gateway_gives_it() {
+    fn distinct_event_name_matches_gateway() {
         let name = "an-ingestor-whose-name-is-longer-than-a-name-may-begin-with";
         let ingestor = identity("uid", name);
         let first = event(&ingestor, "github/d-1", 0);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn some_providers_write_a_repeated_event_anew() {
+    fn some_providers_rewrite_bodies() {
         let is_rewritten = |event_id: &str, headers: &[(&str, &str)]| {
             let headers = headers.iter();
             is_rewritten(&Event {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn vectors_that_were_computed_elsewhere_agree() {
+    fn names_match_vectors() {
         let vectors: Vec<Value> =
             serde_json::from_str(include_str!("../../../tests/data/names.json")).unwrap();
         assert!(vectors.len() >= 8);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_stays_a_label() {
+    fn long_name_stays_a_label() {
         let name = event(
             &identity("u", &format!("{}-{}", "a".repeat(41), "b".repeat(21))),
             "e",
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_do_not_run_into_each_other() {
+    fn fields_are_delimited() {
         let names: BTreeSet<String> = [("ab", "c"), ("a", "bc"), ("abc", "")]
             .into_iter()
             .map(|(uid, id)| event(&identity(uid, "i"), id, 0))

@@ -19,7 +19,7 @@ use base::Millis;
 
 use super::{
     details,
-    field::{Field, Reading, any},
+    field::{Evaluation, Field, accept_any},
     pipeline::CompileError,
     text::{clip, sanitize},
     vocabulary::{self, is_blank},
@@ -58,7 +58,7 @@ pub(super) struct Draft {
 
 /// Error for an event that has no value for a required field of its Observation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Missing {
+pub(super) struct MissingField {
     pub(super) field: &'static str,
     pub(super) message: String,
 }
@@ -100,10 +100,10 @@ impl Compiled {
                 ("namespace", &resource.namespace),
                 ("name", &resource.name),
             ]
-            .map(|(name, f)| field(&format!("resource.{name}"), f.as_ref()?, any))
+            .map(|(name, f)| field(&format!("resource.{name}"), f.as_ref()?, accept_any))
         });
         for (name, detail) in &normalize.details {
-            let compiled_detail = field(&format!("details.{name}"), detail, any);
+            let compiled_detail = field(&format!("details.{name}"), detail, accept_any);
             compiled
                 .details
                 .extend(compiled_detail.map(|field| (name.clone(), field)));
@@ -144,11 +144,11 @@ impl Compiled {
         &self,
         ingestor: &str,
         accepted_at: Millis,
-        reading: &mut Reading<'_>,
+        reading: &mut Evaluation<'_>,
     ) -> Draft {
         fn read<T>(
             field: Option<&Field>,
-            reading: &mut Reading<'_>,
+            reading: &mut Evaluation<'_>,
             make: impl Fn(&Value) -> Result<Option<T>, String>,
         ) -> Option<T> {
             field.and_then(|field| field.read(reading, make))
@@ -178,7 +178,7 @@ impl Compiled {
         }
     }
 
-    fn resource(&self, reading: &mut Reading<'_>) -> Option<Resource> {
+    fn resource(&self, reading: &mut Evaluation<'_>) -> Option<Resource> {
         let mut part = |field: &Option<Field>, longest: usize| {
             let part = |value: &Value| Ok(Some(text(value)?).filter(|text| !is_blank(text)));
             let made = field.as_ref()?.read(reading, part)?;
@@ -194,7 +194,7 @@ impl Compiled {
         (resource != Resource::default()).then_some(resource)
     }
 
-    fn details(&self, reading: &mut Reading<'_>) -> Vec<(String, Value)> {
+    fn details(&self, reading: &mut Evaluation<'_>) -> Vec<(String, Value)> {
         let mut details = Vec::with_capacity(self.details.len());
         for (name, field) in &self.details {
             let value = field.value(reading).or_else(|| field.default());
@@ -204,14 +204,18 @@ impl Compiled {
     }
 
     /// Explains why a required field of the Observation is absent. The message has the field's CEL expression.
-    fn missing(field: Option<&Field>, name: &'static str, reading: &Reading<'_>) -> Missing {
+    fn explain_missing(
+        field: Option<&Field>,
+        name: &'static str,
+        reading: &Evaluation<'_>,
+    ) -> MissingField {
         let reason = field.and_then(|field| {
             let mut reasons = reading.reasons.iter();
             reasons.find(|reason| reason.field == field.path)
         });
         let expression = field.map(Field::expression).unwrap_or_default();
         let why = reason.map_or("it gave nothing", |reason| &reason.message);
-        Missing {
+        MissingField {
             field: name,
             message: format!(
                 "{name} is required, and its expression `{expression}` gave none on this event: \
@@ -229,9 +233,10 @@ impl Compiled {
         &self,
         draft: Draft,
         ttl: Option<u32>,
-        reading: &mut Reading<'_>,
-    ) -> Result<ObservationSpec, Missing> {
-        let missing = |field: &Option<Field>, name| Self::missing(field.as_ref(), name, reading);
+        reading: &mut Evaluation<'_>,
+    ) -> Result<ObservationSpec, MissingField> {
+        let missing =
+            |field: &Option<Field>, name| Self::explain_missing(field.as_ref(), name, reading);
         let (category, severity, event_type) =
             match (draft.category, draft.severity, draft.event_type) {
                 (Some(category), Some(severity), Some(event_type)) => {
@@ -261,7 +266,7 @@ impl Compiled {
     fn stored_details(
         &self,
         values: Vec<(String, Value)>,
-        reading: &mut Reading<'_>,
+        reading: &mut Evaluation<'_>,
     ) -> Map<String, Json> {
         let mut stored = Map::new();
         for (name, value) in values {
@@ -273,12 +278,12 @@ impl Compiled {
                 Err(fault) => {
                     let mut fields = self.details.iter();
                     if let Some((_, field)) = fields.find(|(known, _)| *known == name) {
-                        reading.failed(&field.path, Fault::to_string(&fault));
+                        reading.record_failure(&field.path, Fault::to_string(&fault));
                     }
                 }
             }
         }
-        details::cut(stored, reading.details)
+        details::fit_to_limit(stored, reading.details)
     }
 }
 

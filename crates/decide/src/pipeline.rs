@@ -128,7 +128,9 @@ impl Verdict {
                 let labels = item.labels.iter();
                 let labels: usize = labels.map(|(name, value)| name.len() + value.len()).sum();
                 let details = item.spec.details.iter();
-                let details: usize = details.map(|(name, value)| name.len() + heap(value)).sum();
+                let details: usize = details
+                    .map(|(name, value)| name.len() + heap_size(value))
+                    .sum();
                 ITEM + labels + details
             }
         }
@@ -136,15 +138,17 @@ impl Verdict {
 }
 
 /// Returns the approximate memory of a value in bytes.
-fn heap(value: &serde_json::Value) -> usize {
+fn heap_size(value: &serde_json::Value) -> usize {
     use serde_json::Value;
     let inner = match value {
         Value::Null | Value::Bool(_) | Value::Number(_) => 0,
         Value::String(text) => text.len(),
-        Value::Array(values) => values.iter().map(heap).sum(),
+        Value::Array(values) => values.iter().map(heap_size).sum(),
         Value::Object(entries) => {
             let entries = entries.iter();
-            entries.map(|(name, value)| name.len() + heap(value)).sum()
+            entries
+                .map(|(name, value)| name.len() + heap_size(value))
+                .sum()
         }
     };
     size_of::<Value>() + inner

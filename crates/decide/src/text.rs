@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_letter_or_digit_becomes_one_filler() {
+    fn separators_become_one_filler() {
         for (text, made) in [
             ("github_pull_request.opened", "github_pull_request_opened"),
             ("  Policy-Violation!! ", "policy_violation"),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_that_differ_stay_different() {
+    fn clipped_texts_stay_distinct() {
         let (one, other) = (
             format!("{}1", "a".repeat(200)),
             format!("{}2", "a".repeat(200)),

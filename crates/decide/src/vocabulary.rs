@@ -329,14 +329,14 @@ pub fn truth(word: &str) -> Option<bool> {
 /// word or level with a number, such as `1 - Critical`, `High (P2)` and `Severity 3`.
 #[must_use]
 pub fn severity(text: &str) -> Option<Severity> {
-    first_severity(text).or_else(|| numbered(text))
+    first_severity(text).or_else(|| numbered_severity(text))
 }
 
 /// Returns the severity that a word in an event stands for, such as `critical`. It knows only the words of the
 /// first release. Later releases know more, but apply them only to events whose stored settings have a `dialect`
 /// (version of the word lists) above 0.
 pub(crate) fn first_severity(word: &str) -> Option<Severity> {
-    let plain = plain(word)?;
+    let plain = canonical_word(word)?;
     // Enumerations of protocol buffers are written whole: SEVERITY_HIGH, HIGH_SEVERITY.
     let bare = plain
         .trim_start_matches("severity")
@@ -353,7 +353,7 @@ pub(crate) fn first_severity(word: &str) -> Option<Severity> {
 }
 
 /// Returns the severity that a text with a label or a number means, such as `High (P2)` or `Severity 3`.
-fn numbered(text: &str) -> Option<Severity> {
+fn numbered_severity(text: &str) -> Option<Severity> {
     const LABELS: [&str; 5] = ["severity", "priority", "urgency", "impact", "prio"];
     if text.len() > 64 {
         return None;
@@ -405,7 +405,7 @@ pub fn score(score: f64) -> Option<Severity> {
 /// Returns the category that a word in an event means.
 #[must_use]
 pub fn category(word: &str) -> Option<Category> {
-    look_up(CATEGORIES, &plain(word)?)
+    look_up(CATEGORIES, &canonical_word(word)?)
 }
 
 /// Returns the canonical word for a severity, as it is stored.
@@ -440,7 +440,7 @@ fn look_up<T: Copy>(table: &[(T, &[&str])], plain: &str) -> Option<T> {
 
 /// Returns a word in lower case, without blanks, dashes, underscores and parentheses, to look it up in the word
 /// lists of this file. `None`: it is longer than 64 bytes, as no word of the lists is.
-fn plain(word: &str) -> Option<String> {
+fn canonical_word(word: &str) -> Option<String> {
     if word.len() > 64 {
         return None;
     }
@@ -457,7 +457,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_word_stands_once_and_finds_its_row() {
+    fn every_word_is_unique() {
         let mut seen = BTreeSet::new();
         for (severity, words) in SEVERITIES.iter().chain(LATER_SEVERITIES) {
             for word in *words {
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn vocabularies_of_the_usual_tools_are_known() {
+    fn common_tool_words_are_known() {
         for words in [
             // Falco's priorities, which are syslog's.
             &[
@@ -527,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_issue_trackers_and_incident_tools_are_known_with_their_numbers() {
+    fn tracker_words_and_numbers_are_known() {
         for (severity, texts) in [
             // Jira, ServiceNow and Azure DevOps, SAP, Redmine, Phabricator, YouTrack, GitLab's labels.
             (
@@ -593,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_for_users_is_this_one() {
+    fn documented_table_matches() {
         let mut text = String::new();
         let mut rows = |title: &str, rows: Vec<(String, Vec<&str>)>| {
             let _ = writeln!(text, "| {title} | words |\n|---|---|");

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ipv4_network_in_the_clothes_of_ipv6_is_one_of_ipv4() {
+    fn mapped_network_becomes_ipv4() {
         for (written, meant) in [
             ("::ffff:192.0.2.0/120", "192.0.2.0/24"),
             ("::ffff:0:0/96", "0.0.0.0/0"),
@@ -98,7 +98,7 @@ mod tests {
         vec!["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()]
     }
 
-    fn seen(peer: &str, forwarded: &[&str]) -> String {
+    fn client_of(peer: &str, forwarded: &[&str]) -> String {
         let mut headers = HeaderMap::new();
         for value in forwarded {
             headers.append("x-forwarded-for", HeaderValue::from_str(value).unwrap());
@@ -107,37 +107,37 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_is_believed_nothing() {
-        assert_eq!(seen("192.0.2.1", &["203.0.113.9"]), "192.0.2.1");
+    fn untrusted_peer_cannot_forward() {
+        assert_eq!(client_of("192.0.2.1", &["203.0.113.9"]), "192.0.2.1");
     }
 
     #[test]
-    fn a_trusted_proxy_names_the_client() {
-        assert_eq!(seen("10.0.0.1", &["203.0.113.9"]), "203.0.113.9");
+    fn trusted_proxy_names_the_client() {
+        assert_eq!(client_of("10.0.0.1", &["203.0.113.9"]), "203.0.113.9");
         assert_eq!(
-            seen("::ffff:10.0.0.1", &["203.0.113.9:4711"]),
+            client_of("::ffff:10.0.0.1", &["203.0.113.9:4711"]),
             "203.0.113.9"
         );
-        assert_eq!(seen("10.0.0.1", &["[2001:db8::1]:99"]), "2001:db8::1");
-        assert_eq!(seen("10.0.0.1", &[]), "10.0.0.1");
+        assert_eq!(client_of("10.0.0.1", &["[2001:db8::1]:99"]), "2001:db8::1");
+        assert_eq!(client_of("10.0.0.1", &[]), "10.0.0.1");
     }
 
     #[test]
-    fn what_the_client_invents_on_the_left_is_not_read() {
+    fn invented_entries_are_ignored() {
         assert_eq!(
-            seen("10.0.0.1", &["198.51.100.7, 203.0.113.9, 10.0.0.2"]),
+            client_of("10.0.0.1", &["198.51.100.7, 203.0.113.9, 10.0.0.2"]),
             "203.0.113.9"
         );
         assert_eq!(
-            seen("10.0.0.1", &["198.51.100.7", "203.0.113.9"]),
+            client_of("10.0.0.1", &["198.51.100.7", "203.0.113.9"]),
             "203.0.113.9"
         );
     }
 
     #[test]
-    fn an_unreadable_entry_ends_at_the_proxy_that_wrote_it() {
+    fn unreadable_entry_ends_the_chain() {
         assert_eq!(
-            seen("10.0.0.1", &["203.0.113.9, unknown, 10.0.0.2"]),
+            client_of("10.0.0.1", &["203.0.113.9, unknown, 10.0.0.2"]),
             "10.0.0.2"
         );
     }
@@ -153,7 +153,7 @@ mod tests {
         }
 
         #[test]
-        fn an_untrusted_client_is_always_found(client_bits in any::<u32>(), junk in "[0-9a-f.:, ]{0,30}") {
+        fn untrusted_client_is_always_found(client_bits in any::<u32>(), junk in "[0-9a-f.:, ]{0,30}") {
             let address = IpAddr::from(client_bits.to_be_bytes());
             prop_assume!(!within(&networks(), address));
             let text = format!("{junk},{address}, 10.1.1.1");

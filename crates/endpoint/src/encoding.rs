@@ -59,7 +59,7 @@ fn unsupported() -> Problem {
 impl Coding {
     /// Returns whether a request's body begins like data in this compression. It doesn't if a proxy has unpacked
     /// the body and left the `Content-Encoding` header.
-    pub fn is_in(self, body: &[u8]) -> bool {
+    pub fn matches_magic(self, body: &[u8]) -> bool {
         match self {
             Self::Gzip => body.starts_with(&[0x1f, 0x8b]),
             Self::Zstd => {
@@ -87,18 +87,18 @@ impl Coding {
         room: impl FnMut(usize) -> Result<(), Problem>,
     ) -> Result<Vec<u8>, Problem> {
         match self {
-            Self::Gzip => read(MultiGzDecoder::new(body), max, room),
+            Self::Gzip => read_bounded(MultiGzDecoder::new(body), max, room),
             // The name stands for zlib's format; some send the bare one.
-            Self::Deflate if is_zlib(body) => read(ZlibDecoder::new(body), max, room),
-            Self::Deflate => read(DeflateDecoder::new(body), max, room),
+            Self::Deflate if is_zlib(body) => read_bounded(ZlibDecoder::new(body), max, room),
+            Self::Deflate => read_bounded(DeflateDecoder::new(body), max, room),
             Self::Zstd => {
-                if window(body).is_none_or(|window| window > WINDOW.max(as_u64(max))) {
+                if zstd_window_size(body).is_none_or(|window| window > WINDOW.max(as_u64(max))) {
                     return Err(unreadable(
                         "its window is larger than 8 MiB, or it is damaged",
                     ));
                 }
                 let frame = StreamingDecoder::new(body).map_err(unreadable)?;
-                read(frame, max, room)
+                read_bounded(frame, max, room)
             }
         }
     }
@@ -114,7 +114,7 @@ fn unreadable(why: impl std::fmt::Display) -> Problem {
     ))
 }
 
-fn read(
+fn read_bounded(
     mut from: impl Read,
     max: usize,
     mut room: impl FnMut(usize) -> Result<(), Problem>,
@@ -147,7 +147,7 @@ fn is_zlib(body: &[u8]) -> bool {
 
 /// Returns how many bytes of memory are needed to unpack a zstd frame (RFC 8878, section 3.1.1.1): the size of its
 /// window or, for a frame without one, of its whole content.
-fn window(frame: &[u8]) -> Option<u64> {
+fn zstd_window_size(frame: &[u8]) -> Option<u64> {
     let (descriptor, rest) = frame.get(4..)?.split_first()?;
     if descriptor & 0x20 == 0 {
         let window = rest.first()?;
@@ -200,10 +200,10 @@ mod tests {
     }
 
     #[test]
-    fn a_body_comes_back_and_one_that_grows_too_large_is_refused() {
+    fn body_round_trips_within_limit() {
         let text = br#"{"a":1}"#.repeat(30_000);
         for (coding, packed) in packed(&text) {
-            assert!(coding.is_in(&packed), "{coding:?}");
+            assert!(coding.matches_magic(&packed), "{coding:?}");
             let mut most = 0;
             let room = |bytes| {
                 most = bytes;
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_header_names_one_coding_or_none() {
+    fn header_names_one_coding_or_none() {
         let of = |values: &[&str]| {
             let mut headers = HeaderMap::new();
             for value in values {
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_asks_for_gigabytes_is_refused() {
+    fn huge_zstd_window_is_refused() {
         // A window of 2 GiB, and a single segment of as much.
         for frame in [
             &b"\x28\xb5\x2f\xfd\x00\xa8"[..],
@@ -275,7 +275,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_unpacked_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200), flip in 0..300_usize) {
+        fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), flip in 0..300_usize) {
             let mut bodies = vec![bytes.clone()];
             for (_, mut packed) in packed(&bytes) {
                 let at = flip % packed.len();

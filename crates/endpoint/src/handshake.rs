@@ -41,7 +41,7 @@ impl Greeting {
     }
 
     /// Creates the response that allows a `CloudEvents` sender to send events, and says how many per minute.
-    fn permission(origin: &str, rate: RateLimit) -> Self {
+    fn cloudevents_permission(origin: &str, rate: RateLimit) -> Self {
         let a_minute = u64::from(rate.requests_per_second) * 60;
         let headers = [
             ("allow", "POST".to_owned()),
@@ -74,7 +74,7 @@ pub struct Habits {
     pub names_in_body: bool,
 }
 
-pub const fn habits(of: Handshake) -> Habits {
+pub const fn provider_habits(of: Handshake) -> Habits {
     Habits {
         wants_200: matches!(of, Handshake::Meta | Handshake::Okta | Handshake::Zoom),
         // Two changes of one object may look the same to Microsoft Graph.
@@ -94,13 +94,13 @@ pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
 
 /// Answers a provider's validation request that comes without a signature. `rate` is the endpoint's rate limit,
 /// which the answer may name.
-pub fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
+pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
     let query = || body::pairs(head.uri.query().unwrap_or_default()).unwrap_or_default();
     let asked = |name: &str| {
         let found = query().into_iter().find(|(known, _)| known == name);
         found
             .map(|(_, value)| value)
-            .filter(|value| is_plain(value))
+            .filter(|value| is_safe_challenge(value))
     };
     match handshake {
         // The verify token is not compared: what it would prove, each event's signature proves.
@@ -115,7 +115,8 @@ pub fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<G
         }
         Handshake::Okta if head.method == Method::GET => {
             let challenge = text(&head.headers, "x-okta-verification-challenge")?;
-            is_plain(challenge).then(|| Greeting::json(&json!({ "verification": challenge })))
+            is_safe_challenge(challenge)
+                .then(|| Greeting::json(&json!({ "verification": challenge })))
         }
         Handshake::Trello if head.method == Method::HEAD => Some(Greeting::text("")),
         Handshake::Bitbucket => {
@@ -126,7 +127,7 @@ pub fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<G
         // <https://github.com/cloudevents/spec/blob/main/cloudevents/http-webhook.md#4-abuse-protection>
         Handshake::CloudEvents | Handshake::EventGrid if head.method == Method::OPTIONS => {
             let origin = text(&head.headers, "webhook-request-origin")?;
-            is_plain(origin).then(|| Greeting::permission(origin, rate))
+            is_safe_challenge(origin).then(|| Greeting::cloudevents_permission(origin, rate))
         }
         Handshake::Meta
         | Handshake::MicrosoftGraph
@@ -142,7 +143,7 @@ pub fn unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<G
 
 /// Returns whether Azure Event Grid sends this request to validate the endpoint. Such a request needs no signature:
 /// Azure documents the credentials of its events, but none for this request.
-pub fn asks_unsigned(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
+pub fn is_unsigned_validation(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
     handshake == Some(Handshake::EventGrid)
         && text(headers, "aeg-event-type") == Some("SubscriptionValidation")
 }
@@ -161,26 +162,26 @@ pub enum Question {
 }
 
 /// Returns the provider's validation request that a body contains. `None`: the request is an event.
-pub fn question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
+pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
     match handshake {
         Handshake::Slack => {
-            let asked: SlackQuestion = serde_json::from_slice(small(body)?).ok()?;
-            let asks = asked.r#type == "url_verification" && is_plain(&asked.challenge);
+            let asked: SlackQuestion = serde_json::from_slice(if_small(body)?).ok()?;
+            let asks = asked.r#type == "url_verification" && is_safe_challenge(&asked.challenge);
             asks.then_some(Question::Slack(asked.challenge))
         }
         Handshake::Zoom => {
-            let asked: ZoomQuestion = serde_json::from_slice(small(body)?).ok()?;
+            let asked: ZoomQuestion = serde_json::from_slice(if_small(body)?).ok()?;
             let token = asked.payload.plain_token;
-            let asks = asked.event == "endpoint.url_validation" && is_plain(&token);
+            let asks = asked.event == "endpoint.url_validation" && is_safe_challenge(&token);
             asks.then_some(Question::Zoom(token))
         }
         Handshake::Github => {
             (text(headers, "x-github-event") == Some("ping")).then_some(Question::Ping)
         }
-        Handshake::EventGrid if asks_unsigned(Some(handshake), headers) => {
-            let [asked]: [GridQuestion; 1] = serde_json::from_slice(small(body)?).ok()?;
+        Handshake::EventGrid if is_unsigned_validation(Some(handshake), headers) => {
+            let [asked]: [GridQuestion; 1] = serde_json::from_slice(if_small(body)?).ok()?;
             let code = asked.data.validation_code;
-            is_plain(&code).then_some(Question::EventGrid(code))
+            is_safe_challenge(&code).then_some(Question::EventGrid(code))
         }
         Handshake::Meta
         | Handshake::MicrosoftGraph
@@ -194,7 +195,7 @@ pub fn question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Optio
 
 impl Question {
     /// Returns the response to a validation request that needs no signature.
-    pub fn open_answer(&self) -> Option<Greeting> {
+    pub fn unsigned_answer(&self) -> Option<Greeting> {
         let Self::EventGrid(code) = self else {
             return None;
         };
@@ -206,7 +207,7 @@ impl Question {
     pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<Greeting> {
         match self {
             Self::Ping => Some(Greeting::text("")),
-            Self::EventGrid(_) => self.open_answer(),
+            Self::EventGrid(_) => self.unsigned_answer(),
             Self::Slack(challenge) => Some(Greeting::json(&json!({ "challenge": challenge }))),
             Self::Zoom(token) => {
                 let mut entries = verifiers.iter();
@@ -250,7 +251,7 @@ struct GridData {
 
 /// Returns the body if it is small enough to be a provider's test of the endpoint, which has a few hundred bytes.
 /// So larger bodies aren't parsed in vain.
-fn small(body: &[u8]) -> Option<&[u8]> {
+fn if_small(body: &[u8]) -> Option<&[u8]> {
     (body.len() <= 4 * MAX_CHALLENGE).then_some(body)
 }
 
@@ -260,7 +261,7 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// Returns whether a provider's challenge may be repeated in a response: it has only visible ASCII characters and
 /// spaces, and isn't too long.
-fn is_plain(challenge: &str) -> bool {
+fn is_safe_challenge(challenge: &str) -> bool {
     (1..=MAX_CHALLENGE).contains(&challenge.len())
         && challenge.bytes().all(|byte| matches!(byte, b' '..=b'~'))
 }
@@ -286,11 +287,11 @@ mod tests {
         for (name, value) in headers {
             sent = sent.header(*name, *value);
         }
-        unsigned(handshake, &sent.body(()).unwrap().into_parts().0, RATE)
+        answer_unsigned(handshake, &sent.body(()).unwrap().into_parts().0, RATE)
     }
 
     #[test]
-    fn what_is_asked_without_a_signature_is_repeated() {
+    fn unsigned_challenge_is_echoed() {
         let meta = "/h?hub.mode=subscribe&hub.verify_token=x&hub.challenge=1158201444";
         let graph = "/h?validationToken=Validation%3A+Testing+client+application";
         let okta = [("x-okta-verification-challenge", "Me_rShK8")];
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_no_question() {
+    fn other_requests_are_no_handshake() {
         let long = format!("/h?validationToken={}", "x".repeat(MAX_CHALLENGE + 1));
         for (handshake, method, uri) in [
             (Handshake::Meta, "GET", "/h?hub.challenge=1"),
@@ -351,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_that_asks_by_the_rules_of_cloudevents_is_told_how_much_it_may_send() {
+    fn cloudevents_handshake_reports_rate() {
         let origin = [("webhook-request-origin", "eventgrid.example.com")];
         for handshake in [Handshake::CloudEvents, Handshake::EventGrid] {
             let greeting = asked(handshake, "OPTIONS", "/h", &origin).unwrap();
@@ -371,20 +372,20 @@ mod tests {
     }
 
     #[test]
-    fn event_grid_gets_its_code_back_whoever_signed() {
+    fn event_grid_code_is_echoed() {
         let asked = br#"[{"id":"1","eventType":"Microsoft.EventGrid.SubscriptionValidationEvent",
             "data":{"validationCode":"512d38b6","validationUrl":"https://a.test"}}]"#;
         let mut headers = HeaderMap::new();
-        assert_eq!(question(Handshake::EventGrid, &headers, asked), None);
+        assert_eq!(parse_question(Handshake::EventGrid, &headers, asked), None);
         headers.insert("aeg-event-type", "SubscriptionValidation".parse().unwrap());
-        let question = question(Handshake::EventGrid, &headers, asked).unwrap();
-        let answer = question.open_answer().unwrap();
+        let question = parse_question(Handshake::EventGrid, &headers, asked).unwrap();
+        let answer = question.unsigned_answer().unwrap();
         assert_eq!(answer.body, r#"{"validationResponse":"512d38b6"}"#);
-        assert_eq!(Question::Ping.open_answer(), None);
+        assert_eq!(Question::Ping.unsigned_answer(), None);
     }
 
     #[test]
-    fn some_senders_repeat_after_a_5xx_alone() {
+    fn some_senders_need_5xx() {
         for (handshake, header, needed) in [
             (None, "x-amz-sns-message-type", true),
             (None, "x-hook-uuid", true),
@@ -399,9 +400,9 @@ mod tests {
     }
 
     #[test]
-    fn signed_questions_are_told_from_events() {
+    fn signed_handshakes_differ_from_events() {
         let no_headers = HeaderMap::new();
-        let of = |handshake, body: &str| question(handshake, &no_headers, body.as_bytes());
+        let of = |handshake, body: &str| parse_question(handshake, &no_headers, body.as_bytes());
         let slack = r#"{"token":"t","challenge":"3eZbrw1a","type":"url_verification"}"#;
         assert_eq!(
             of(Handshake::Slack, slack),
@@ -418,7 +419,7 @@ mod tests {
         let mut ping = HeaderMap::new();
         ping.insert("x-github-event", "ping".parse().unwrap());
         assert_eq!(
-            question(Handshake::Github, &ping, b"{}"),
+            parse_question(Handshake::Github, &ping, b"{}"),
             Some(Question::Ping)
         );
     }

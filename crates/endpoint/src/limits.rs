@@ -313,7 +313,7 @@ mod tests {
     const T0: Duration = Duration::from_secs(100);
 
     #[test]
-    fn a_burst_passes_and_the_next_waits_for_its_token() {
+    fn burst_passes_then_requests_wait() {
         let bucket = TokenBucket::new(Quota::new(10, 3));
         for _ in 0..3 {
             assert_eq!(bucket.take(T0), Ok(()));
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn only_failures_spend_an_address_and_it_recovers() {
+    fn address_limit_counts_failures_and_recovers() {
         let addresses = Addresses::new(Quota::new(2, 2));
         let address: IpAddr = "192.0.2.1".parse().unwrap();
         for _ in 0..100 {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_beyond_the_burst_is_owed_for_a_minute_at_most() {
+    fn debt_lasts_at_most_a_minute() {
         let addresses = Addresses::new(Quota::new(2, 2));
         let address: IpAddr = "192.0.2.1".parse().unwrap();
         for _ in 0..22 {
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_does_not_gain_by_changing_its_ipv6_suffix() {
+    fn ipv6_suffixes_share_one_limit() {
         let addresses = Addresses::new(Quota::new(1, 1));
         addresses.charge("2001:db8::1".parse().unwrap(), T0);
         assert!(
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn who_fails_at_one_tenant_may_still_send_to_the_others() {
+    fn failures_count_per_tenant() {
         let addresses = Addresses::new(Quota::new(1, 1));
         let address: IpAddr = "192.0.2.1".parse().unwrap();
         addresses.charge_at("a", address, T0);
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_forgiven_owes_nothing() {
+    fn forgiven_address_starts_anew() {
         let addresses = Addresses::new(Quota::new(1, 1));
         let [one, other] = ["192.0.2.1", "192.0.2.2"].map(|text| text.parse().unwrap());
         for address in [one, other, one] {
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_back_can_be_taken_again() {
+    fn returned_token_can_be_taken_again() {
         let bucket = TokenBucket::new(Quota::new(10, 2));
         for _ in 0..100 {
             assert_eq!(bucket.take(T0), Ok(()));
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_stays_within_its_bound() {
+    fn table_is_bounded() {
         let addresses = Addresses::new(Quota::new(1, 1));
         for bits in 0..100_000_u32 {
             addresses.charge(IpAddr::from(bits.to_be_bytes()), T0);

@@ -35,7 +35,7 @@ pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
 /// Returns the request's `Content-Type`. Some senders write it twice, which is harmless if both name the same type.
 pub fn media_type(headers: &HeaderMap) -> Option<&str> {
     let values = headers.get_all(CONTENT_TYPE).iter();
-    let mut values = values.filter(|value| !names_none(value));
+    let mut values = values.filter(|value| !is_unspecified(value));
     let Some(first) = values.next() else {
         return Some(JSON);
     };
@@ -52,13 +52,13 @@ pub fn media_type(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Returns the media type that is assumed if a request names none. Such senders, Argo CD among them, send JSON.
-pub fn assumed(headers: &HeaderMap) -> Option<&'static str> {
+pub fn assumed_type(headers: &HeaderMap) -> Option<&'static str> {
     let mut values = headers.get_all(CONTENT_TYPE).iter();
-    values.all(names_none).then_some(JSON)
+    values.all(is_unspecified).then_some(JSON)
 }
 
 /// Returns whether a `Content-Type` is empty, or only the word `json`.
-fn names_none(value: &HeaderValue) -> bool {
+fn is_unspecified(value: &HeaderValue) -> bool {
     let text = value.as_bytes().trim_ascii();
     text.is_empty() || text.eq_ignore_ascii_case(b"json")
 }

@@ -13,13 +13,13 @@ pub fn wait_seconds(headers: &HeaderMap, max: u64) -> Option<u64> {
         .iter()
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
-        .find_map(wait_of)
+        .find_map(parse_wait)
         .map(|seconds| seconds.min(max))
         .filter(|seconds| *seconds > 0)
 }
 
 /// Returns the seconds from a sender's wish such as `wait=10` in the header `Prefer`. `None`: it is another wish.
-fn wait_of(preference: &str) -> Option<u64> {
+fn parse_wait(preference: &str) -> Option<u64> {
     let token = preference.split(';').next()?;
     let (name, value) = token.split_once('=')?;
     let value = value.trim().trim_matches('"');

@@ -483,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_has_a_label_and_a_document_of_its_own() {
+    fn every_kind_has_own_label_and_document() {
         let labels: BTreeSet<_> = Kind::ALL.iter().map(|kind| kind.label()).collect();
         assert_eq!(labels.len(), Kind::ALL.len());
         for kind in Kind::ALL {
@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_by_itself_says_when_to_come_back() {
+    fn temporary_problems_have_retry_after() {
         for kind in Kind::ALL {
             let code = kind.status().as_u16();
             // These say themselves how long it takes.
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_says_what_to_do_about_every_reason() {
+    fn manual_explains_every_reason() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/troubleshooting.md");
         let page = std::fs::read_to_string(page).unwrap();
         let kinds = Kind::ALL.iter().map(|kind| kind.label());
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_by_itself_can_be_told_in_a_5xx() {
+    fn temporary_problems_can_become_5xx() {
         for kind in Kind::ALL {
             let (own, other) = (kind.status().as_u16(), kind.because("").in_5xx());
             let expected = if matches!(own, 408 | 429) { 503 } else { own };
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_times_are_rounded_up() {
+    fn retry_after_is_rounded_up() {
         let mut problem = Kind::EndpointLimited.because("");
         problem.retry_after = Some(Duration::from_millis(1_001));
         assert_eq!(problem.retry_seconds(), Some(2));

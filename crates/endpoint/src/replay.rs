@@ -228,7 +228,7 @@ mod tests {
         }
     }
 
-    fn of(
+    fn delivery_for(
         accepted: &Accepted<'_>,
         by_content: bool,
         headers: &[(&'static str, &str)],
@@ -249,20 +249,21 @@ mod tests {
     }
 
     #[test]
-    fn a_signed_id_beats_every_header() {
+    fn signed_id_beats_headers() {
         let headers = [("idempotency-key", "mine"), ("webhook-id", "msg_1")];
-        let delivery = of(&accepted("standardWebhooks", Some("msg_1")), true, &headers).unwrap();
+        let delivery =
+            delivery_for(&accepted("standardWebhooks", Some("msg_1")), true, &headers).unwrap();
         assert_eq!(&*delivery.event_id, "standardWebhooks/msg_1");
     }
 
     #[test]
-    fn a_signed_time_names_a_delivery_together_with_its_body() {
+    fn signed_time_and_body_identify_delivery() {
         let at = |time, headers: &[(&'static str, &str)]| {
             let accepted = Accepted {
                 signed_time: Some(time),
                 ..accepted("slack", None)
             };
-            of(&accepted, false, headers).unwrap()
+            delivery_for(&accepted, false, headers).unwrap()
         };
         let first = at("1900000000", &[]);
         assert!(first.event_id.starts_with("slack/"));
@@ -271,25 +272,29 @@ mod tests {
     }
 
     #[test]
-    fn then_comes_the_header_then_the_unsigned_id_then_the_content_then_one_made_here() {
+    fn id_sources_have_an_order() {
         let github = accepted("github", None);
         let both = [("idempotency-key", "mine"), ("x-github-delivery", "d1")];
-        assert_eq!(&*of(&github, true, &both).unwrap().event_id, "header/mine");
         assert_eq!(
-            &*of(&github, true, &both[1..]).unwrap().event_id,
+            &*delivery_for(&github, true, &both).unwrap().event_id,
+            "header/mine"
+        );
+        assert_eq!(
+            &*delivery_for(&github, true, &both[1..]).unwrap().event_id,
             "github/d1"
         );
-        let content = of(&github, true, &[]).unwrap();
+        let content = delivery_for(&github, true, &[]).unwrap();
         assert_eq!(&*content.event_id, format!("content/{}", "07".repeat(32)));
-        let made = of(&github, false, &[]).unwrap();
+        let made = delivery_for(&github, false, &[]).unwrap();
         assert_eq!(&*made.event_id, "00000000-0000-0000-0000-000000000000");
         assert_eq!(made.key, None);
     }
 
     #[test]
-    fn a_header_can_not_burn_a_signed_id() {
-        let signed = of(&accepted("standardWebhooks", Some("msg_1")), false, &[]).unwrap();
-        let header = of(
+    fn header_cannot_burn_signed_id() {
+        let signed =
+            delivery_for(&accepted("standardWebhooks", Some("msg_1")), false, &[]).unwrap();
+        let header = delivery_for(
             &accepted("apiKey", None),
             false,
             &[("idempotency-key", "msg_1")],
@@ -300,10 +305,10 @@ mod tests {
     }
 
     #[test]
-    fn an_event_may_have_a_name_beside_the_signed_id_of_each_try() {
+    fn event_name_may_differ_from_signed_id() {
         let named = |nonce, name| {
             let headers = [("x-idempotency-key", name), ("x-zen-nonce", nonce)];
-            of(&accepted("zen", Some(nonce)), true, &headers).unwrap()
+            delivery_for(&accepted("zen", Some(nonce)), true, &headers).unwrap()
         };
         let first = named("nonce-1", "order-7");
         assert_eq!(&*first.event_id, "event/order-7");
@@ -312,7 +317,7 @@ mod tests {
         assert_ne!(again.key, first.key);
         // An attacker who captured a request can change the name, which isn't signed, and not the nonce.
         assert_eq!(named("nonce-1", "order-8").key, first.key);
-        let bare = of(&accepted("zen", Some("nonce-1")), true, &[]).unwrap();
+        let bare = delivery_for(&accepted("zen", Some("nonce-1")), true, &[]).unwrap();
         assert_eq!((&*bare.event_id, bare.key), ("zen/nonce-1", first.key));
         let uid = IngestorUid("uid-1".into());
         let headers = HeaderMap::from_iter([(
@@ -321,14 +326,14 @@ mod tests {
         )]);
         assert_eq!(recognised(&uid, &first.event_id, &headers), first);
         let twice = [("x-idempotency-key", "a"), ("x-idempotency-key", "a")];
-        assert!(of(&accepted("zen", Some("nonce-1")), true, &twice).is_err());
+        assert!(delivery_for(&accepted("zen", Some("nonce-1")), true, &twice).is_err());
     }
 
     #[test]
-    fn another_body_under_an_unsigned_id_is_another_event() {
+    fn other_body_under_unsigned_id_is_new_event() {
         let uid = IngestorUid("uid-1".into());
         let apart = |accepted: &Accepted<'_>, headers: &[(&'static str, &str)], payload| {
-            let first = of(accepted, true, headers).unwrap();
+            let first = delivery_for(accepted, true, headers).unwrap();
             let payload = PayloadDigest([payload; 32]);
             let other = with_body(&uid, &first.event_id, &payload);
             (
@@ -365,14 +370,14 @@ mod tests {
     }
 
     #[test]
-    fn another_region_comes_to_the_same_identity() {
+    fn other_region_derives_same_identity() {
         let uid = IngestorUid("uid-1".into());
         let github = accepted("github", None);
         let signed = accepted("standardWebhooks", Some("a/b"));
-        let named = of(&github, false, &[("x-github-delivery", "d/1")]).unwrap();
-        let made = of(&github, false, &[]).unwrap();
+        let named = delivery_for(&github, false, &[("x-github-delivery", "d/1")]).unwrap();
+        let made = delivery_for(&github, false, &[]).unwrap();
         let none = HeaderMap::new();
-        for delivery in [&named, &made, &of(&signed, false, &[]).unwrap()] {
+        for delivery in [&named, &made, &delivery_for(&signed, false, &[]).unwrap()] {
             assert_eq!(recognised(&uid, &delivery.event_id, &none), *delivery);
         }
         let elsewhere = recognised(&IngestorUid("uid-2".into()), &named.event_id, &none);
@@ -380,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_key_is_refused() {
+    fn malformed_key_is_refused() {
         let github = accepted("github", None);
         let long = "x".repeat(256);
         for headers in [
@@ -391,17 +396,17 @@ mod tests {
             vec![("x-github-delivery", "a"), ("x-github-delivery", "b")],
         ] {
             assert_eq!(
-                of(&github, false, &headers).unwrap_err().kind,
+                delivery_for(&github, false, &headers).unwrap_err().kind,
                 Kind::Malformed
             );
         }
         let longest = "x".repeat(255);
-        assert!(of(&github, false, &[("idempotency-key", &longest)]).is_ok());
+        assert!(delivery_for(&github, false, &[("idempotency-key", &longest)]).is_ok());
     }
 
     proptest! {
         #[test]
-        fn any_header_gives_an_id_or_a_refusal(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_header_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             if let Ok(value) = HeaderValue::from_bytes(&bytes) {
                 let mut headers = HeaderMap::new();
                 headers.insert("idempotency-key", value);

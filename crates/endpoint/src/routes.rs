@@ -37,12 +37,12 @@ use verify::{Descriptor, Verifier};
 /// microseconds.
 const PARTS: usize = 256;
 
-type Part = HashMap<Arc<str>, Arc<Route>>;
+type RouteShard = HashMap<Arc<str>, Arc<Route>>;
 
 /// The gateway's routing table, which finds the endpoint for the path of a request.
 #[derive(Clone, Debug)]
 pub struct Table {
-    parts: Vec<Arc<Part>>,
+    parts: Vec<Arc<RouteShard>>,
     /// Hashes a path to find its part of the routing table.
     hasher: RandomState,
     len: usize,
@@ -169,13 +169,13 @@ impl Table {
         }
     }
 
-    fn index(&self, path: &str) -> usize {
+    fn shard_index(&self, path: &str) -> usize {
         let [byte, ..] = self.hasher.hash_one(path).to_le_bytes();
         usize::from(byte)
     }
 
-    fn part(&mut self, path: &str) -> Option<&mut Part> {
-        let index = self.index(path);
+    fn shard_mut(&mut self, path: &str) -> Option<&mut RouteShard> {
+        let index = self.shard_index(path);
         self.parts.get_mut(index).map(Arc::make_mut)
     }
 
@@ -183,15 +183,17 @@ impl Table {
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
         self.mutual += usize::from(route.endpoint.mutual);
         let placed = Arc::clone(&route);
-        let before = self.part(&path).and_then(|part| part.insert(path, route));
+        let before = self
+            .shard_mut(&path)
+            .and_then(|part| part.insert(path, route));
         self.len += usize::from(before.is_none());
         if let Some(before) = before {
             self.mutual -= usize::from(before.endpoint.mutual);
-            self.unname(&before);
+            self.remove_name_entry(&before);
         }
         if placed.endpoint.placement.is_some() {
-            let name = by_name(&placed.endpoint.namespace, &placed.endpoint.name);
-            if let Some(part) = self.part(&name) {
+            let name = name_key(&placed.endpoint.namespace, &placed.endpoint.name);
+            if let Some(part) = self.shard_mut(&name) {
                 part.insert(name, placed);
             }
         }
@@ -199,11 +201,11 @@ impl Table {
 
     /// Removes the second entry of a route, by which events from other regions find the endpoint, if it is still in
     /// the routing table.
-    fn unname(&mut self, route: &Route) {
-        let name = by_name(&route.endpoint.namespace, &route.endpoint.name);
+    fn remove_name_entry(&mut self, route: &Route) {
+        let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
         let found = self.get(&name);
         if found.is_some_and(|found| found.ingestor == route.ingestor)
-            && let Some(part) = self.part(&name)
+            && let Some(part) = self.shard_mut(&name)
         {
             part.remove(&name);
         }
@@ -217,15 +219,15 @@ impl Table {
         {
             return;
         }
-        if let Some(route) = self.part(path).and_then(|part| part.remove(path)) {
+        if let Some(route) = self.shard_mut(path).and_then(|part| part.remove(path)) {
             self.len -= 1;
             self.mutual -= usize::from(route.endpoint.mutual);
-            self.unname(&route);
+            self.remove_name_entry(&route);
         }
     }
 
     fn get(&self, path: &str) -> Option<&Arc<Route>> {
-        self.parts.get(self.index(path))?.get(path)
+        self.parts.get(self.shard_index(path))?.get(path)
     }
 
     /// Returns the route to the endpoint at this path, or the reason why a request to it is refused.
@@ -244,7 +246,7 @@ impl Table {
     /// Returns the route of an Ingestor with `spec.placement`, to which other regions may hand over events.
     #[must_use]
     pub fn placed(&self, namespace: &str, name: &str) -> Option<&Arc<Route>> {
-        self.get(&by_name(namespace, name))
+        self.get(&name_key(namespace, name))
     }
 
     /// Returns whether clients are asked for a TLS certificate. Some programs then ask their user, so this happens
@@ -334,7 +336,7 @@ impl Spec {
 const HOOKS: &str = "/hooks/";
 /// Returns the key by which events from other regions find an endpoint in the routing table. It contains a space,
 /// so it never equals a path.
-fn by_name(namespace: &str, name: &str) -> Arc<str> {
+fn name_key(namespace: &str, name: &str) -> Arc<str> {
     format!("{namespace} {name}").into()
 }
 

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_spent_stays_spent_when_something_else_changes() {
+    fn spent_tokens_survive_updates() {
         let before = Tenant::new(allowing(1, 1));
         assert_eq!(before.take(T0), Ok(()));
         let after = before.with(allowing(1, 2));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_have_the_same_limit_and_spend_nothing_of_senders() {
+    fn sources_and_senders_spend_separately() {
         let tenant = Tenant::new(allowing(10, 1));
         assert_eq!(tenant.check_sources(T0), Ok(()));
         // A batch is stored whole; what it has too much is waited out.
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_limit_nothing_is_refused() {
+    fn no_limit_refuses_nothing() {
         let tenant = Tenant::default();
         assert!((0..10_000).all(|_| tenant.take(T0).is_ok()));
         assert_eq!(tenant.limit(), None);

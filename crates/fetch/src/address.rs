@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::too_many_lines, reason = "a table, a row per range")]
-    fn only_public_addresses_may_be_asked() {
+    fn only_public_addresses_are_allowed() {
         for (range, addresses) in [
             (
                 None,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listed_network_is_allowed_in_every_form() {
+    fn listed_network_is_allowed_in_every_form() {
         let allowed = ["10.1.0.0/16", "fd12::/32"].map(|text| text.parse().unwrap());
         for (text, right) in [
             ("10.1.2.3", true),

@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Bounds, Error, Options, address,
     connection::{Connection, KeepAlive, Socket},
-    places::Places,
+    places::RequestSlots,
     target::Target,
     trust::Trust,
 };
@@ -45,7 +45,7 @@ pub struct Guard(Arc<Inner>);
 struct Inner {
     options: Options,
     trust: Trust,
-    places: Places,
+    places: RequestSlots,
 }
 
 /// Addresses of metadata services in private ranges, not in link-local ones as elsewhere: EC2's, that of EKS Pod
@@ -59,16 +59,16 @@ const METADATA: [IpAddr; 3] = [
 impl Guard {
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self::of(options, Places::default())
+        Self::of(options, RequestSlots::default())
     }
 
     /// Creates an HTTP client that runs at most `in_all` requests at once, whatever their hosts.
     #[must_use]
     pub fn with_places(options: Options, in_all: usize) -> Self {
-        Self::of(options, Places::new(in_all, in_all))
+        Self::of(options, RequestSlots::new(in_all, in_all))
     }
 
-    fn of(options: Options, places: Places) -> Self {
+    fn of(options: Options, places: RequestSlots) -> Self {
         Self(Arc::new(Inner {
             trust: Trust::new(options.ca.clone()),
             places,
@@ -81,7 +81,7 @@ impl Guard {
     /// # Errors
     /// The URL may not be requested, or there is no response with status 200 within the `bounds`.
     pub async fn get(&self, url: &str, bounds: Bounds) -> Result<Bytes, Error> {
-        let host = Target::of(url)?.host;
+        let host = Target::parse_https(url)?.host;
         let mut request = Request::new(Full::default());
         *request.uri_mut() = url.parse().map_err(|_broken| Error::Url("can't be read"))?;
         let answer = self.send(request, bounds).await?;
@@ -102,7 +102,7 @@ impl Guard {
         request: Request<Full<Bytes>>,
         bounds: Bounds,
     ) -> Result<Response<Bytes>, Error> {
-        let target = Target::of(&request.uri().to_string())?;
+        let target = Target::parse_https(&request.uri().to_string())?;
         let keep_alive = &mut KeepAlive::default();
         self.send_to(request, target, bounds, &[], keep_alive).await
     }
@@ -118,7 +118,7 @@ impl Guard {
         networks: &[IpNet],
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
-        let target = Target::of_any(&request.uri().to_string())?;
+        let target = Target::parse(&request.uri().to_string())?;
         self.send_to(request, target, bounds, networks, keep_alive)
             .await
     }
@@ -148,7 +148,7 @@ impl Guard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
-        let place = self.0.places.take(&host).await;
+        let place = self.0.places.acquire(&host).await;
         let _place = place.map_err(|_closed| Error::Url("can't be asked any more"))?;
         for _ in 0..=REDIRECTS {
             let answer = self

@@ -13,7 +13,7 @@ const IN_ALL: usize = 16;
 const TO_ONE: usize = 2;
 
 #[derive(Debug)]
-pub(crate) struct Places {
+pub(crate) struct RequestSlots {
     all: Arc<Semaphore>,
     to_one: usize,
     hosts: Mutex<HashMap<String, Arc<Semaphore>>>,
@@ -21,18 +21,18 @@ pub(crate) struct Places {
 
 /// Permission for one running request. Dropping it makes room for the next.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct RequestSlot {
     _of_host: OwnedSemaphorePermit,
     _of_all: OwnedSemaphorePermit,
 }
 
-impl Default for Places {
+impl Default for RequestSlots {
     fn default() -> Self {
         Self::new(IN_ALL, TO_ONE)
     }
 }
 
-impl Places {
+impl RequestSlots {
     pub(crate) fn new(in_all: usize, to_one: usize) -> Self {
         Self {
             all: Arc::new(Semaphore::new(in_all)),
@@ -43,7 +43,7 @@ impl Places {
 
     /// Waits until a request to `host` may run. The host's own limit comes first, so that requests that wait for a
     /// busy host don't use up the limit for all hosts.
-    pub(crate) async fn take(&self, host: &str) -> Result<Place, AcquireError> {
+    pub(crate) async fn acquire(&self, host: &str) -> Result<RequestSlot, AcquireError> {
         let of_host = {
             let mut hosts = self.hosts.lock();
             // Hosts that nobody asks any more: only the map still has their places.
@@ -51,7 +51,7 @@ impl Places {
             let places = hosts.entry(host.to_owned());
             Arc::clone(places.or_insert_with(|| Arc::new(Semaphore::new(self.to_one))))
         };
-        Ok(Place {
+        Ok(RequestSlot {
             _of_host: of_host.acquire_owned().await?,
             _of_all: Arc::clone(&self.all).acquire_owned().await?,
         })
@@ -66,24 +66,24 @@ mod tests {
 
     #[tokio::test]
     async fn one_host_leaves_room_for_others() {
-        let places = Places::default();
+        let places = RequestSlots::default();
         let mut held = Vec::new();
         for _ in 0..TO_ONE {
-            held.push(places.take("a").now_or_never().unwrap().unwrap());
+            held.push(places.acquire("a").now_or_never().unwrap().unwrap());
         }
-        assert!(places.take("a").now_or_never().is_none());
+        assert!(places.acquire("a").now_or_never().is_none());
         for host in TO_ONE..IN_ALL {
             held.push(
                 places
-                    .take(&host.to_string())
+                    .acquire(&host.to_string())
                     .now_or_never()
                     .unwrap()
                     .unwrap(),
             );
         }
-        assert!(places.take("b").now_or_never().is_none());
+        assert!(places.acquire("b").now_or_never().is_none());
         drop(held);
-        drop(places.take("a").now_or_never().unwrap().unwrap());
+        drop(places.acquire("a").now_or_never().unwrap().unwrap());
         assert_eq!(places.hosts.lock().len(), 1, "hosts are forgotten");
     }
 }

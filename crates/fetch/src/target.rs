@@ -21,15 +21,15 @@ pub(crate) struct Target {
 
 impl Target {
     /// Parses a URL that must begin with `https://`.
-    pub(crate) fn of(url: &str) -> Result<Self, Error> {
-        let target = Self::of_any(url)?;
+    pub(crate) fn parse_https(url: &str) -> Result<Self, Error> {
+        let target = Self::parse(url)?;
         if target.plain {
             return Err(Error::Url("must begin with https://"));
         }
         Ok(target)
     }
 
-    pub(crate) fn of_any(url: &str) -> Result<Self, Error> {
+    pub(crate) fn parse(url: &str) -> Result<Self, Error> {
         if url.len() > LONGEST {
             return Err(Error::Url("is too long"));
         }
@@ -49,7 +49,7 @@ impl Target {
         let named = authority.as_str().len() > authority.host().len();
         let port = match authority.port_u16() {
             Some(port) if port > 0 => port,
-            None if !named => usual(plain),
+            None if !named => default_port(plain),
             _ => return Err(Error::Url("has no valid port")),
         };
         if host.is_empty() {
@@ -71,7 +71,7 @@ impl Target {
         } else {
             self.host.clone()
         };
-        if self.port == usual(self.plain) {
+        if self.port == default_port(self.plain) {
             host
         } else {
             format!("{host}:{}", self.port)
@@ -83,15 +83,15 @@ impl Target {
     pub(crate) fn redirected(&self, location: &str) -> Option<Self> {
         if location.starts_with('/') && !location.starts_with("//") {
             let url = format!("https://{}{location}", self.authority());
-            return Self::of(&url).ok();
+            return Self::parse_https(&url).ok();
         }
-        let target = Self::of(location).ok()?;
+        let target = Self::parse_https(location).ok()?;
         (target.host == self.host && target.port == self.port).then_some(target)
     }
 }
 
 /// Returns the default port of http (`plain`) or https.
-const fn usual(plain: bool) -> u16 {
+const fn default_port(plain: bool) -> u16 {
     if plain { 80 } else { 443 }
 }
 
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_https_urls_are_taken() {
+    fn only_plain_https_urls_parse() {
         for (url, target) in [
             ("https://a.example.test", Some(("a.example.test", 443, "/"))),
             (
@@ -120,27 +120,27 @@ mod tests {
             ("https://a b/", None),
             ("https://a.example.test/\r\nX: y", None),
         ] {
-            let read = Target::of(url).ok();
+            let read = Target::parse_https(url).ok();
             let read = read.as_ref().map(|it| (&*it.host, it.port, &*it.path));
             assert_eq!(read, target, "{url}");
         }
     }
 
     #[test]
-    fn plain_http_has_a_port_of_its_own() {
+    fn http_has_its_own_default_port() {
         for (url, port, authority) in [
             ("http://a.example.test/x", 80, "a.example.test"),
             ("http://a.example.test:443/x", 443, "a.example.test:443"),
         ] {
-            let target = Target::of_any(url).unwrap();
+            let target = Target::parse(url).unwrap();
             assert_eq!((target.port, &*target.authority()), (port, authority));
-            assert!(target.plain && Target::of(url).is_err());
+            assert!(target.plain && Target::parse_https(url).is_err());
         }
     }
 
     #[test]
-    fn a_redirect_stays_with_its_host() {
-        let from = Target::of("https://a.example.test/x").unwrap();
+    fn redirect_stays_on_host() {
+        let from = Target::parse_https("https://a.example.test/x").unwrap();
         for (location, path) in [
             ("/y?z", Some("/y?z")),
             ("https://A.example.test/y", Some("/y")),

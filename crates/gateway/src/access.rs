@@ -25,52 +25,52 @@ pub(super) const GATE: &str = "access";
 
 /// Time for which the API server may refuse to list Ingestors for a gateway that has listed them before. Then the
 /// gateway becomes unready. The time suffices for a renewed token or role to take effect.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REFUSAL_GRACE: Duration = Duration::from_secs(30);
 
 /// Interval at which a gateway that may not list Ingestors asks the API server whether it may now. Its watch
 /// wouldn't tell, because a watch sends nothing while no Ingestor changes.
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Whether the gateway can see Ingestors: whether it has listed them before, and whether the API server refuses it
 /// now.
 #[derive(Debug, Default)]
-pub(super) struct Sight {
-    refused: watch::Sender<Option<String>>,
+pub(super) struct WatchHealth {
+    refusal: watch::Sender<Option<String>>,
     /// Whether the gateway has listed Ingestors at least once.
-    seen: watch::Sender<bool>,
+    has_listed: watch::Sender<bool>,
 }
 
-impl Sight {
+impl WatchHealth {
     /// Records that the gateway's watch of Ingestors works, because the API server has answered it.
-    pub(super) fn sees(&self) {
-        self.seen
+    pub(super) fn record_success(&self) {
+        self.has_listed
             .send_if_modified(|seen| !std::mem::replace(seen, true));
-        self.refused
+        self.refusal
             .send_if_modified(|refused| refused.take().is_some());
     }
 
     /// Records that the watch of Ingestors has failed. Only a refusal that people must fix counts, such as
     /// status 401 or 403.
-    pub(super) fn failed(&self, error: &watcher::Error) {
+    pub(super) fn record_failure(&self, error: &watcher::Error) {
         let Some(why) = explained("Ingestors", code(error)) else {
             return;
         };
-        self.refused.send_if_modified(|refused| {
-            let news = refused.is_none();
+        self.refusal.send_if_modified(|refused| {
+            let is_new = refused.is_none();
             *refused = Some(why);
-            news
+            is_new
         });
     }
 
     /// Returns whether the API server refuses the watch of Ingestors, so that Ingestors may exist that this gateway
     /// doesn't know.
     pub(super) fn is_refused(&self) -> bool {
-        self.refused.borrow().is_some()
+        self.refusal.borrow().is_some()
     }
 
     /// Starts a task that makes the gateway unready if the API server refuses for too long to show it Ingestors,
     /// and ready again afterwards. The task is stopped together with the other `tasks`.
-    pub(super) fn follow(
+    pub(super) fn spawn_readiness_check(
         self: &Arc<Self>,
         client: Client,
         options: &Options,
@@ -82,47 +82,47 @@ impl Sight {
             Some(namespace) => Api::namespaced(client, namespace),
             None => Api::all(client),
         };
-        let (sight, stop) = (Arc::clone(self), tasks.token());
+        let (health, stop) = (Arc::clone(self), tasks.token());
         tasks.spawn("gateway-access", async move {
-            stop.run_until_cancelled(sight.run(api, gate)).await;
+            stop.run_until_cancelled(health.run(api, gate)).await;
         });
     }
 
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
-        let mut refused = self.refused.subscribe();
+        let mut refused = self.refusal.subscribe();
         loop {
             gate.open();
             if refused.wait_for(Option::is_some).await.is_err() {
                 return;
             }
-            let patience = if *self.seen.borrow() {
-                PATIENCE
+            let grace = if *self.has_listed.borrow() {
+                REFUSAL_GRACE
             } else {
                 Duration::ZERO
             };
-            let shutting = async {
-                tokio::time::sleep(patience).await;
-                if let Some(why) = self.refused.borrow().clone() {
+            let becoming_unready = async {
+                tokio::time::sleep(grace).await;
+                if let Some(why) = self.refusal.borrow().clone() {
                     gate.shut(why);
                 }
                 std::future::pending::<()>().await;
             };
             tokio::select! {
-                () = shutting => {}
+                () = becoming_unready => {}
                 _ = refused.wait_for(Option::is_none) => {}
-                () = self.ask(&api) => {}
+                () = self.poll_until_allowed(&api) => {}
             }
             info!("the API server shows Ingestors to this gateway");
         }
     }
 
     /// Asks the API server for Ingestors again and again, until it shows them.
-    async fn ask(&self, api: &Api<Ingestor>) {
+    async fn poll_until_allowed(&self, api: &Api<Ingestor>) {
         let one = ListParams::default().limit(1);
         loop {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if api.list_metadata(&one).await.is_ok() {
-                self.refused.send_replace(None);
+                self.refusal.send_replace(None);
                 return;
             }
         }
@@ -160,22 +160,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_gateway_that_is_refused_for_long_is_not_ready_until_it_sees_again() {
+    async fn long_refusal_makes_gateway_unready() {
         let refuses = Arc::new(AtomicBool::new(true));
         let (readiness, tasks) = (Readiness::new(), Tasks::new());
-        let sight = Arc::new(Sight::default());
+        let health = Arc::new(WatchHealth::default());
         let gate = readiness.gate(GATE);
-        sight.follow(server(&refuses), &Options::loopback(), gate, &tasks);
+        health.spawn_readiness_check(server(&refuses), &Options::loopback(), gate, &tasks);
         let after = async |seconds| {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
             readiness.waiting().pop().map(|(_, why)| why)
         };
         assert_eq!(after(1).await, None);
-        sight.sees();
+        health.record_success();
 
-        sight.failed(&watcher::Error::WatchError(Box::new(unauthorized())));
-        assert!(sight.is_refused());
-        assert_eq!(after(PATIENCE.as_secs() - 1).await, None);
+        health.record_failure(&watcher::Error::WatchError(Box::new(unauthorized())));
+        assert!(health.is_refused());
+        assert_eq!(after(REFUSAL_GRACE.as_secs() - 1).await, None);
         let why = after(2).await.unwrap();
         assert!(
             why.contains("doesn't accept this process's credentials"),
@@ -184,7 +184,7 @@ mod tests {
 
         refuses.store(false, Ordering::SeqCst);
         assert_eq!(after(3).await, None);
-        assert!(!sight.is_refused());
+        assert!(!health.is_refused());
         tasks.stop(Duration::from_secs(1)).await.unwrap();
     }
 }

@@ -14,18 +14,18 @@ use rustls::pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    frames::Frames,
+    frames::FrameScanner,
     framing::{self, Framing},
 };
 use base::time::Clock;
 use peer::clients::Chain;
 
 /// Maximum number of bytes that the gateway keeps of a request's raw header. The HTTP parser reads no more either.
-pub(super) const KEPT: usize = 64 * 1_024;
+pub(super) const MAX_RAW_HEADER: usize = 64 * 1_024;
 
 /// Capacity, in bytes, that a connection's buffer for raw headers keeps between two requests. Most headers are
 /// smaller.
-const USUAL: usize = 4 * 1_024;
+const IDLE_CAPACITY: usize = 4 * 1_024;
 
 /// State of a client's connection, shared by its socket, its requests and the timer that ends it if it is slow or
 /// idle.
@@ -37,7 +37,7 @@ pub(super) struct Activity {
     /// after it was opened.
     since: AtomicU64,
     /// Whether the client has sent the beginning of a request's header, but not yet all of it.
-    header: AtomicBool,
+    is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
     requests: AtomicUsize,
     /// Whether the gateway has left the body of a request on this connection unread.
@@ -48,7 +48,7 @@ pub(super) struct Activity {
     certificates: OnceLock<Chain>,
     /// Raw bytes that were read since the last request began, kept to check the next header for request smuggling.
     /// `None` for HTTP/2.
-    kept: Option<Mutex<Vec<u8>>>,
+    raw_header: Option<Mutex<Vec<u8>>>,
 }
 
 /// Guard that counts one request of a connection as in progress until the guard is dropped.
@@ -66,36 +66,45 @@ impl Activity {
     pub(super) fn new(clock: Arc<dyn Clock>, protocol: Protocol) -> Arc<Self> {
         let opened = clock.instant();
         // HTTP/2 begins with a preface that is due at once.
-        Self::at(clock, protocol, opened, protocol == Protocol::Http2)
+        Self::opened_at(clock, protocol, opened, protocol == Protocol::Http2)
     }
 
     /// Creates the state of a connection whose first byte came at `begun`. The time limit of its header counts from
     /// then.
-    pub(super) fn spoken(clock: Arc<dyn Clock>, protocol: Protocol, begun: Instant) -> Arc<Self> {
-        Self::at(clock, protocol, begun, true)
+    pub(super) fn since_first_byte(
+        clock: Arc<dyn Clock>,
+        protocol: Protocol,
+        begun: Instant,
+    ) -> Arc<Self> {
+        Self::opened_at(clock, protocol, begun, true)
     }
 
-    fn at(clock: Arc<dyn Clock>, protocol: Protocol, opened: Instant, header: bool) -> Arc<Self> {
+    fn opened_at(
+        clock: Arc<dyn Clock>,
+        protocol: Protocol,
+        opened: Instant,
+        header: bool,
+    ) -> Arc<Self> {
         Arc::new(Self {
             opened,
             clock,
             since: AtomicU64::new(0),
-            header: AtomicBool::new(header),
+            is_reading_header: AtomicBool::new(header),
             requests: AtomicUsize::new(0),
             unread: AtomicBool::new(false),
             served: CancellationToken::new(),
             certificates: OnceLock::new(),
-            kept: (protocol == Protocol::Http1).then(Mutex::default),
+            raw_header: (protocol == Protocol::Http1).then(Mutex::default),
         })
     }
 
     /// Waits until the first request of this connection was answered.
-    pub(super) async fn served(&self) {
+    pub(super) async fn first_response_sent(&self) {
         self.served.cancelled().await;
     }
 
     /// Stores the client certificates of the TLS handshake.
-    pub(super) fn came_with(&self, certificates: Option<&[CertificateDer<'static>]>) {
+    pub(super) fn set_certificates(&self, certificates: Option<&[CertificateDer<'static>]>) {
         if let Some(certificates) = certificates {
             self.certificates.get_or_init(|| certificates.into());
         }
@@ -105,28 +114,28 @@ impl Activity {
         self.certificates.get().cloned()
     }
 
-    fn now(&self) -> u64 {
+    fn elapsed_millis(&self) -> u64 {
         let since = self.clock.instant().saturating_duration_since(self.opened);
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Records that a request begins on the connection. If the request is `chunked`, also checks its raw header for
     /// request smuggling.
-    pub(super) fn begin(
+    pub(super) fn begin_request(
         self: &Arc<Self>,
         method: &str,
         chunked: bool,
     ) -> (InFlight, Option<Framing>) {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        if self.kept.is_some() {
-            self.header.store(false, Ordering::Relaxed);
+        if self.raw_header.is_some() {
+            self.is_reading_header.store(false, Ordering::Relaxed);
         }
-        let framing = self.kept.as_ref().and_then(|kept| {
-            let mut kept = kept.lock();
-            let framing = chunked.then(|| framing::judge(&kept, method));
-            kept.clear();
+        let framing = self.raw_header.as_ref().and_then(|raw_header| {
+            let mut raw_header = raw_header.lock();
+            let framing = chunked.then(|| framing::check(&raw_header, method));
+            raw_header.clear();
             // A connection may idle for long after a large request.
-            kept.shrink_to(USUAL);
+            raw_header.shrink_to(IDLE_CAPACITY);
             framing
         });
         (InFlight(Arc::clone(self)), framing)
@@ -134,54 +143,54 @@ impl Activity {
 
     /// Records that the client has sent bytes, to know whether it has begun a request's header and not finished it.
     /// `frames` parses the bytes of an HTTP/2 connection.
-    pub(super) fn read(&self, bytes: &[u8], frames: &mut Frames) {
-        if self.kept.is_some() {
-            self.read_http1(bytes);
+    pub(super) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
+        if self.raw_header.is_some() {
+            self.record_http1_read(bytes);
             return;
         }
-        frames.read(bytes);
+        frames.scan(bytes);
         let header = frames.is_within_header();
-        if self.header.swap(header, Ordering::Relaxed) != header {
-            self.since.store(self.now(), Ordering::Relaxed);
+        if self.is_reading_header.swap(header, Ordering::Relaxed) != header {
+            self.since.store(self.elapsed_millis(), Ordering::Relaxed);
         }
     }
 
-    fn read_http1(&self, bytes: &[u8]) {
-        let Some(kept) = &self.kept else {
+    fn record_http1_read(&self, bytes: &[u8]) {
+        let Some(raw_header) = &self.raw_header else {
             return;
         };
         if bytes.is_empty() || self.requests.load(Ordering::Relaxed) > 0 {
             return;
         }
-        if !self.header.swap(true, Ordering::Relaxed) {
-            self.since.store(self.now(), Ordering::Relaxed);
+        if !self.is_reading_header.swap(true, Ordering::Relaxed) {
+            self.since.store(self.elapsed_millis(), Ordering::Relaxed);
         }
-        let mut kept = kept.lock();
-        let room = KEPT.saturating_sub(kept.len());
-        kept.extend_from_slice(bytes.get(..room.min(bytes.len())).unwrap_or_default());
+        let mut raw_header = raw_header.lock();
+        let room = MAX_RAW_HEADER.saturating_sub(raw_header.len());
+        raw_header.extend_from_slice(bytes.get(..room.min(bytes.len())).unwrap_or_default());
     }
 
     /// Returns whether the connection is receiving the header of an HTTP/1 request, and no other request is in
     /// progress. Then only the HTTP library can write a response: that it can't parse the header.
-    pub(super) fn reads_header(&self) -> bool {
-        self.kept.is_some()
-            && self.header.load(Ordering::Relaxed)
+    pub(super) fn is_reading_http1_header(&self) -> bool {
+        self.raw_header.is_some()
+            && self.is_reading_header.load(Ordering::Relaxed)
             && self.requests.load(Ordering::Relaxed) == 0
     }
 
     /// Returns how long to wait until the connection's time limits are checked again. `None`: the connection must
     /// be closed, because a header came too slowly or no request came for too long.
-    pub(super) fn left(&self, header: Duration, idle: Duration) -> Option<Duration> {
+    pub(super) fn next_check_in(&self, header: Duration, idle: Duration) -> Option<Duration> {
         if self.requests.load(Ordering::Relaxed) > 0 {
             return Some(header);
         }
-        let limit = if self.header.load(Ordering::Relaxed) {
+        let limit = if self.is_reading_header.load(Ordering::Relaxed) {
             header
         } else {
             idle
         };
         let spent = self
-            .now()
+            .elapsed_millis()
             .saturating_sub(self.since.load(Ordering::Relaxed));
         limit
             .checked_sub(Duration::from_millis(spent))
@@ -194,10 +203,12 @@ impl Activity {
 impl Drop for InFlight {
     fn drop(&mut self) {
         let activity = &self.0;
-        activity.since.store(activity.now(), Ordering::Relaxed);
+        activity
+            .since
+            .store(activity.elapsed_millis(), Ordering::Relaxed);
         activity.requests.fetch_sub(1, Ordering::Relaxed);
         // Only HTTP/2 connections wait for it.
-        if activity.kept.is_none() {
+        if activity.raw_header.is_none() {
             activity.served.cancel();
         }
     }
@@ -212,80 +223,95 @@ mod tests {
     const IDLE: Duration = Duration::from_secs(60);
 
     #[test]
-    fn a_slow_header_has_less_time_than_an_idle_connection() {
+    fn header_timeout_is_shorter_than_idle_timeout() {
         let clock = ManualClock::at(Millis(0));
-        let frames = &mut Frames::default();
+        let frames = &mut FrameScanner::default();
         let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http1);
         clock.advance(Duration::from_secs(59));
-        assert!(activity.left(HEADER, IDLE).is_some());
-        activity.read(b"POST", frames);
+        assert!(activity.next_check_in(HEADER, IDLE).is_some());
+        activity.record_read(b"POST", frames);
         clock.advance(Duration::from_secs(4));
-        activity.read(b" /", frames);
-        assert_eq!(activity.left(HEADER, IDLE), Some(Duration::from_secs(1)));
+        activity.record_read(b" /", frames);
+        assert_eq!(
+            activity.next_check_in(HEADER, IDLE),
+            Some(Duration::from_secs(1))
+        );
         clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.left(HEADER, IDLE), None);
+        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
     }
 
     #[test]
-    fn a_header_that_was_begun_before_has_what_is_left_of_its_time() {
+    fn header_timeout_counts_from_first_byte() {
         let clock = ManualClock::at(Millis(0));
         let begun = clock.instant();
         clock.advance(Duration::from_secs(4));
-        let frames = &mut Frames::default();
-        let activity = Activity::spoken(Arc::new(clock.clone()), Protocol::Http1, begun);
-        activity.read(b"P", frames);
-        assert_eq!(activity.left(HEADER, IDLE), Some(Duration::from_secs(1)));
+        let frames = &mut FrameScanner::default();
+        let activity = Activity::since_first_byte(Arc::new(clock.clone()), Protocol::Http1, begun);
+        activity.record_read(b"P", frames);
+        assert_eq!(
+            activity.next_check_in(HEADER, IDLE),
+            Some(Duration::from_secs(1))
+        );
         clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.left(HEADER, IDLE), None);
+        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
     }
 
     #[test]
-    fn what_was_read_of_a_large_request_is_not_held_behind_it() {
+    fn header_buffer_shrinks_after_large_request() {
         let clock = ManualClock::at(Millis(0));
         let activity = Activity::new(Arc::new(clock), Protocol::Http1);
-        let frames = &mut Frames::default();
-        let held = || activity.kept.as_ref().unwrap().lock().capacity();
-        activity.read(&vec![b'x'; 2 * KEPT], frames);
-        assert_eq!(held(), KEPT);
-        drop(activity.begin("POST", false));
-        assert_eq!(held(), USUAL);
+        let frames = &mut FrameScanner::default();
+        let held = || activity.raw_header.as_ref().unwrap().lock().capacity();
+        activity.record_read(&vec![b'x'; 2 * MAX_RAW_HEADER], frames);
+        assert_eq!(held(), MAX_RAW_HEADER);
+        drop(activity.begin_request("POST", false));
+        assert_eq!(held(), IDLE_CAPACITY);
     }
 
     #[test]
-    fn a_request_under_way_has_its_own_limits_and_the_next_wait_starts_at_its_end() {
+    fn idle_time_starts_when_request_ends() {
         let clock = ManualClock::at(Millis(0));
-        let frames = &mut Frames::default();
+        let frames = &mut FrameScanner::default();
         let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http1);
-        activity.read(b"POST", frames);
-        let (request, _) = activity.begin("POST", false);
+        activity.record_read(b"POST", frames);
+        let (request, _) = activity.begin_request("POST", false);
         clock.advance(Duration::from_secs(300));
-        assert!(activity.left(HEADER, IDLE).is_some());
+        assert!(activity.next_check_in(HEADER, IDLE).is_some());
         drop(request);
         clock.advance(Duration::from_secs(59));
-        assert!(activity.left(HEADER, IDLE).is_some());
+        assert!(activity.next_check_in(HEADER, IDLE).is_some());
         clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.left(HEADER, IDLE), None);
+        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
     }
 
     #[test]
-    fn over_http_2_a_header_has_its_time_and_what_is_none_does_not_begin_one() {
+    fn only_header_frames_start_http2_header_timeout() {
         let clock = ManualClock::at(Millis(0));
-        let frames = &mut Frames::default();
+        let frames = &mut FrameScanner::default();
         let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http2);
         // The preface is due at once; behind it, the connection may idle.
         clock.advance(Duration::from_secs(4));
-        assert_eq!(activity.left(HEADER, IDLE), Some(Duration::from_secs(1)));
-        activity.read(super::super::frames::PREFACE, frames);
+        assert_eq!(
+            activity.next_check_in(HEADER, IDLE),
+            Some(Duration::from_secs(1))
+        );
+        activity.record_read(super::super::frames::PREFACE, frames);
         clock.advance(Duration::from_secs(59));
         let pong = [0, 0, 8, 6, 1, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8];
-        activity.read(&pong, frames);
-        assert_eq!(activity.left(HEADER, IDLE), Some(Duration::from_secs(1)));
+        activity.record_read(&pong, frames);
+        assert_eq!(
+            activity.next_check_in(HEADER, IDLE),
+            Some(Duration::from_secs(1))
+        );
         // HEADERS without END_HEADERS, and a CONTINUATION that goes on and on.
-        activity.read(&[0, 0, 1, 1, 0, 0, 0, 0, 1, 0x82], frames);
+        activity.record_read(&[0, 0, 1, 1, 0, 0, 0, 0, 1, 0x82], frames);
         clock.advance(Duration::from_secs(4));
-        activity.read(&[0, 0, 1, 9, 0, 0, 0, 0, 1, 0x82], frames);
-        assert_eq!(activity.left(HEADER, IDLE), Some(Duration::from_secs(1)));
+        activity.record_read(&[0, 0, 1, 9, 0, 0, 0, 0, 1, 0x82], frames);
+        assert_eq!(
+            activity.next_check_in(HEADER, IDLE),
+            Some(Duration::from_secs(1))
+        );
         clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.left(HEADER, IDLE), None);
+        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
     }
 }

@@ -37,12 +37,12 @@ pub(super) struct Answer {
     /// Limit, in seconds, for the gateway's wait until the event is processed. The sender asked for it with
     /// `Prefer: wait`. `None`: the gateway didn't wait.
     pub(super) waited: Option<u64>,
-    pub(super) reads: Reads,
+    pub(super) format: ResponseFormat,
 }
 
 /// Kind of body that the sender of an event expects in the gateway's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reads {
+pub(super) enum ResponseFormat {
     /// A JSON document. Many senders ignore it, because the response's status tells them enough.
     Document,
     /// No body: Slack would show it to the user who gave a command or pressed a button.
@@ -51,9 +51,9 @@ pub(super) enum Reads {
     TwiMl,
 }
 
-impl Reads {
+impl ResponseFormat {
     /// Returns which kind of body the sender of a verified request expects in the response.
-    pub(super) fn of(scheme: &str, content_type: &str) -> Self {
+    pub(super) fn for_sender(scheme: &str, content_type: &str) -> Self {
         let is_form = || {
             media::essence(content_type).is_some_and(|essence| {
                 essence.eq_ignore_ascii_case("application/x-www-form-urlencoded")
@@ -88,7 +88,7 @@ impl Connection {
 
 /// HTTP headers that all responses of the gateway have in common.
 #[derive(Debug)]
-pub(super) struct Base {
+pub(super) struct Responder {
     /// Headers of every response. Those that differ between responses are empty here, and are set in each copy.
     headers: HeaderMap,
 }
@@ -96,7 +96,7 @@ pub(super) struct Base {
 /// Content of a response, with its media type if it has one.
 type Content = (Option<&'static str>, Bytes);
 
-impl Base {
+impl Responder {
     /// Creates the headers that every response has. With TLS, `Strict-Transport-Security` tells browsers to use
     /// only https for two years.
     pub(super) fn new(over_tls: bool) -> Self {
@@ -130,14 +130,14 @@ impl Base {
         request_id: HeaderValue,
         connection: Connection,
     ) -> Response<Full<Bytes>> {
-        let (status, content): (StatusCode, Content) = match answer.reads {
+        let (status, content): (StatusCode, Content) = match answer.format {
             _ if answer.status == StatusCode::NO_CONTENT => (answer.status, (None, Bytes::new())),
-            Reads::Document => {
-                let content = (Some("application/json"), document(&answer.id));
+            ResponseFormat::Document => {
+                let content = (Some("application/json"), accepted_document(&answer.id));
                 (answer.status, content)
             }
-            Reads::Chat => (StatusCode::OK, (None, Bytes::new())),
-            Reads::TwiMl => (
+            ResponseFormat::Chat => (StatusCode::OK, (None, Bytes::new())),
+            ResponseFormat::TwiMl => (
                 StatusCode::OK,
                 (Some("text/xml"), Bytes::from_static(TWIML)),
             ),
@@ -260,7 +260,7 @@ impl Base {
 
 /// Returns the body of the response to an accepted event: `{"id":"…","status":"accepted"}`. The event's id is
 /// visible ASCII, so only two characters are escaped.
-fn document(id: &str) -> Bytes {
+fn accepted_document(id: &str) -> Bytes {
     let mut text = String::with_capacity(id.len() + 32);
     text.push_str("{\"id\":\"");
     for character in id.chars() {
@@ -281,8 +281,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_id_is_read_back(id in "[!-~]{1,60}") {
-            let read: serde_json::Value = serde_json::from_slice(&document(&id)).unwrap();
+        fn event_id_round_trips_through_json(id in "[!-~]{1,60}") {
+            let read: serde_json::Value = serde_json::from_slice(&accepted_document(&id)).unwrap();
             prop_assert_eq!(read["id"].as_str(), Some(id.as_str()));
             prop_assert_eq!(read["status"].as_str(), Some("accepted"));
         }

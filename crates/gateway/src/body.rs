@@ -23,34 +23,34 @@ use endpoint::{
 
 /// Maximum memory, in bytes, that is reserved for a request's body before its data arrives. A declared length is
 /// only a promise, so more memory is reserved only as the data arrives.
-const RESERVED: usize = 64 * 1_024;
+const INITIAL_CAPACITY: usize = 64 * 1_024;
 
 /// Number of counters that limit how much memory the request bodies of each client take. Tenants (namespaces) have
 /// as many of their own; each set takes 32 KiB. A client's counter follows from its address and a random key, so
 /// nobody can choose to share another's, and the few that do share one have a common limit.
-const PLACES: usize = 4_096;
+const COUNTERS: usize = 4_096;
 
 /// Counts the bytes of request bodies in memory: in all, by client and by tenant. The number of atomic counters is
 /// fixed, so that the budget needs no lock and can't grow.
 #[derive(Debug)]
-pub(super) struct Budget {
-    all: Share,
+pub(super) struct BodyBudget {
+    all: ByteCounter,
     limit: usize,
-    clients: Shares,
-    tenants: Shares,
+    clients: ByteCounters,
+    tenants: ByteCounters,
     hasher: RandomState,
 }
 
 /// Number of bytes that request bodies take in memory: all of them, or those of one group of clients or tenants.
 #[derive(Debug, Default)]
-struct Share(AtomicUsize);
+struct ByteCounter(AtomicUsize);
 
 /// Counters for the bytes of request bodies in memory, by client or by tenant.
 #[derive(Debug)]
-struct Shares {
-    each: Box<[Share]>,
+struct ByteCounters {
+    counters: Box<[ByteCounter]>,
     /// Maximum number of bytes of request bodies in memory for one client or tenant.
-    most: usize,
+    limit: usize,
 }
 
 /// Memory that one request's body takes from the budget for all bodies, given back when this value is dropped. The
@@ -58,7 +58,7 @@ struct Shares {
 /// request.
 #[derive(Debug)]
 pub(super) struct BodyMemory {
-    budget: Arc<Budget>,
+    budget: Arc<BodyBudget>,
     /// Index of the counter for this client's bodies in memory. `None`: a trusted proxy, which has no such limit.
     client: Option<usize>,
     tenant: usize,
@@ -76,7 +76,7 @@ pub(super) struct Payload {
     pub(super) memory: Option<BodyMemory>,
 }
 
-impl Share {
+impl ByteCounter {
     /// Adds `bytes` of a request's body to the counter, and returns the new number of bytes in memory.
     fn take(&self, bytes: usize) -> usize {
         let before = self.0.fetch_add(bytes, Ordering::Relaxed);
@@ -88,15 +88,18 @@ impl Share {
     }
 }
 
-impl Shares {
-    fn new(most: usize) -> Self {
-        let each = (0..PLACES).map(|_| Share::default()).collect();
-        Self { each, most }
+impl ByteCounters {
+    fn new(limit: usize) -> Self {
+        let each = (0..COUNTERS).map(|_| ByteCounter::default()).collect();
+        Self {
+            counters: each,
+            limit,
+        }
     }
 }
 
-impl Budget {
-    pub(super) fn of(limits: &Limits) -> Self {
+impl BodyBudget {
+    pub(super) fn from_limits(limits: &Limits) -> Self {
         Self::new(
             limits.bodies_bytes,
             limits.bodies_bytes_per_address,
@@ -108,10 +111,10 @@ impl Budget {
     /// address, and `tenant` bytes for the endpoints of one namespace.
     fn new(limit: usize, client: usize, tenant: usize) -> Self {
         Self {
-            all: Share::default(),
+            all: ByteCounter::default(),
             limit,
-            clients: Shares::new(client),
-            tenants: Shares::new(tenant),
+            clients: ByteCounters::new(client),
+            tenants: ByteCounters::new(tenant),
             hasher: RandomState::new(),
         }
     }
@@ -125,21 +128,21 @@ impl Budget {
     pub(super) fn reserve(self: &Arc<Self>, client: Option<IpAddr>, tenant: &str) -> BodyMemory {
         BodyMemory {
             budget: Arc::clone(self),
-            client: client.map(|client| self.place(network_of(client))),
-            tenant: self.place(tenant),
+            client: client.map(|client| self.counter_index(network_of(client))),
+            tenant: self.counter_index(tenant),
             bytes: 0,
         }
     }
 
-    fn place(&self, of: impl Hash) -> usize {
-        let hash = self.hasher.hash_one(of);
-        usize::try_from(hash).unwrap_or_default() % PLACES
+    fn counter_index(&self, key: impl Hash) -> usize {
+        let hash = self.hasher.hash_one(key);
+        usize::try_from(hash).unwrap_or_default() % COUNTERS
     }
 }
 
 impl BodyMemory {
     /// Extends the memory that is reserved for this body to `bytes` in all, unless it already has as many.
-    pub(super) fn cover(&mut self, bytes: usize) -> Result<(), Problem> {
+    pub(super) fn reserve_at_least(&mut self, bytes: usize) -> Result<(), Problem> {
         match bytes.checked_sub(self.bytes) {
             None | Some(0) => Ok(()),
             Some(more) => self.grow(more),
@@ -154,23 +157,23 @@ impl BodyMemory {
         if all > self.budget.limit {
             return Err(Kind::Overloaded.because("too many bodies are being read; try again"));
         }
-        if client.is_some_and(|ours| ours > self.budget.clients.most) {
+        if client.is_some_and(|ours| ours > self.budget.clients.limit) {
             let why = "too many bodies of this address are being read; try again";
             return Err(Kind::Overloaded.because(why));
         }
-        if tenant.is_some_and(|ours| ours > self.budget.tenants.most) {
+        if tenant.is_some_and(|ours| ours > self.budget.tenants.limit) {
             let why = "too many bodies for this namespace are being read; try again";
             return Err(Kind::Overloaded.because(why));
         }
         Ok(())
     }
 
-    fn client(&self) -> Option<&Share> {
-        self.budget.clients.each.get(self.client?)
+    fn client(&self) -> Option<&ByteCounter> {
+        self.budget.clients.counters.get(self.client?)
     }
 
-    fn tenant(&self) -> Option<&Share> {
-        self.budget.tenants.each.get(self.tenant)
+    fn tenant(&self) -> Option<&ByteCounter> {
+        self.budget.tenants.counters.get(self.tenant)
     }
 }
 
@@ -184,7 +187,7 @@ impl Drop for BodyMemory {
 }
 
 /// Reads a request's body of at most `max` bytes within the time `limit`. `memory` counts the memory that the body
-/// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `stays`: a body
+/// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `may_borrow`: a body
 /// that comes in one piece isn't copied out of its connection's buffer, which HTTP/1 doesn't use until the response.
 ///
 /// # Errors
@@ -192,7 +195,7 @@ impl Drop for BodyMemory {
 /// it (503).
 pub(super) async fn read<B>(
     body: B,
-    stays: bool,
+    may_borrow: bool,
     max: usize,
     limit: Duration,
     memory: Option<BodyMemory>,
@@ -202,14 +205,14 @@ where
     B::Error: std::fmt::Display,
 {
     // The timer is armed only when the body isn't there yet.
-    tokio::time::timeout(limit, collect(body, stays, max, memory))
+    tokio::time::timeout(limit, collect(body, may_borrow, max, memory))
         .await
         .unwrap_or_else(|_| Err(Kind::Timeout.because("the body did not come in time")))
 }
 
 async fn collect<B>(
     mut body: B,
-    stays: bool,
+    may_borrow: bool,
     max: usize,
     mut memory: Option<BodyMemory>,
 ) -> Result<Payload, Problem>
@@ -237,7 +240,7 @@ where
         }
         if let Some(counted) = &mut memory {
             counted.grow(data.len())?;
-            if stays && read.is_empty() && body.is_end_stream() {
+            if may_borrow && read.is_empty() && body.is_end_stream() {
                 return Ok(Payload {
                     bytes: data,
                     length,
@@ -245,7 +248,7 @@ where
                 });
             }
             if read.capacity() < length {
-                read.reserve_exact(more(read.len(), data.len(), end));
+                read.reserve_exact(additional_capacity(read.len(), data.len(), end));
             }
             read.extend_from_slice(&data);
         }
@@ -260,9 +263,9 @@ where
 /// Returns how many bytes to add to the buffer of a request's body. `read` bytes are in it, and `next` more have
 /// arrived. The buffer doubles each time, so that the body is rarely copied, but only up to the expected length
 /// `end`.
-fn more(read: usize, next: usize, end: usize) -> usize {
+fn additional_capacity(read: usize, next: usize, end: usize) -> usize {
     let left = end.saturating_sub(read);
-    read.max(RESERVED).min(left).max(next)
+    read.max(INITIAL_CAPACITY).min(left).max(next)
 }
 
 #[cfg(test)]
@@ -275,8 +278,8 @@ mod tests {
     const LONG: Duration = Duration::from_secs(10);
 
     #[tokio::test]
-    async fn a_body_is_read_whole_and_its_memory_given_back() {
-        let budget = Arc::new(Budget::new(100, 100, 100));
+    async fn dropped_body_returns_its_memory() {
+        let budget = Arc::new(BodyBudget::new(100, 100, 100));
         let body = Full::new(Bytes::from_static(b"hello"));
         let payload = read(body, false, 5, LONG, Some(budget.reserve(None, "")))
             .await
@@ -288,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_is_not_kept_is_checked_all_the_same() {
+    async fn discarded_body_is_still_size_checked() {
         let body = || Full::new(Bytes::from_static(b"hello"));
         let passed = read(body(), false, 5, LONG, None).await.unwrap();
         assert_eq!((passed.bytes.len(), passed.length), (0, 5));
@@ -297,14 +300,19 @@ mod tests {
     }
 
     #[test]
-    fn a_body_has_the_room_that_it_needs_and_is_copied_a_few_times() {
+    fn buffer_grows_by_doubling() {
         const PIECE: usize = 16 * 1_024;
-        for (end, copies) in [(10, 1), (RESERVED, 1), (1 << 20, 5), ((25 << 20) + 1, 10)] {
+        for (end, copies) in [
+            (10, 1),
+            (INITIAL_CAPACITY, 1),
+            (1 << 20, 5),
+            ((25 << 20) + 1, 10),
+        ] {
             let (mut read, mut room, mut reserved) = (0, 0, 0);
             while read < end {
                 let next = PIECE.min(end - read);
                 if room < read + next {
-                    room = read + more(read, next, end);
+                    room = read + additional_capacity(read, next, end);
                     reserved += 1;
                 }
                 read += next;
@@ -315,9 +323,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_byte_too_many_is_refused_and_so_is_what_goes_beyond_the_budget() {
+    async fn oversized_body_and_exhausted_budget_are_refused() {
         let body = || Full::new(Bytes::from_static(b"hello"));
-        let budget = Arc::new(Budget::new(4, 4, 4));
+        let budget = Arc::new(BodyBudget::new(4, 4, 4));
         let refused = read(body(), false, 4, LONG, Some(budget.reserve(None, "")))
             .await
             .unwrap_err();
@@ -330,12 +338,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_body_is_given_up() {
+    async fn slow_body_times_out() {
         let frames =
             futures::stream::once(async { Ok::<_, String>(Frame::data(Bytes::from_static(b"x"))) });
         let never = futures::stream::pending();
         let body = StreamBody::new(Box::pin(futures::StreamExt::chain(frames, never)));
-        let budget = Arc::new(Budget::new(100, 100, 100));
+        let budget = Arc::new(BodyBudget::new(100, 100, 100));
         let refused = read(body, false, 5, LONG, Some(budget.reserve(None, "")))
             .await
             .unwrap_err();
@@ -344,8 +352,8 @@ mod tests {
     }
 
     #[test]
-    fn one_client_has_its_share_and_leaves_the_rest_to_others() {
-        let budget = Arc::new(Budget::new(100, 40, 100));
+    fn client_limit_leaves_room_for_others() {
+        let budget = Arc::new(BodyBudget::new(100, 40, 100));
         let client = |text: &str| text.parse::<IpAddr>().ok();
         // Two addresses of one /64 are one client.
         let mut first = budget.reserve(client("2001:db8::1"), "a");
@@ -354,8 +362,8 @@ mod tests {
         assert_eq!(second.grow(1).unwrap_err().kind, Kind::Overloaded);
         // Another address shares the counter once in 4,096 times; then the next one doesn't.
         let other = (1..=2_u8).map(|n| IpAddr::from([192, 0, 2, n]));
-        let ours = budget.place(network_of(client("2001:db8::1").unwrap()));
-        let other = other.max_by_key(|address| budget.place(address) != ours);
+        let ours = budget.counter_index(network_of(client("2001:db8::1").unwrap()));
+        let other = other.max_by_key(|address| budget.counter_index(address) != ours);
         assert!(budget.reserve(other, "a").grow(40).is_ok());
         assert!(
             budget.reserve(None, "a").grow(50).is_ok(),
@@ -367,8 +375,8 @@ mod tests {
     }
 
     #[test]
-    fn one_tenant_leaves_room_for_the_others() {
-        let budget = Arc::new(Budget::new(100, 100, 75));
+    fn tenant_limit_leaves_room_for_others() {
+        let budget = Arc::new(BodyBudget::new(100, 100, 75));
         let mut first = budget.reserve(None, "a");
         assert!(first.grow(75).is_ok());
         assert_eq!(
@@ -377,7 +385,7 @@ mod tests {
         );
         // Another one shares the counter once in 4,096 times; then the next one doesn't.
         let other = ["b", "c"].into_iter();
-        let other = other.max_by_key(|it| budget.place(it) != budget.place("a"));
+        let other = other.max_by_key(|it| budget.counter_index(it) != budget.counter_index("a"));
         assert!(budget.reserve(None, other.unwrap()).grow(25).is_ok());
         drop(first);
         assert_eq!(budget.used(), 0);

@@ -58,21 +58,21 @@ pub struct Catalog {
     claims: Claims,
     namespaces: HashMap<String, Namespace>,
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
-    usual: Allowance,
+    default_allowance: Allowance,
     /// Secrets, `ConfigMap`s and URLs with keys that Ingestors reference in `auth`.
     key_objects: AllKeyObjects,
     /// Ingestors whose decision spec (the rules that turn events into Observations) is being written to the
     /// journal.
-    recording: BTreeSet<Name>,
+    storing_spec: BTreeSet<Name>,
     /// Routing table with the endpoints of all Ingestors. [`Catalog::settle`] updates it after changes.
     table: Table,
     /// Paths whose Ingestor has moved its endpoint elsewhere or was deleted, since the last [`Catalog::settle`].
     /// The routing table may still have their routes.
-    left: Vec<(Arc<str>, IngestorUid)>,
+    vacated_paths: Vec<(Arc<str>, IngestorUid)>,
     dirty: BTreeSet<Name>,
-    gone: Vec<IngestorUid>,
+    deleted: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
-    not_forgotten: Vec<(IngestorUid, u32)>,
+    to_forget: Vec<(IngestorUid, u32)>,
     /// Namespaces whose Ingestors haven't been listed yet. `None`: the gateway waits for one list of the Ingestors
     /// of all namespaces.
     unlisted: Option<BTreeSet<String>>,
@@ -93,14 +93,14 @@ impl Catalog {
             by_uid: HashMap::new(),
             claims: BTreeMap::new(),
             namespaces: HashMap::new(),
-            usual: Allowance::default(),
+            default_allowance: Allowance::default(),
             key_objects: AllKeyObjects::default(),
-            recording: BTreeSet::new(),
+            storing_spec: BTreeSet::new(),
             table: Table::default(),
-            left: Vec::new(),
+            vacated_paths: Vec::new(),
             dirty: BTreeSet::new(),
-            gone: Vec::new(),
-            not_forgotten: Vec::new(),
+            deleted: Vec::new(),
+            to_forget: Vec::new(),
             unlisted: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
             namespaces_listed: false,
             published_synced: false,
@@ -110,7 +110,10 @@ impl Catalog {
     /// Sets the limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     #[must_use]
     pub fn allowing(self, usual: Allowance) -> Self {
-        Self { usual, ..self }
+        Self {
+            default_allowance: usual,
+            ..self
+        }
     }
 
     /// Sets whether a request's signature may be for any host. It may if the gateway has no configured public URL.
@@ -151,29 +154,34 @@ impl Catalog {
             Input::NamespaceDeleted(name) => {
                 self.namespaces.remove(&name);
             }
-            Input::Secret(name, read) => self.put(Holder::Secret, name, read),
-            Input::SecretsListed(namespace, all) => self.list(Holder::Secret, &namespace, all),
-            Input::ConfigMap(name, read) => self.put(Holder::ConfigMap, name, read),
-            Input::ConfigMapsListed(namespace, all) => {
-                self.list(Holder::ConfigMap, &namespace, all);
+            Input::Secret(name, read) => self.put_key_object(Holder::Secret, name, read),
+            Input::SecretsListed(namespace, all) => {
+                self.list_key_objects(Holder::Secret, &namespace, all)
             }
-            Input::Url(name, read) => self.put(Holder::Url, name, read),
+            Input::ConfigMap(name, read) => self.put_key_object(Holder::ConfigMap, name, read),
+            Input::ConfigMapsListed(namespace, all) => {
+                self.list_key_objects(Holder::ConfigMap, &namespace, all);
+            }
+            Input::Url(name, read) => self.put_key_object(Holder::Url, name, read),
             Input::SecretsForbidden(key) => {
-                let users = self.key_objects.of_mut(key.kind).forbid(key);
+                let users = self
+                    .key_objects
+                    .for_kind_mut(key.kind)
+                    .record_forbidden(key);
                 self.dirty.extend(users);
             }
             Input::SpecPut { ingestor, put } => {
                 if let Some(name) = self.by_uid.get(&ingestor)
                     && let Some(entry) = self.entries.get_mut(name)
                 {
-                    entry.spec_put(put);
-                    self.recording.remove(name);
+                    entry.record_stored_spec(put);
+                    self.storing_spec.remove(name);
                     self.dirty.insert(name.clone());
                 }
             }
             Input::NotForgotten { ingestor, attempt } => {
                 if !self.knows(&ingestor) {
-                    self.not_forgotten.push((ingestor, attempt));
+                    self.to_forget.push((ingestor, attempt));
                 }
             }
         }
@@ -185,20 +193,20 @@ impl Catalog {
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
         let mut changed = self.published_synced != self.ingestors_listed();
-        for uid in std::mem::take(&mut self.gone) {
+        for uid in std::mem::take(&mut self.deleted) {
             changed = true;
             settled.facts.push((uid.clone(), None));
             settled.sources.push((uid.clone(), None));
-            self.not_forgotten.push((uid, 0));
+            self.to_forget.push((uid, 0));
         }
-        let forget = std::mem::take(&mut self.not_forgotten).into_iter();
+        let forget = std::mem::take(&mut self.to_forget).into_iter();
         let forget = forget.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
         settled.actions.extend(forget);
-        for (path, uid) in std::mem::take(&mut self.left) {
+        for (path, uid) in std::mem::take(&mut self.vacated_paths) {
             self.table.remove(&path, &uid);
         }
         for name in std::mem::take(&mut self.dirty) {
-            let owns = self.owns(&name);
+            let owns = self.owns_its_path(&name);
             let namespace = self.namespaces.get(&name.0);
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
@@ -206,15 +214,15 @@ impl Catalog {
             // A gateway that starts serves what it knows of the journal before it has read namespaces. For
             // that moment each endpoint is a tenant of its own.
             let tenant = namespace.map_or_else(
-                || Arc::new(Tenant::new(self.usual)),
+                || Arc::new(Tenant::new(self.default_allowance)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
-            if let Some(text) = namespace.and_then(|it| entry.decide(&it.uid)) {
+            if let Some(text) = namespace.and_then(|it| entry.spec_to_store(&it.uid)) {
                 let ingestor = entry.uid.clone();
-                self.recording.insert(name);
+                self.storing_spec.insert(name);
                 settled.actions.push(Action::PutSpec { ingestor, text });
             }
-            let inside = entry.is_sourced().then(|| Arc::clone(&tenant));
+            let inside = entry.has_cluster_source().then(|| Arc::clone(&tenant));
             settled.sources.push((entry.uid.clone(), inside));
             let had_route = entry.route.is_some();
             let place = Place {
@@ -233,7 +241,7 @@ impl Catalog {
             }
         }
         for (kind, objects) in Holder::ALL.into_iter().zip(&mut self.key_objects.0) {
-            let unread = objects.settle().into_iter();
+            let unread = objects.prune_and_take_unread().into_iter();
             settled.unread.extend(unread.map(|name| (kind, name)));
             settled.watches.extend(objects.references.turned());
         }
@@ -253,7 +261,7 @@ impl Catalog {
     /// Returns the watch that reports changes of this Secret or `ConfigMap`, or fetches this URL regularly.
     #[must_use]
     pub fn watch_of(&self, kind: Holder, (namespace, name): &Name) -> WatchKey {
-        let references = &self.key_objects.of(kind).references;
+        let references = &self.key_objects.for_kind(kind).references;
         references.watch_of(namespace, name)
     }
 
@@ -265,21 +273,21 @@ impl Catalog {
             Some("Ingestors are being read")
         } else if !self.namespaces_listed {
             Some("namespaces are being read")
-        } else if !self.recording.is_empty() {
+        } else if !self.storing_spec.is_empty() {
             Some("decision specs are being recorded")
-        } else if self.is_unread(Holder::Secret) {
+        } else if self.has_unread(Holder::Secret) {
             Some("Secrets are being read")
-        } else if self.is_unread(Holder::ConfigMap) {
+        } else if self.has_unread(Holder::ConfigMap) {
             Some("ConfigMaps are being read")
-        } else if self.is_unread(Holder::Url) {
+        } else if self.has_unread(Holder::Url) {
             Some("keys are being fetched")
         } else {
             None
         }
     }
 
-    fn is_unread(&self, kind: Holder) -> bool {
-        !self.key_objects.of(kind).unread.is_empty()
+    fn has_unread(&self, kind: Holder) -> bool {
+        !self.key_objects.for_kind(kind).unread.is_empty()
     }
 
     /// Returns whether an Ingestor with this UID exists, even if it can't be parsed.
@@ -317,13 +325,13 @@ impl Catalog {
 
     fn keep_unreadable(&mut self, unreadable: Unreadable) {
         let Unreadable { name, uid } = unreadable;
-        self.make_way(&name, &uid);
+        self.delete_if_replaced(&name, &uid);
         self.by_uid.insert(uid.clone(), name.clone());
         self.unreadable.insert(name, uid);
     }
 
     /// Deletes an Ingestor from the catalog if another Ingestor, with the UID `uid`, has taken its name.
-    fn make_way(&mut self, name: &Name, uid: &IngestorUid) {
+    fn delete_if_replaced(&mut self, name: &Name, uid: &IngestorUid) {
         let entry = self.entries.get(name).map(|entry| &entry.uid);
         let known = entry.or_else(|| self.unreadable.get(name));
         if known.is_some_and(|known| known != uid) {
@@ -335,28 +343,30 @@ impl Catalog {
         let name = name_of(&found.ingestor.metadata);
         let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
         let uid = IngestorUid(uid.into());
-        self.make_way(&name, &uid);
+        self.delete_if_replaced(&name, &uid);
         self.unreadable.remove(&name);
-        self.release(&name);
+        self.release_claim_and_references(&name);
         let entry = match self.entries.remove(&name) {
             Some(entry) => {
-                let served = entry.served();
-                let entry = entry.with(found.ingestor);
-                self.left
+                let served = entry.served_path();
+                let entry = entry.updated(found.ingestor);
+                self.vacated_paths
                     .extend(served.filter(|(path, _)| *path != entry.path));
                 entry
             }
             None => Entry::new(uid.clone(), found),
         };
-        for (kind, object) in entry.references() {
-            self.key_objects.of_mut(kind).refer(object, &name.1);
+        for (kind, object) in entry.key_references() {
+            self.key_objects
+                .for_kind_mut(kind)
+                .add_reference(object, &name.1);
         }
         if let Some(path) = entry.claim() {
             self.claims
                 .entry(path.clone())
                 .or_default()
                 .insert((entry.created, name.1.clone()));
-            self.touch_claimants(&path);
+            self.mark_claimants_dirty(&path);
         }
         self.by_uid.insert(uid, name.clone());
         self.entries.insert(name.clone(), entry);
@@ -364,40 +374,42 @@ impl Catalog {
     }
 
     fn delete_ingestor(&mut self, name: &Name) {
-        self.release(name);
+        self.release_claim_and_references(name);
         let entry = self.entries.remove(name).map(|entry| {
-            self.left.extend(entry.served());
+            self.vacated_paths.extend(entry.served_path());
             entry.uid
         });
-        self.recording.remove(name);
+        self.storing_spec.remove(name);
         let unreadable = self.unreadable.remove(name);
         let gone = entry.or(unreadable);
         if let Some(uid) = &gone {
             self.by_uid.remove(uid);
         }
-        self.gone.extend(gone);
+        self.deleted.extend(gone);
     }
 
     /// Removes an Ingestor's claim to the path of its endpoint, and its references to the Secrets, `ConfigMap`s and
     /// URLs with the keys of its senders.
-    fn release(&mut self, name: &Name) {
+    fn release_claim_and_references(&mut self, name: &Name) {
         let Some(entry) = self.entries.get(name) else {
             return;
         };
-        let references: Vec<_> = entry.references().collect();
+        let references: Vec<_> = entry.key_references().collect();
         let claim = entry.claim().map(|path| (path, entry.created));
         for (kind, object) in references {
-            self.key_objects.of_mut(kind).release(object, &name.1);
+            self.key_objects
+                .for_kind_mut(kind)
+                .remove_reference(object, &name.1);
         }
         if let Some((path, created)) = claim {
             if let Some(claims) = self.claims.get_mut(&path) {
                 claims.remove(&(created, name.1.clone()));
             }
-            self.touch_claimants(&path);
+            self.mark_claimants_dirty(&path);
         }
     }
 
-    fn touch_claimants(&mut self, path: &Name) {
+    fn mark_claimants_dirty(&mut self, path: &Name) {
         if let Some(claims) = self.claims.get(path) {
             // The first claimant owns the path. When a claim comes or goes, only the first two can have won or
             // lost it.
@@ -409,7 +421,7 @@ impl Catalog {
         }
     }
 
-    fn owns(&self, name: &Name) -> bool {
+    fn owns_its_path(&self, name: &Name) -> bool {
         let claim = self.entries.get(name).and_then(Entry::claim);
         let claims = claim.and_then(|path| self.claims.get(&path));
         claims
@@ -433,13 +445,18 @@ impl Catalog {
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
 
-    fn put(&mut self, kind: Holder, name: Name, read: SecretRead) {
-        let users = self.key_objects.of_mut(kind).put(name, read);
+    fn put_key_object(&mut self, kind: Holder, name: Name, read: SecretRead) {
+        let users = self.key_objects.for_kind_mut(kind).put(name, read);
         self.dirty.extend(users);
     }
 
-    fn list(&mut self, kind: Holder, namespace: &str, all: BTreeMap<String, SecretRead>) {
-        let users = self.key_objects.of_mut(kind).list(namespace, all);
+    fn list_key_objects(
+        &mut self,
+        kind: Holder,
+        namespace: &str,
+        all: BTreeMap<String, SecretRead>,
+    ) {
+        let users = self.key_objects.for_kind_mut(kind).list(namespace, all);
         self.dirty.extend(users);
     }
 }
@@ -452,6 +469,6 @@ pub(crate) fn name_of(metadata: &ObjectMeta) -> Name {
 }
 
 /// Returns the namespace and the path at which an Ingestor wants its endpoint.
-fn claim_of(ingestor: &Ingestor) -> Option<Name> {
+fn claimed_path(ingestor: &Ingestor) -> Option<Name> {
     paths::path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
 }

@@ -24,11 +24,11 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
 use super::{
-    activity::{Activity, KEPT, Protocol},
+    activity::{Activity, MAX_RAW_HEADER, Protocol},
     frames::PREFACE,
     handler::{Origin, Shared},
     listener::{OpenConnection, is_crowded},
-    remainder::Whole,
+    remainder::DrainOnDrop,
     sender_score::SenderScore,
     serving::Socket,
     watched_socket::WatchedSocket,
@@ -41,7 +41,7 @@ const CROWDED_IDLE: Duration = Duration::from_secs(75);
 
 /// Interval at which idle HTTP/2 connections are pinged, so that a connection whose client is gone is closed long
 /// before its idle time is over.
-const PING: Duration = Duration::from_secs(20);
+const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Receive window of an HTTP/2 stream: 256 KiB, a quarter of the largest body that an endpoint takes by default.
 /// The window of a connection is as large as four of them.
@@ -50,14 +50,14 @@ const CONNECTION_WINDOW: u32 = 1_024 * 1_024;
 
 /// Number of streams that a client may reset before they were served. Beyond it, the connection ends
 /// (CVE-2023-44487). This is the HTTP library's own default.
-const RESETS: usize = 20;
+const MAX_PENDING_RESETS: usize = 20;
 
 /// Client at the other end of a connection: its address, its entry in the count of open connections, and the record
 /// of whether its requests are accepted.
 #[derive(Clone, Copy)]
 pub(super) struct Peer<'a> {
     pub(super) address: IpAddr,
-    pub(super) place: &'a OpenConnection,
+    pub(super) slot: &'a OpenConnection,
     pub(super) score: &'a Arc<SenderScore>,
 }
 
@@ -70,22 +70,23 @@ pub(super) async fn serve(
 ) {
     let limits = &shared.options.limits;
     // No request has begun before the first byte, so a drain ends such a connection at once.
-    let speaks = tokio::select! {
+    let has_data = tokio::select! {
         biased;
-        speaks = speaks(&shared, &mut socket, peer.place, tls.is_some()) => speaks,
+        has_data = wait_for_first_byte(&shared, &mut socket, peer.slot, tls.is_some()) => has_data,
         () = shared.draining.cancelled() => return,
     };
-    if !speaks {
+    if !has_data {
         shared.metrics.connections_timed_out.inc();
         return;
     }
     let begun = shared.clock.instant();
     let address = peer.address;
     let Some(acceptor) = tls else {
-        match tokio::time::timeout(limits.header_timeout, sniff(&mut socket)).await {
-            Ok(Ok((protocol, before))) => {
-                let activity = Activity::spoken(Arc::clone(&shared.clock), protocol, begun);
-                over(shared, socket, before, activity, protocol, peer).await;
+        match tokio::time::timeout(limits.header_timeout, detect_protocol(&mut socket)).await {
+            Ok(Ok((protocol, prefix))) => {
+                let activity =
+                    Activity::since_first_byte(Arc::clone(&shared.clock), protocol, begun);
+                serve_http(shared, socket, prefix, activity, protocol, peer).await;
             }
             Ok(Err(error)) => debug!(peer = %address, %error, "connection ended before a request"),
             Err(_) => shared.metrics.connections_timed_out.inc(),
@@ -100,9 +101,9 @@ pub(super) async fn serve(
                 _ => Protocol::Http1,
             };
             let activity = Activity::new(Arc::clone(&shared.clock), protocol);
-            activity.came_with(session.peer_certificates());
-            let before = Bytes::new();
-            over(shared, stream, before, activity, protocol, peer).await;
+            activity.set_certificates(session.peer_certificates());
+            let prefix = Bytes::new();
+            serve_http(shared, stream, prefix, activity, protocol, peer).await;
         }
         Ok(Err(error)) => {
             shared.metrics.handshakes_failed.inc();
@@ -115,21 +116,28 @@ pub(super) async fn serve(
 /// Waits for the first byte of a new connection, and returns false if it doesn't come in time. A TLS client sends
 /// it at once. Without TLS, the limit is the idle time, because browsers and load balancers open connections before
 /// they need them.
-async fn speaks(
+async fn wait_for_first_byte(
     shared: &Shared,
     socket: &mut Socket,
-    place: &OpenConnection,
+    slot: &OpenConnection,
     is_tls: bool,
 ) -> bool {
     let header = shared.options.limits.header_timeout;
     let mut waited = Duration::ZERO;
     loop {
-        let limit = if is_tls { header } else { idle(shared, place) };
+        let limit = if is_tls {
+            header
+        } else {
+            idle_timeout(shared, slot)
+        };
         let left = limit.saturating_sub(waited).min(header);
         if left.is_zero() {
             return false;
         }
-        if tokio::time::timeout(left, socket.speaks()).await.is_ok() {
+        if tokio::time::timeout(left, socket.wait_for_data())
+            .await
+            .is_ok()
+        {
             return true;
         }
         waited += left;
@@ -138,10 +146,10 @@ async fn speaks(
 
 /// Returns the maximum time that a connection may be idle, which is shorter while almost all allowed connections
 /// are open.
-fn idle(shared: &Shared, place: &OpenConnection) -> Duration {
+fn idle_timeout(shared: &Shared, slot: &OpenConnection) -> Duration {
     let limits = &shared.options.limits;
     let open = usize::try_from(shared.metrics.connections.get()).unwrap_or_default();
-    if place.is_crowded() || is_crowded(open, limits.connections) {
+    if slot.is_crowded() || is_crowded(open, limits.connections) {
         limits.idle_timeout.min(CROWDED_IDLE)
     } else {
         limits.idle_timeout
@@ -150,7 +158,9 @@ fn idle(shared: &Shared, place: &OpenConnection) -> Duration {
 
 /// Reads the first bytes of a plain-text connection until they show whether the client speaks HTTP/1 or HTTP/2.
 /// Returns the protocol with these bytes. No HTTP/1 request begins like the preface of HTTP/2.
-async fn sniff<S: AsyncRead + Unpin>(socket: &mut S) -> std::io::Result<(Protocol, Bytes)> {
+async fn detect_protocol<S: AsyncRead + Unpin>(
+    socket: &mut S,
+) -> std::io::Result<(Protocol, Bytes)> {
     let mut read = Vec::with_capacity(PREFACE.len());
     loop {
         let more = socket.take(u64::try_from(PREFACE.len() - read.len()).unwrap_or_default());
@@ -166,30 +176,30 @@ async fn sniff<S: AsyncRead + Unpin>(socket: &mut S) -> std::io::Result<(Protoco
     }
 }
 
-async fn over<S>(
+async fn serve_http<S>(
     shared: Arc<Shared>,
     socket: S,
-    before: Bytes,
+    prefix: Bytes,
     activity: Arc<Activity>,
     protocol: Protocol,
     peer: Peer<'_>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (address, place) = (peer.address, peer.place);
+    let (address, slot) = (peer.address, peer.slot);
     let on_refusal = {
         let shared = Arc::clone(&shared);
-        move |kind| shared.refused_unparsed(kind, address)
+        move |kind| shared.count_unparsable(kind, address)
     };
-    let watched = WatchedSocket::new(socket, before, Arc::clone(&activity), on_refusal);
+    let watched = WatchedSocket::new(socket, prefix, Arc::clone(&activity), on_refusal);
     let watched = TokioIo::new(watched);
     let limits = &shared.options.limits;
     let service = {
         let (shared, activity) = (Arc::clone(&shared), Arc::clone(&activity));
         let score = Arc::clone(peer.score);
         service_fn(move |request| {
-            let of = (Arc::clone(&activity), Arc::clone(&score));
-            request_of(Arc::clone(&shared), of, address, request)
+            let state = (Arc::clone(&activity), Arc::clone(&score));
+            serve_request(Arc::clone(&shared), state, address, request)
         })
     };
     match protocol {
@@ -200,54 +210,54 @@ async fn over<S>(
                 .header_read_timeout(None)
                 // All answers are short: copying one costs less than a write from two buffers.
                 .writev(false)
-                .max_buf_size(KEPT)
+                .max_buf_size(MAX_RAW_HEADER)
                 .serve_connection(watched, service);
             // An answer tells the client to close the connection, so that none of its requests meets one
             // that is closed. What still idles when the gateway accepts no more is closed then.
-            let told = shared.draining.cancelled();
-            let shut = http1::Connection::graceful_shutdown;
-            drive(&shared, (&activity, place), connection, told, shut).await;
+            let shutdown = shared.draining.cancelled();
+            let graceful = http1::Connection::graceful_shutdown;
+            drive(&shared, (&activity, slot), connection, shutdown, graceful).await;
         }
         Protocol::Http2 => {
             let connection = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
                 .max_concurrent_streams(limits.streams)
                 .max_header_list_size(limits.header_list_bytes())
-                .max_pending_accept_reset_streams(RESETS)
+                .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
-                .keep_alive_interval(PING)
+                .keep_alive_interval(PING_INTERVAL)
                 .keep_alive_timeout(limits.body_timeout)
                 .serve_connection(watched, service);
             // GOAWAY lets the client finish what it has begun, also what is on its way.
-            let told = async {
+            let shutdown = async {
                 shared.leaving.cancelled().await;
                 tokio::select! {
-                    () = activity.served() => {}
+                    () = activity.first_response_sent() => {}
                     () = shared.draining.cancelled() => {}
                 }
             };
-            let shut = http2::Connection::graceful_shutdown;
-            drive(&shared, (&activity, place), connection, told, shut).await;
+            let graceful = http2::Connection::graceful_shutdown;
+            drive(&shared, (&activity, slot), connection, shutdown, graceful).await;
         }
     }
 }
 
 /// Runs an HTTP connection until it ends, or until a request's header or the next request comes too late. When
-/// `told` completes, the connection is shut down gracefully.
+/// `shutdown` completes, the connection is shut down gracefully.
 async fn drive<C>(
     shared: &Shared,
-    (activity, place): (&Activity, &OpenConnection),
+    (activity, slot): (&Activity, &OpenConnection),
     connection: C,
-    told: impl Future<Output = ()>,
+    shutdown: impl Future<Output = ()>,
     graceful_shutdown: fn(Pin<&mut C>),
 ) where
     C: Future<Output = hyper::Result<()>>,
 {
     let limits = &shared.options.limits;
-    let (mut connection, mut told) = (pin!(connection), pin!(told));
+    let (mut connection, mut shutdown) = (pin!(connection), pin!(shutdown));
     let mut watchdog = pin!(tokio::time::sleep(limits.header_timeout / 2));
-    let mut is_told = false;
+    let mut is_shutting_down = false;
     loop {
         tokio::select! {
             biased;
@@ -257,12 +267,12 @@ async fn drive<C>(
                 }
                 return;
             }
-            () = told.as_mut(), if !is_told => {
-                is_told = true;
+            () = shutdown.as_mut(), if !is_shutting_down => {
+                is_shutting_down = true;
                 graceful_shutdown(connection.as_mut());
             }
             () = watchdog.as_mut() => {
-                let Some(left) = activity.left(limits.header_timeout, idle(shared, place)) else {
+                let Some(left) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, slot)) else {
                     shared.metrics.connections_timed_out.inc();
                     return;
                 };
@@ -272,7 +282,7 @@ async fn drive<C>(
     }
 }
 
-async fn request_of(
+async fn serve_request(
     shared: Arc<Shared>,
     (activity, score): (Arc<Activity>, Arc<SenderScore>),
     peer: IpAddr,
@@ -282,7 +292,7 @@ async fn request_of(
         request.extensions_mut().insert(chain);
     }
     let chunked = request.headers().contains_key(TRANSFER_ENCODING);
-    let (in_flight, framing) = activity.begin(request.method().as_str(), chunked);
+    let (in_flight, framing) = activity.begin_request(request.method().as_str(), chunked);
     let origin = Origin {
         peer,
         framing,
@@ -290,7 +300,7 @@ async fn request_of(
         score: &score,
     };
     let is_http2 = request.version() == http::Version::HTTP_2;
-    let request = request.map(|body| Whole::new(body, is_http2));
+    let request = request.map(|body| DrainOnDrop::new(body, is_http2));
     let response = shared.serve(request, origin).await;
     drop(in_flight);
     Ok(response)
@@ -304,27 +314,27 @@ mod tests {
 
     fn sniffed(bytes: &[u8]) -> (Protocol, Bytes) {
         let mut reader = bytes;
-        futures::executor::block_on(sniff(&mut reader)).unwrap()
+        futures::executor::block_on(detect_protocol(&mut reader)).unwrap()
     }
 
     #[test]
-    fn also_in_a_crowd_a_connection_outlives_that_of_common_balancers() {
+    fn crowded_idle_timeout_exceeds_that_of_balancers() {
         let balancers = Duration::from_mins(1);
         assert!(CROWDED_IDLE > balancers + Duration::from_secs(10));
     }
 
     #[test]
-    fn the_preface_tells_http_2() {
-        let (protocol, before) = sniffed(&[PREFACE, b"more"].concat());
-        assert_eq!((protocol, &before[..]), (Protocol::Http2, PREFACE));
-        let (protocol, before) = sniffed(b"PUT / HTTP/1.1\r\n\r\n");
+    fn preface_means_http2() {
+        let (protocol, prefix) = sniffed(&[PREFACE, b"more"].concat());
+        assert_eq!((protocol, &prefix[..]), (Protocol::Http2, PREFACE));
+        let (protocol, prefix) = sniffed(b"PUT / HTTP/1.1\r\n\r\n");
         assert_eq!(protocol, Protocol::Http1);
-        assert!(b"PUT / HTTP/1.1\r\n\r\n".starts_with(&before));
+        assert!(b"PUT / HTTP/1.1\r\n\r\n".starts_with(&prefix));
     }
 
     proptest! {
         #[test]
-        fn anything_else_is_http_1(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        fn anything_else_means_http1(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             prop_assume!(!bytes.starts_with(PREFACE));
             prop_assert_eq!(sniffed(&bytes).0, Protocol::Http1);
         }

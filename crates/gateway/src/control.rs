@@ -29,7 +29,7 @@ use ops::ready::Gate;
 
 /// Maximum number of changes from Kubernetes watches that wait to be applied to the gateway's routes. A whole list
 /// counts as one. When the queue is full, the watches wait.
-const INPUTS: usize = 1_024;
+const INPUT_QUEUE_LENGTH: usize = 1_024;
 
 /// Maximum number of changes from Kubernetes watches that are applied before a new routing table is built. Many
 /// changes then cost one build, and none waits long.
@@ -40,11 +40,11 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// Number of times that the wait before a retry is doubled when the journal fails to remove a deleted Ingestor's
 /// data. The longest wait is 64 s, because nobody needs the removal soon.
-const MOST_DOUBLINGS: u32 = 7;
+const MAX_DOUBLINGS: u32 = 7;
 
 /// State of the task that turns changes of Ingestors, namespaces and Secrets into a new routing table. Only this
 /// task has access to it.
-pub(super) struct Control {
+pub(super) struct ControlLoop {
     shared: Arc<Shared>,
     log: Arc<dyn Log>,
     endpoints: Arc<dyn Endpoints>,
@@ -54,19 +54,19 @@ pub(super) struct Control {
     sender: mpsc::Sender<Input>,
     inputs: mpsc::Receiver<Input>,
     /// Calls to the journal that are in progress: at most two per Ingestor.
-    journaling: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
-    secrets: BTreeMap<WatchKey, SecretWatch>,
-    strangers_forgotten: bool,
+    journal_calls: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
+    key_watches: BTreeMap<WatchKey, KeyWatch>,
+    has_forgotten_orphans: bool,
     ready: bool,
 }
 
 /// A running watch of Secrets or `ConfigMap`s, or a task that fetches the keys at a URL regularly.
-struct SecretWatch {
+struct KeyWatch {
     stop: CancellationToken,
-    asked: Arc<watch::Asked>,
+    rereads: Arc<watch::RereadQueue>,
 }
 
-impl Control {
+impl ControlLoop {
     pub(super) fn new(
         shared: Arc<Shared>,
         endpoints: Arc<dyn Endpoints>,
@@ -75,7 +75,7 @@ impl Control {
         public_url: &str,
     ) -> Self {
         gate.shut("waiting for the list of Ingestors");
-        let (sender, inputs) = mpsc::channel(INPUTS);
+        let (sender, inputs) = mpsc::channel(INPUT_QUEUE_LENGTH);
         let namespaces = &shared.options.namespaces;
         Self {
             catalog: Catalog::new(public_url, namespaces)
@@ -88,9 +88,9 @@ impl Control {
             gate,
             sender,
             inputs,
-            journaling: FuturesUnordered::new(),
-            secrets: BTreeMap::new(),
-            strangers_forgotten: false,
+            journal_calls: FuturesUnordered::new(),
+            key_watches: BTreeMap::new(),
+            has_forgotten_orphans: false,
             ready: false,
         }
     }
@@ -103,23 +103,23 @@ impl Control {
             let first = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                Some(done) = self.journaling.next() => done,
+                Some(done) = self.journal_calls.next() => done,
                 input = self.inputs.recv() => input,
             };
-            self.catalog_takes(first);
+            self.apply(first);
             for _ in 0..BATCH {
-                let journaled = self.journaling.next().now_or_never().flatten();
+                let journaled = self.journal_calls.next().now_or_never().flatten();
                 let Some(input) = journaled.flatten().or_else(|| self.inputs.try_recv().ok())
                 else {
                     break;
                 };
-                self.catalog_takes(Some(input));
+                self.apply(Some(input));
             }
-            self.settle();
+            self.publish_changes();
         }
     }
 
-    fn catalog_takes(&mut self, input: Option<Input>) {
+    fn apply(&mut self, input: Option<Input>) {
         if let Some(input) = input {
             self.catalog.apply(input);
         }
@@ -141,8 +141,8 @@ impl Control {
         for scope in scopes {
             let log = Arc::clone(&self.log);
             let (client, sender) = (self.client.clone(), self.sender.clone());
-            let sight = Arc::clone(&self.shared.sight);
-            let watching = watch::ingestors(client, scope, log, sender, stop.clone(), sight);
+            let health = Arc::clone(&self.shared.watch_health);
+            let watching = watch::ingestors(client, scope, log, sender, stop.clone(), health);
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.client.clone(), self.sender.clone());
@@ -159,20 +159,20 @@ impl Control {
 
     /// Publishes the new routing table and the changed states of Ingestors, such as whether an endpoint accepts
     /// requests. Also starts the calls to the journal and the watches that have become necessary.
-    fn settle(&mut self) {
-        let settled = self.catalog.settle();
-        for action in settled.actions {
-            self.start(action);
+    fn publish_changes(&mut self) {
+        let changes = self.catalog.settle();
+        for action in changes.actions {
+            self.start_journal_call(action);
         }
-        if let Some(table) = settled.table {
+        if let Some(table) = changes.table {
             let routes = i64::try_from(table.len()).unwrap_or(i64::MAX);
             self.shared.metrics.routes.set(routes);
             self.shared.intake.table.store(Arc::new(table));
         }
-        self.shared.sources.update(settled.sources);
-        self.shared.intake.facts.update(settled.facts);
-        self.watch_secrets(settled.watches, &settled.unread);
-        self.forget_strangers();
+        self.shared.sources.update(changes.sources);
+        self.shared.intake.facts.update(changes.facts);
+        self.update_key_watches(changes.watches, &changes.unread);
+        self.forget_orphans();
         match self.catalog.waiting() {
             _ if self.shared.draining.is_cancelled() => {}
             None => {
@@ -186,7 +186,7 @@ impl Control {
         }
     }
 
-    fn start(&self, action: Action) {
+    fn start_journal_call(&self, action: Action) {
         let log = Arc::clone(&self.log);
         let work: BoxFuture<'static, Option<Input>> = match action {
             Action::PutSpec { ingestor, text } => Box::pin(async move {
@@ -202,37 +202,38 @@ impl Control {
             }),
             Action::Forget { ingestor, attempt } => Box::pin(forget(log, ingestor, attempt)),
         };
-        self.journaling.push(work);
+        self.journal_calls.push(work);
     }
 
     /// Starts and stops watches, so that only Secrets, `ConfigMap`s and URLs that Ingestors reference are read.
     /// `unread` are newly referenced ones: a watch that runs already has ignored them, and is asked to read them.
-    fn watch_secrets(
+    fn update_key_watches(
         &mut self,
-        turned: BTreeMap<WatchKey, bool>,
+        changed: BTreeMap<WatchKey, bool>,
         unread: &BTreeSet<(Holder, Name)>,
     ) {
-        let needless = turned.iter().filter(|(_, needed)| !**needed);
+        let needless = changed.iter().filter(|(_, needed)| !**needed);
         for (key, _) in needless {
-            if let Some(watch) = self.secrets.remove(key) {
+            if let Some(watch) = self.key_watches.remove(key) {
                 watch.stop.cancel();
             }
         }
         for (kind, name) in unread {
-            if let Some(watch) = self.secrets.get(&self.catalog.watch_of(*kind, name)) {
-                watch.asked.ask(&name.1);
+            if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, name)) {
+                watch.rereads.push(&name.1);
             }
         }
-        for (key, needed) in turned {
-            if !needed || self.secrets.contains_key(&key) {
+        for (key, needed) in changed {
+            if !needed || self.key_watches.contains_key(&key) {
                 continue;
             }
             let stop = self.shared.tasks.token().child_token();
-            let asked = Arc::<watch::Asked>::default();
+            let rereads = Arc::<watch::RereadQueue>::default();
             let sender = self.sender.clone();
             if key.kind == Holder::Url {
-                let (fetched, asked) = (Arc::clone(&self.shared.fetched), Arc::clone(&asked));
-                let following = fetched.follow(key.clone(), sender, asked);
+                let (fetched, rereads) =
+                    (Arc::clone(&self.shared.key_fetcher), Arc::clone(&rereads));
+                let following = fetched.refresh_regularly(key.clone(), sender, rereads);
                 let (following, stopping) = (Box::pin(following), stop.clone());
                 self.shared.tasks.spawn("gateway-keys", async move {
                     stopping.run_until_cancelled(following).await;
@@ -240,33 +241,33 @@ impl Control {
             } else {
                 let (client, stopping) = (self.client.clone(), stop.clone());
                 let watching =
-                    watch::held(client, key.clone(), sender, stopping, Arc::clone(&asked));
+                    watch::key_objects(client, key.clone(), sender, stopping, Arc::clone(&rereads));
                 self.shared.tasks.spawn("gateway-secrets", watching);
             }
-            self.secrets.insert(key, SecretWatch { stop, asked });
+            self.key_watches.insert(key, KeyWatch { stop, rereads });
         }
     }
 
     /// Tells the journal, once after the start, which Ingestors were deleted while no gateway ran. A gateway that
     /// serves only some namespaces doesn't do this for the Ingestors of other namespaces.
-    fn forget_strangers(&mut self) {
-        if self.strangers_forgotten || !self.catalog.listed() {
+    fn forget_orphans(&mut self) {
+        if self.has_forgotten_orphans || !self.catalog.listed() {
             return;
         }
-        self.strangers_forgotten = true;
+        self.has_forgotten_orphans = true;
         for (ingestor, _) in self.endpoints.tallies() {
             let Some(spec) = self.log.spec_in_force(&ingestor) else {
                 continue;
             };
-            if !self.catalog.knows(&ingestor) && self.is_ours(&spec) {
+            if !self.catalog.knows(&ingestor) && self.is_in_watched_namespace(&spec) {
                 info!(%ingestor, "Ingestor was deleted while the gateway was away");
                 let attempt = 0;
-                self.start(Action::Forget { ingestor, attempt });
+                self.start_journal_call(Action::Forget { ingestor, attempt });
             }
         }
     }
 
-    fn is_ours(&self, spec: &SpecText) -> bool {
+    fn is_in_watched_namespace(&self, spec: &SpecText) -> bool {
         let namespaces = &self.shared.options.namespaces;
         namespaces.is_empty()
             || serde_json::from_str(&spec.text)
@@ -285,7 +286,7 @@ async fn forget(log: Arc<dyn Log>, ingestor: IngestorUid, attempt: u32) -> Optio
         Err(AppendError::Closing) => None,
         Err(error) => {
             warn!(%ingestor, %error, "deleted Ingestor not forgotten by the journal; trying again");
-            let wait = RETRY.saturating_mul(1 << attempt.min(MOST_DOUBLINGS));
+            let wait = RETRY.saturating_mul(1 << attempt.min(MAX_DOUBLINGS));
             tokio::time::sleep(wait).await;
             let attempt = attempt.saturating_add(1);
             Some(Input::NotForgotten { ingestor, attempt })

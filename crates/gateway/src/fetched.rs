@@ -21,13 +21,13 @@ use tokio::sync::{Mutex as Turn, Notify, Semaphore, mpsc};
 use tracing::warn;
 
 use self::{
-    plan::Plan,
-    shares::{Share, Shares},
+    plan::RefreshSchedule,
+    shares::{UrlPermit, UrlQuota},
 };
 use super::{
     catalog::{Input, Name},
     secrets::{SecretRead, WatchKey},
-    watch::Asked,
+    watch::RereadQueue,
 };
 use base::time::Clock;
 
@@ -40,98 +40,106 @@ const BOUNDS: Bounds = Bounds {
 
 /// Time for which a URL isn't asked for keys again after it has answered or failed. Senders of tokens with unknown
 /// keys then cause at most two requests a minute to a URL.
-const PAUSE: Duration = Duration::from_secs(30);
+const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Maximum time for which a sender's request waits while the gateway fetches the keys to verify it. Senders wait
 /// some ten seconds for a response.
-const PATIENCE: Duration = Duration::from_secs(4);
+const MAX_REQUEST_WAIT: Duration = Duration::from_secs(4);
 
 /// Maximum number of senders' requests that wait at once until the keys to verify them are fetched from a URL. More
 /// are answered 503, because each holds its body in memory.
-const WAITERS: usize = 256;
+const MAX_WAITERS: usize = 256;
 
 /// Maximum time for which a starting gateway waits for keys from a URL before it becomes ready without them.
-const FIRST: Duration = Duration::from_secs(3);
+const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
 
 /// Maximum number of URLs with keys whose responses the gateway keeps: up to 64 MiB in all. Further URLs give no
 /// keys, and the Ingestor's condition says so.
-const URLS: usize = 1_024;
+const MAX_URLS: usize = 1_024;
 
-/// Maximum number of certificates that the gateway fetches from one host within [`PAUSE`] for requests to one
+/// Maximum number of certificates that the gateway fetches from one host within [`MIN_FETCH_INTERVAL`] for requests to one
 /// namespace. Such a request names the URL of its certificate, and anybody can send one, so each namespace has a
 /// limit of its own. Two would be enough: the host's new certificate and its old one.
-const PER_HOST: usize = 8;
+const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.
-pub(super) struct Fetched {
+pub(super) struct KeyFetcher {
     guard: Guard,
     clock: Arc<dyn Clock>,
-    lines: Mutex<HashMap<Arc<str>, Arc<Line>>>,
-    shares: Shares,
+    urls: Mutex<HashMap<Arc<str>, Arc<UrlState>>>,
+    quota: UrlQuota,
     waiters: Semaphore,
 }
 
 /// State of one URL with keys. Only one request to the URL runs at a time, and everyone who needs the keys waits
 /// for its response.
 #[derive(Debug, Default)]
-struct Line {
-    last: Turn<Option<Answer>>,
+struct UrlState {
+    last: Turn<Option<FetchResult>>,
     /// Notified when the URL has returned other keys than before.
     changed: Notify,
     /// Namespace whose endpoint got a request that names this URL. `None`: an Ingestor's `auth` names it.
-    asked_by: Option<Box<str>>,
+    requested_in: Option<Box<str>>,
     /// Certificate at this URL, which verifies the requests that name the URL. It never changes, so it is kept for
     /// all namespaces.
     certificate: OnceLock<Bytes>,
 }
 
 #[derive(Clone, Debug)]
-struct Answer {
+struct FetchResult {
     at: Instant,
     /// Last response body that was received from the URL. `failed` says why there is no newer one.
     body: Option<Bytes>,
     failed: Option<String>,
 }
 
-impl fmt::Debug for Fetched {
+impl fmt::Debug for KeyFetcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Fetched").finish_non_exhaustive()
     }
 }
 
-impl Fetched {
+impl KeyFetcher {
     pub(super) fn new(guard: Guard, clock: Arc<dyn Clock>) -> Self {
         Self {
             guard,
             clock,
-            lines: Mutex::default(),
-            shares: Shares::default(),
-            waiters: Semaphore::new(WAITERS),
+            urls: Mutex::default(),
+            quota: UrlQuota::default(),
+            waiters: Semaphore::new(MAX_WAITERS),
         }
     }
 
     /// Returns the keys or the certificate at a URL, without which a request to an endpoint in `namespace` can't be
-    /// verified. Keys are at most [`PAUSE`] old.
+    /// verified. Keys are at most [`MIN_FETCH_INTERVAL`] old.
     ///
     /// # Errors
     /// The URL doesn't return the keys in time, or the gateway's own limits forbid a request to it now. The error
     /// says why.
-    pub(super) async fn needed(&self, url: &str, namespace: &str) -> Result<Bytes, String> {
-        let line = self.line(url, Some(namespace));
-        let line = line.ok_or("its host was asked for too many URLs just now")?;
-        if let Some(certificate) = line.certificate.get() {
+    pub(super) async fn fetch_for_request(
+        &self,
+        url: &str,
+        namespace: &str,
+    ) -> Result<Bytes, String> {
+        let state = self.url_state(url, Some(namespace));
+        let state = state.ok_or("its host was asked for too many URLs just now")?;
+        if let Some(certificate) = state.certificate.get() {
             return Ok(certificate.clone());
         }
-        let place = self.waiters.try_acquire();
-        let _place = place.map_err(|_full| "too many requests wait for keys")?;
-        let asked = tokio::time::timeout(PATIENCE, self.ask(&line, url, PAUSE)).await;
-        let answer = asked.map_err(|_late| "it did not answer in time")?;
+        let permit = self.waiters.try_acquire();
+        let _permit = permit.map_err(|_full| "too many requests wait for keys")?;
+        let request = tokio::time::timeout(
+            MAX_REQUEST_WAIT,
+            self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL),
+        )
+        .await;
+        let answer = request.map_err(|_late| "it did not answer in time")?;
         if let Some(why) = answer.failed {
             return Err(why);
         }
         let body = answer.body.unwrap_or_default();
-        if line.asked_by.is_some() && Certificate::read(&body).is_ok() {
-            line.certificate.get_or_init(|| body.clone());
+        if state.requested_in.is_some() && Certificate::read(&body).is_ok() {
+            state.certificate.get_or_init(|| body.clone());
         }
         Ok(body)
     }
@@ -142,42 +150,44 @@ impl Fetched {
     }
 
     /// Returns the entry with the last response of a URL with keys, or `None` if there are too many URLs.
-    /// `asked_by` is the namespace whose endpoint got a request that names the URL. The sender may have invented
-    /// the URL, so each namespace may have at most [`PER_HOST`] of one host.
-    fn line(&self, url: &str, asked_by: Option<&str>) -> Option<Arc<Line>> {
-        let mut lines = self.lines.lock();
-        if let Some(line) = lines.get(url) {
-            return Some(Arc::clone(line));
+    /// `requested_in` is the namespace whose endpoint got a request that names the URL. The sender may have invented
+    /// the URL, so each namespace may have at most [`MAX_URLS_PER_HOST`] of one host.
+    fn url_state(&self, url: &str, requested_in: Option<&str>) -> Option<Arc<UrlState>> {
+        let mut urls = self.urls.lock();
+        if let Some(state) = urls.get(url) {
+            return Some(Arc::clone(state));
         }
         let now = self.clock.instant();
         // Drops the entries that nobody uses and whose answer is old.
-        lines.retain(|_, line| {
-            let recent = |answer: &Answer| now.saturating_duration_since(answer.at) < PAUSE;
-            let idle = Arc::strong_count(line) == 1;
-            let last = line.last.try_lock();
-            let is_kept = line.certificate.get().is_some();
+        urls.retain(|_, state| {
+            let recent = |answer: &FetchResult| {
+                now.saturating_duration_since(answer.at) < MIN_FETCH_INTERVAL
+            };
+            let idle = Arc::strong_count(state) == 1;
+            let last = state.last.try_lock();
+            let is_kept = state.certificate.get().is_some();
             is_kept || !idle || last.is_ok_and(|last| last.as_ref().is_some_and(recent))
         });
         let host = |url: &str| url.split('/').nth(2).unwrap_or_default().to_owned();
         let of_host = host(url);
-        let counts = |(known, line): &(&Arc<str>, &Arc<Line>)| {
-            let is_theirs = asked_by.is_some() && line.asked_by.as_deref() == asked_by;
-            is_theirs && line.certificate.get().is_none() && host(known) == of_host
+        let counts = |(known, state): &(&Arc<str>, &Arc<UrlState>)| {
+            let is_theirs = requested_in.is_some() && state.requested_in.as_deref() == requested_in;
+            is_theirs && state.certificate.get().is_none() && host(known) == of_host
         };
-        if lines.len() >= URLS || lines.iter().filter(counts).count() >= PER_HOST {
+        if urls.len() >= MAX_URLS || urls.iter().filter(counts).count() >= MAX_URLS_PER_HOST {
             return None;
         }
-        let line = Arc::new(Line {
-            asked_by: asked_by.map(Box::from),
-            ..Line::default()
+        let state = Arc::new(UrlState {
+            requested_in: requested_in.map(Box::from),
+            ..UrlState::default()
         });
-        lines.insert(url.into(), Arc::clone(&line));
-        Some(line)
+        urls.insert(url.into(), Arc::clone(&state));
+        Some(state)
     }
 
     /// Returns the last response from a URL with senders' keys, or a new one if the last is older than `age`.
-    async fn ask(&self, line: &Line, url: &str, age: Duration) -> Answer {
-        let mut last = line.last.lock().await;
+    async fn fetch_if_older(&self, state: &UrlState, url: &str, age: Duration) -> FetchResult {
+        let mut last = state.last.lock().await;
         let now = self.clock.instant();
         if let Some(answer) = &*last
             && now.saturating_duration_since(answer.at) < age
@@ -187,7 +197,7 @@ impl Fetched {
         let before = last.as_ref().and_then(|answer| answer.body.clone());
         // If the caller gives up while it waits, this answer stays, so that the next caller doesn't ask again
         // at once.
-        *last = Some(Answer {
+        *last = Some(FetchResult {
             at: now,
             body: before.clone(),
             failed: Some("it did not answer in time".to_owned()),
@@ -197,9 +207,9 @@ impl Fetched {
             Err(error) => (before.clone(), Some(error.with_causes())),
         };
         if body != before {
-            line.changed.notify_one();
+            state.changed.notify_one();
         }
-        let answer = Answer {
+        let answer = FetchResult {
             at: self.clock.instant(),
             body,
             failed,
@@ -210,89 +220,94 @@ impl Fetched {
 
     /// Waits until the gateway has room for one more URL with an Ingestor's keys, and returns the URL's entry.
     /// Meanwhile, the Ingestor's condition says that there are too many URLs. `None`: the gateway is stopping.
-    async fn place<'a>(
+    async fn wait_for_room<'a>(
         &'a self,
         name: &'a Name,
         sender: &mpsc::Sender<Input>,
-    ) -> Option<(Share<'a>, Arc<Line>)> {
+    ) -> Option<(UrlPermit<'a>, Arc<UrlState>)> {
         let (namespace, url) = name;
         loop {
-            let share = self.shares.take(namespace);
-            let found = share.and_then(|share| Some((share, self.line(url, None)?)));
+            let share = self.quota.try_acquire(namespace);
+            let found = share.and_then(|share| Some((share, self.url_state(url, None)?)));
             if found.is_some() {
                 return found;
             }
             let many = format!(
-                "the Ingestors of a namespace may name {} URLs, and all together {URLS}: copy the keys into a ConfigMap",
-                shares::EACH
+                "the Ingestors of a namespace may name {} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap",
+                shares::MAX_PER_NAMESPACE
             );
-            let told = Input::Url(name.clone(), FetchedKeys::Nothing(many).read());
-            sender.send(told).await.ok()?;
-            tokio::time::sleep(PAUSE).await;
+            let reported = Input::Url(name.clone(), FetchedKeys::Nothing(many).to_secret_read());
+            sender.send(reported).await.ok()?;
+            tokio::time::sleep(MIN_FETCH_INTERVAL).await;
         }
     }
 
     /// Fetches the keys of a URL regularly and reports them to the gateway's catalog, until no Ingestor needs them.
     /// If the URL can't be reached, its last keys stay valid for a day.
-    pub(super) async fn follow(
+    pub(super) async fn refresh_regularly(
         self: Arc<Self>,
         key: WatchKey,
         sender: mpsc::Sender<Input>,
-        asked: Arc<Asked>,
+        request: Arc<RereadQueue>,
     ) {
         let Some(url) = key.name else {
             return;
         };
         let name = (key.namespace, url.clone());
         let sender = &sender;
-        let tell = |told: &FetchedKeys| sender.send(Input::Url(name.clone(), told.read()));
-        let Some((_share, line)) = self.place(&name, sender).await else {
+        let report = |reported: &FetchedKeys| {
+            sender.send(Input::Url(name.clone(), reported.to_secret_read()))
+        };
+        let Some((_share, state)) = self.wait_for_room(&name, sender).await else {
             return;
         };
-        let mut plan = Plan::default();
-        let mut told = None;
+        let mut plan = RefreshSchedule::default();
+        let mut reported = None;
         loop {
             // An answer that another namespace has just got will do. It must be younger than the wait, so that
             // the URL is really asked again after a failure.
-            let age = plan.wait(self.clock.instant()).min(PAUSE) / 2;
-            let mut asking = pin!(self.ask(&line, &url, age));
+            let age = plan
+                .next_fetch_in(self.clock.instant())
+                .min(MIN_FETCH_INTERVAL)
+                / 2;
+            let mut fetching = pin!(self.fetch_if_older(&state, &url, age));
             let answer = tokio::select! {
                 biased;
-                answer = asking.as_mut() => answer,
+                answer = fetching.as_mut() => answer,
                 // A host that is silent must not keep the gateway from being ready for others.
-                () = tokio::time::sleep(FIRST), if told.is_none() => {
+                () = tokio::time::sleep(MAX_STARTUP_WAIT), if reported.is_none() => {
                     let silent = FetchedKeys::Nothing("it has not answered yet".to_owned());
-                    if tell(&silent).await.is_err() {
+                    if report(&silent).await.is_err() {
                         return;
                     }
-                    told = Some(silent);
-                    asking.await
+                    reported = Some(silent);
+                    fetching.await
                 }
             };
             let now = self.clock.instant();
-            let keys = keys_of(answer);
-            plan.answered(now, keys.is_ok());
-            let tells = match keys {
+            let keys = usable_keys(answer);
+            plan.record_attempt(now, keys.is_ok());
+            let update = match keys {
                 Ok(body) => Some(FetchedKeys::Keys(body)),
                 Err(why) => {
                     warn!(url, why, "keys not fetched; trying again");
-                    (!plan.holds(now)).then_some(FetchedKeys::Nothing(why))
+                    (!plan.keys_are_valid(now)).then_some(FetchedKeys::Nothing(why))
                 }
             };
-            if let Some(tells) = tells.filter(|tells| told.as_ref() != Some(tells)) {
-                if tell(&tells).await.is_err() {
+            if let Some(update) = update.filter(|update| reported.as_ref() != Some(update)) {
+                if report(&update).await.is_err() {
                     return;
                 }
-                told = Some(tells);
+                reported = Some(update);
             }
             tokio::select! {
-                () = tokio::time::sleep(plan.wait(now)) => {}
+                () = tokio::time::sleep(plan.next_fetch_in(now)) => {}
                 // A request has fetched newer ones.
-                () = line.changed.notified() => {}
+                () = state.changed.notified() => {}
                 // The catalog has forgotten the keys meanwhile, and needs them again.
-                () = asked.told() => {
-                    if let Some(told) = &told
-                        && tell(told).await.is_err()
+                () = request.wait() => {
+                    if let Some(reported) = &reported
+                        && report(reported).await.is_err()
                     {
                         return;
                     }
@@ -310,7 +325,7 @@ enum FetchedKeys {
 }
 
 impl FetchedKeys {
-    fn read(&self) -> SecretRead {
+    fn to_secret_read(&self) -> SecretRead {
         match self {
             Self::Keys(body) => {
                 let value = Arc::new(SecretSlice::from(body.to_vec()));
@@ -322,7 +337,7 @@ impl FetchedKeys {
 }
 
 /// Returns the body of a response if it contains keys, so that an error page doesn't replace them.
-fn keys_of(answer: Answer) -> Result<Bytes, String> {
+fn usable_keys(answer: FetchResult) -> Result<Bytes, String> {
     if let Some(why) = answer.failed {
         return Err(why);
     }

@@ -8,7 +8,7 @@
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Size, in bytes, of the header of an HTTP/2 frame: length, type, flags and stream.
-const HEAD: usize = 9;
+const FRAME_HEADER_LEN: usize = 9;
 
 const HEADERS: u8 = 0x1;
 const CONTINUATION: u8 = 0x9;
@@ -16,30 +16,30 @@ const END_HEADERS: u8 = 0x4;
 
 /// Parser that finds the beginning and the end of requests' headers in the HTTP/2 frames that a client sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Frames {
+pub(super) struct FrameScanner {
     /// Number of bytes of the HTTP/2 preface that haven't arrived yet.
     preface: usize,
-    /// Header of the current HTTP/2 frame, of which `read` bytes have arrived.
-    head: [u8; HEAD],
+    /// Header of the current HTTP/2 frame, of which `scan` bytes have arrived.
+    head: [u8; FRAME_HEADER_LEN],
     read: usize,
     /// Number of bytes of the current HTTP/2 frame's payload that haven't arrived yet.
     payload: usize,
     /// Whether the current frame is the last one of a request's header. `None`: no request's header is being
     /// received.
-    header: Option<Last>,
+    header: Option<EndsHeader>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Last {
+enum EndsHeader {
     Yes,
     No,
 }
 
-impl Default for Frames {
+impl Default for FrameScanner {
     fn default() -> Self {
         Self {
             preface: PREFACE.len(),
-            head: [0; HEAD],
+            head: [0; FRAME_HEADER_LEN],
             read: 0,
             payload: 0,
             header: None,
@@ -47,9 +47,9 @@ impl Default for Frames {
     }
 }
 
-impl Frames {
+impl FrameScanner {
     /// Parses bytes from a client as HTTP/2 frames. Only frame headers are copied; payloads are skipped.
-    pub(super) fn read(&mut self, mut bytes: &[u8]) {
+    pub(super) fn scan(&mut self, mut bytes: &[u8]) {
         skip(&mut bytes, &mut self.preface);
         while !bytes.is_empty() {
             if self.payload > 0 {
@@ -65,7 +65,7 @@ impl Frames {
             }
             bytes = rest;
             self.read += count;
-            if self.read == HEAD {
+            if self.read == FRAME_HEADER_LEN {
                 self.read = 0;
                 self.begin_frame();
                 self.end_of_frame();
@@ -82,12 +82,16 @@ impl Frames {
         self.payload = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if matches!(kind, HEADERS | CONTINUATION) {
             let last = flags & END_HEADERS != 0;
-            self.header = Some(if last { Last::Yes } else { Last::No });
+            self.header = Some(if last {
+                EndsHeader::Yes
+            } else {
+                EndsHeader::No
+            });
         }
     }
 
     fn end_of_frame(&mut self) {
-        if self.payload == 0 && self.header == Some(Last::Yes) {
+        if self.payload == 0 && self.header == Some(EndsHeader::Yes) {
             self.header = None;
         }
     }
@@ -115,32 +119,32 @@ mod tests {
     const PING: u8 = 0x6;
 
     #[test]
-    fn a_header_is_under_way_from_its_first_frame_to_its_last() {
-        let mut frames = Frames::default();
+    fn header_spans_first_to_last_frame() {
+        let mut frames = FrameScanner::default();
         assert!(frames.is_within_header(), "the preface is due");
-        frames.read(PREFACE);
+        frames.scan(PREFACE);
         assert!(!frames.is_within_header());
-        frames.read(&frame(SETTINGS, 0, &[0; 6]));
-        frames.read(&frame(PING, 1, &[0; 8]));
+        frames.scan(&frame(SETTINGS, 0, &[0; 6]));
+        frames.scan(&frame(PING, 1, &[0; 8]));
         assert!(!frames.is_within_header(), "no header yet");
         let whole = frame(HEADERS, END_HEADERS, b"abc");
         let (first, last) = whole.split_at(whole.len() - 1);
-        frames.read(first);
+        frames.scan(first);
         assert!(frames.is_within_header());
-        frames.read(last);
+        frames.scan(last);
         assert!(!frames.is_within_header());
-        frames.read(&frame(HEADERS, 0, b"abc"));
-        frames.read(&frame(CONTINUATION, 0, b""));
+        frames.scan(&frame(HEADERS, 0, b"abc"));
+        frames.scan(&frame(CONTINUATION, 0, b""));
         assert!(frames.is_within_header(), "it goes on");
-        frames.read(&frame(CONTINUATION, END_HEADERS, b""));
+        frames.scan(&frame(CONTINUATION, END_HEADERS, b""));
         assert!(!frames.is_within_header());
-        frames.read(&frame(0, 0, b"data that looks like \x01 a header"));
+        frames.scan(&frame(0, 0, b"data that looks like \x01 a header"));
         assert!(!frames.is_within_header());
     }
 
     proptest! {
         #[test]
-        fn it_does_not_matter_how_the_bytes_are_cut(
+        fn result_is_independent_of_read_boundaries(
             frames in prop::collection::vec(
                 (0_u8..11, any::<u8>(), prop::collection::vec(any::<u8>(), 0..40)), 0..12,
             ),
@@ -148,12 +152,12 @@ mod tests {
         ) {
             let sent = frames.iter().flat_map(|(kind, flags, payload)| frame(*kind, *flags, payload));
             let sent: Vec<u8> = PREFACE.iter().copied().chain(sent).collect();
-            let mut whole = Frames::default();
-            whole.read(&sent);
-            let (mut cut, mut rest) = (Frames::default(), sent.as_slice());
+            let mut whole = FrameScanner::default();
+            whole.scan(&sent);
+            let (mut cut, mut rest) = (FrameScanner::default(), sent.as_slice());
             for length in cuts.iter().cycle() {
                 let (now, later) = rest.split_at((*length).min(rest.len()));
-                cut.read(now);
+                cut.scan(now);
                 rest = later;
                 if rest.is_empty() {
                     break;

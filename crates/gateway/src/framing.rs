@@ -15,13 +15,11 @@ pub(super) enum Framing {
 }
 
 /// Checks the raw header of a request with `Transfer-Encoding` for a `Content-Length`, which is used for request
-/// smuggling. `kept` are the bytes that were read since the last request began.
-pub(super) fn judge(kept: &[u8], method: &str) -> Framing {
+/// smuggling. `raw` are the bytes that were read since the last request began.
+pub(super) fn check(raw: &[u8], method: &str) -> Framing {
     // Skips line ends before a request, as the parser does.
-    let start = kept.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
-    let head = start
-        .and_then(|start| kept.get(start..))
-        .unwrap_or_default();
+    let start = raw.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
+    let head = start.and_then(|start| raw.get(start..)).unwrap_or_default();
     let ours = head
         .strip_prefix(method.as_bytes())
         .is_some_and(|rest| rest.first() == Some(&b' '));
@@ -51,35 +49,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_beside_chunks_is_seen_in_either_order_and_any_case() {
+    fn content_length_is_found_in_any_order_and_case() {
         for head in [
             "POST / HTTP/1.1\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n",
             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\ncontent-LENGTH:5\r\n\r\n0\r\n\r\n",
             "\r\n\nPOST / HTTP/1.1\nTransfer-Encoding: chunked\nContent-Length : 5\n\n",
         ] {
-            assert_eq!(judge(head.as_bytes(), "POST"), Framing::Both, "{head:?}");
+            assert_eq!(check(head.as_bytes(), "POST"), Framing::Both, "{head:?}");
         }
         let clean =
             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nContent-Length: 5\r\n\r\n";
-        assert_eq!(judge(clean.as_bytes(), "POST"), Framing::Clean);
+        assert_eq!(check(clean.as_bytes(), "POST"), Framing::Clean);
     }
 
     #[test]
-    fn what_was_not_kept_is_not_guessed() {
-        for kept in [
+    fn incomplete_header_is_unknown() {
+        for raw in [
             "",
             "5\r\nhello\r\n0\r\n\r\n",
             "POST / HTTP/1.1\r\nHost: x\r\n",
             "PUT / HTTP/1.1\r\n\r\n",
         ] {
-            assert_eq!(judge(kept.as_bytes(), "POST"), Framing::Unknown, "{kept:?}");
+            assert_eq!(check(raw.as_bytes(), "POST"), Framing::Unknown, "{raw:?}");
         }
     }
 
     proptest! {
         #[test]
-        fn never_panics(kept in prop::collection::vec(any::<u8>(), 0..200)) {
-            let _ = judge(&kept, "POST");
+        fn never_panics(raw in prop::collection::vec(any::<u8>(), 0..200)) {
+            let _ = check(&raw, "POST");
         }
     }
 }

@@ -10,32 +10,32 @@ use prometheus::{
 };
 use tokio::sync::Semaphore;
 
-use super::{body::Budget, facts::FactTable};
+use super::{body::BodyBudget, facts::FactTable};
 use endpoint::limits::Addresses;
 use ops::metrics::INGESTOR;
 
 #[derive(Debug)]
-pub(super) struct Levels {
-    bodies: Arc<Budget>,
+pub(super) struct LoadGauges {
+    bodies: Arc<BodyBudget>,
     addresses: Arc<Addresses>,
     waiters: Arc<Semaphore>,
     /// Maximum number of requests that may wait at once until their event is processed.
-    places: usize,
+    max_waiters: usize,
     body_bytes: IntGauge,
     failing: IntGauge,
     waiting: IntGauge,
 }
 
-impl Levels {
+impl LoadGauges {
     pub(super) fn new(
-        bodies: Arc<Budget>,
+        bodies: Arc<BodyBudget>,
         addresses: Arc<Addresses>,
         waiters: Arc<Semaphore>,
     ) -> prometheus::Result<Self> {
         Ok(Self {
             bodies,
             addresses,
-            places: waiters.available_permits(),
+            max_waiters: waiters.available_permits(),
             waiters,
             body_bytes: IntGauge::new(
                 "gateway_bodies_bytes",
@@ -57,14 +57,16 @@ impl Levels {
     }
 }
 
-impl Collector for Levels {
+impl Collector for LoadGauges {
     fn desc(&self) -> Vec<&Desc> {
         let gauges = self.gauges().into_iter();
         gauges.flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let waiting = self.places.saturating_sub(self.waiters.available_permits());
+        let waiting = self
+            .max_waiters
+            .saturating_sub(self.waiters.available_permits());
         let levels = [self.bodies.used(), self.addresses.len(), waiting];
         let gauges = self.gauges().into_iter().zip(levels);
         gauges
@@ -78,19 +80,19 @@ impl Collector for Levels {
 
 /// Maximum number of endpoints whose refused requests have metrics of their own: those that refused the most. So
 /// the number of series is bounded, however many Ingestors there are.
-const NAMED: usize = 100;
+const MAX_ENDPOINT_SERIES: usize = 100;
 
 /// Prometheus metrics with the numbers of refused requests and accepted events, for the endpoints that have refused
 /// the most requests.
 #[derive(Debug)]
-pub(super) struct Refusing {
+pub(super) struct RefusalCounters {
     facts: Arc<FactTable>,
     /// Names and help texts of the metrics about refused requests, for the Prometheus registry. The values are
     /// computed whenever they are collected.
     described: [IntCounterVec; 2],
 }
 
-impl Refusing {
+impl RefusalCounters {
     pub(super) fn new(facts: Arc<FactTable>) -> prometheus::Result<Self> {
         let described = Self::counters()?;
         Ok(Self { facts, described })
@@ -114,7 +116,7 @@ impl Refusing {
     }
 }
 
-impl Collector for Refusing {
+impl Collector for RefusalCounters {
     fn desc(&self) -> Vec<&Desc> {
         self.described.iter().flat_map(Collector::desc).collect()
     }
@@ -123,7 +125,7 @@ impl Collector for Refusing {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();
         };
-        for (title, refused, taken) in self.facts.most_refused(NAMED) {
+        for (title, refused, taken) in self.facts.most_refused(MAX_ENDPOINT_SERIES) {
             let (namespace, name) = title.split_once('/').unwrap_or_default();
             let labels = [namespace, name];
             rejected.with_label_values(&labels).inc_by(refused);

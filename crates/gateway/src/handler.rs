@@ -25,17 +25,17 @@ use tracing::Instrument as _;
 use uuid::Uuid;
 
 use super::{
-    access::Sight,
-    answer::{Answer, Base, Connection, REQUEST_ID},
-    body::{self, Budget, Payload},
-    fetched::Fetched,
+    access::WatchHealth,
+    answer::{Answer, Connection, REQUEST_ID, Responder},
+    body::{self, BodyBudget, Payload},
+    fetched::KeyFetcher,
     framing::Framing,
     intake::Intake,
     metrics::Metrics,
     options::Options,
     request::{Pending, random_uuid},
     sender_score::{Outcome, SenderScore},
-    sources::Sources,
+    sources::SourceLimiter,
 };
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
@@ -50,11 +50,11 @@ use ops::{ready::Readiness, telemetry::context};
 /// Delay of the response to a request over a rate limit. Some senders repeat such a request at once, over all of
 /// their connections. Without the delay, refusing them would take the CPU time that the limit should leave to
 /// others.
-const LATE: Duration = Duration::from_millis(100);
+const LIMITED_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of responses that are delayed at the same time because their senders exceed a rate limit. Further
 /// responses are sent immediately. A delayed one takes some 10 KiB of memory.
-pub(super) const LATE_AT_ONCE: usize = 1_024;
+pub(super) const MAX_DELAYED: usize = 1_024;
 
 /// State of the gateway that all requests share.
 #[derive(Debug)]
@@ -63,17 +63,17 @@ pub(super) struct Shared {
     pub(super) intake: Arc<Intake>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
-    pub(super) sight: Arc<Sight>,
+    pub(super) watch_health: Arc<WatchHealth>,
     /// Limits the rate of events that come from inside the cluster instead of from senders.
-    pub(super) sources: Arc<Sources>,
+    pub(super) sources: Arc<SourceLimiter>,
     /// Fetches keys to verify requests with from URLs, and remembers them.
-    pub(super) fetched: Arc<Fetched>,
+    pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
-    pub(super) in_vain: Addresses,
-    pub(super) bodies: Arc<Budget>,
-    /// Limits how many responses to senders over a rate limit are delayed at the same time: [`LATE_AT_ONCE`].
-    pub(super) late: Semaphore,
+    pub(super) fruitless: Addresses,
+    pub(super) bodies: Arc<BodyBudget>,
+    /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
+    pub(super) delayed: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
     pub(super) leaving: CancellationToken,
     /// Cancelled when the gateway accepts no more events.
@@ -81,7 +81,7 @@ pub(super) struct Shared {
     pub(super) tasks: Tasks,
     /// Conditions under which `/readyz` reports the process as ready, and which of them fail.
     pub(super) readiness: Readiness,
-    pub(super) base: Base,
+    pub(super) responder: Responder,
 }
 
 /// Properties of a request that only its connection knows.
@@ -145,7 +145,7 @@ impl From<Problem> for Refusal {
 impl Shared {
     /// Counts a request that the HTTP library refused because it couldn't parse it. Behind a proxy, the client is
     /// unknown, so the refusal counts for the proxy's address.
-    pub(super) fn refused_unparsed(&self, kind: Kind, peer: IpAddr) {
+    pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
         self.metrics.reject(kind);
         if kind.charges_address() {
             self.intake
@@ -166,10 +166,10 @@ impl Shared {
     {
         let (mut head, body) = request.into_parts();
         if is_probe(&head) && body.is_end_stream() {
-            return self.health(&head);
+            return self.answer_probe(&head);
         }
-        keys::name_host(&mut head);
-        self.name_client(&mut head, origin.peer);
+        keys::copy_authority_to_host(&mut head);
+        self.replace_proxy_certificate(&mut head, origin.peer);
         let span = context::request_span(&head);
         let mut pending = Pending {
             metrics: &self.metrics,
@@ -182,16 +182,18 @@ impl Shared {
             .process(&head, body, client, origin, &mut pending)
             .instrument(span.clone())
             .await;
-        self.note(&outcome, origin);
+        self.update_score(&outcome, origin);
         let leaving = self.leaving.is_cancelled();
         match outcome {
             Ok(reply) => {
                 let ends = leaving || origin.unread.load(Ordering::Relaxed);
                 let connection = Connection::after(ends, head.version);
                 let response = match reply {
-                    Reply::Accepted(answer) => self.base.accepted(&answer, request_id, connection),
+                    Reply::Accepted(answer) => {
+                        self.responder.accepted(&answer, request_id, connection)
+                    }
                     Reply::Greeted(greeting) => {
-                        self.base.greeting(greeting, request_id, connection)
+                        self.responder.greeting(greeting, request_id, connection)
                     }
                 };
                 context::answered(&span, response.status(), None);
@@ -208,9 +210,9 @@ impl Shared {
                     addresses.charge_at(tenant, client, self.intake.uptime());
                 }
                 if kind.status() == StatusCode::TOO_MANY_REQUESTS {
-                    self.answer_late().await;
+                    self.delay_response().await;
                 }
-                self.tell(&refusal, &head, client, &request_id);
+                self.log_refusal(&refusal, &head, client, &request_id);
                 // The rest of an unread body could be taken for the next request, so the connection
                 // ends. The sender is told, and sends nothing more over it.
                 let ends = leaving
@@ -218,9 +220,9 @@ impl Shared {
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
                 let connection = Connection::after(ends, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
-                let response = self
-                    .base
-                    .problem(&refusal.problem, request_id, allow, connection);
+                let response =
+                    self.responder
+                        .problem(&refusal.problem, request_id, allow, connection);
                 context::answered(&span, response.status(), Some(kind.label()));
                 response
             }
@@ -229,29 +231,29 @@ impl Shared {
 
     /// Records for a connection whether its request was accepted. After the first accepted event, the client's
     /// address counts as honest, and its next connections are served normally.
-    fn note(&self, outcome: &Result<Reply, Refusal>, origin: Origin<'_>) {
-        let is_over = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
+    fn update_score(&self, outcome: &Result<Reply, Refusal>, origin: Origin<'_>) {
+        let is_rate_limit = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
         let outcome = match outcome {
             Ok(Reply::Accepted(_)) => Outcome::Accepted,
-            Err(refusal) if is_over(refusal.problem.kind) => Outcome::Limited,
+            Err(refusal) if is_rate_limit(refusal.problem.kind) => Outcome::Limited,
             Ok(Reply::Greeted(_)) | Err(_) => Outcome::Refused,
         };
-        if origin.score.note(outcome) {
-            self.in_vain.forgive(origin.peer);
+        if origin.score.record(outcome) {
+            self.fruitless.forgive(origin.peer);
         }
     }
 
-    /// Waits for the time [`LATE`] before a sender over its rate limit is answered, unless too many wait already.
-    async fn answer_late(&self) {
-        if let Ok(_place) = self.late.try_acquire() {
+    /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait already.
+    async fn delay_response(&self) {
+        if let Ok(_permit) = self.delayed.try_acquire() {
             let draining = self.draining.cancelled();
-            drop(tokio::time::timeout(LATE, draining).await);
+            drop(tokio::time::timeout(LIMITED_DELAY, draining).await);
         }
     }
 
     /// Responds to a load balancer's health check on the port for senders: whether to send requests to this
     /// gateway.
-    fn health(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
+    fn answer_probe(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
         let request_id = request_id(&head.headers);
         let leaving = self.leaving.is_cancelled();
         let connection = Connection::after(leaving, head.version);
@@ -262,9 +264,10 @@ impl Shared {
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
         } else {
-            return self.base.healthy(request_id, connection);
+            return self.responder.healthy(request_id, connection);
         };
-        self.base.problem(&problem, request_id, None, connection)
+        self.responder
+            .problem(&problem, request_id, None, connection)
     }
 
     async fn process<B>(
@@ -286,27 +289,28 @@ impl Shared {
             .find(head.uri.path())
             .map(Arc::clone);
         if let Ok(route) = &found
-            && let Some(greeted) = self.greet(head, route, client, origin, pending)
+            && let Some(greeted) =
+                self.answer_unsigned_handshake(head, route, client, origin, pending)
         {
-            checks::discard(body, head, origin.unread).await;
+            checks::discard_body(body, head, origin.unread).await;
             return greeted.map(Reply::Greeted);
         }
         let declared = body.size_hint().exact();
-        let route = match self.before_body(head, found, declared, client, origin) {
+        let route = match self.check_before_body(head, found, declared, client, origin) {
             Ok(route) => route,
             Err(refusal) => {
-                checks::discard(body, head, origin.unread).await;
+                checks::discard_body(body, head, origin.unread).await;
                 return Err(refusal);
             }
         };
         let refused = |problem| Refusal::at(&route, problem);
-        let read = self.read(head, body, client, origin, &route).await;
+        let read = self.read_body(head, body, client, origin, &route).await;
         let reply = self.reply(head, &route, read.map_err(refused)?, client, pending);
         reply.await.map_err(refused)
     }
 
     /// Reads the request's body. It isn't kept if no entry of `auth` can verify the request.
-    async fn read<B>(
+    async fn read_body<B>(
         &self,
         head: &http::request::Parts,
         body: B,
@@ -323,8 +327,9 @@ impl Shared {
         // Where even the client is a trusted proxy, the body counts only against the whole budget.
         let trusted = address::within(&self.options.trusted_proxies, client);
         let namespace = &route.endpoint.namespace;
-        let asks = handshake::asks_unsigned(route.endpoint.handshake, &head.headers);
-        let memory = (asks || route.may_verify(&head.headers)).then(|| {
+        let is_handshake =
+            handshake::is_unsigned_validation(route.endpoint.handshake, &head.headers);
+        let memory = (is_handshake || route.may_verify(&head.headers)).then(|| {
             let client = (!trusted).then_some(client);
             self.bodies.reserve(client, namespace)
         });
@@ -347,11 +352,14 @@ impl Shared {
         client: IpAddr,
         pending: &mut Pending<'_>,
     ) -> Result<Reply, Problem> {
-        self.get_keys(head, route, &payload.bytes).await?;
-        if let Some(greeting) = self.greet_read(head, route, &payload.bytes, pending) {
+        self.fetch_missing_keys(head, route, &payload.bytes).await?;
+        if let Some(greeting) = self.answer_body_handshake(head, route, &payload.bytes, pending) {
             return Ok(Reply::Greeted(greeting));
         }
-        if let Some(greeting) = self.fulfil(head, route, &payload.bytes, pending).await? {
+        if let Some(greeting) = self
+            .handle_subscription_message(head, route, &payload.bytes, pending)
+            .await?
+        {
             return Ok(Reply::Greeted(greeting));
         }
         let answer = self
@@ -369,11 +377,11 @@ fn is_probe(head: &http::request::Parts) -> bool {
 
 /// Returns the sender's request id if it is a UUID, or else a new one.
 fn request_id(headers: &HeaderMap) -> HeaderValue {
-    if let Some(given) = headers.get(REQUEST_ID)
-        && given.len() == 36
-        && Uuid::try_parse_ascii(given.as_bytes()).is_ok()
+    if let Some(sent) = headers.get(REQUEST_ID)
+        && sent.len() == 36
+        && Uuid::try_parse_ascii(sent.as_bytes()).is_ok()
     {
-        return given.clone();
+        return sent.clone();
     }
     let mut text = Uuid::encode_buffer();
     let made = random_uuid().hyphenated().encode_lower(&mut text);

@@ -56,19 +56,19 @@ use tokio_util::sync::CancellationToken;
 pub use options::{Limits, Options, TlsFiles};
 
 use self::{
-    access::Sight,
-    answer::Base,
-    body::Budget,
-    control::Control,
+    access::WatchHealth,
+    answer::Responder,
+    body::BodyBudget,
+    control::ControlLoop,
     facts::FactTable,
-    fetched::Fetched,
-    gauges::{Levels, Refusing},
+    fetched::KeyFetcher,
+    gauges::{LoadGauges, RefusalCounters},
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
-    listener::{Host, Listener},
+    listener::{Dispatcher, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
-    sources::Sources,
+    sources::SourceLimiter,
     tls::Certificates,
 };
 use base::{tasks::Tasks, time::Clock};
@@ -86,7 +86,7 @@ use remote::limit::SourceLimit;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options that are invalid.
-    #[error("the gateway's options: {}", named(.0))]
+    #[error("the gateway's options: {}", joined(.0))]
     Options(Vec<options::Invalid>),
     /// The TLS certificate or its key can't be used.
     #[error("load the gateway's certificate")]
@@ -103,7 +103,7 @@ pub enum Error {
     Metrics(#[from] prometheus::Error),
 }
 
-fn named(invalid: &[options::Invalid]) -> String {
+fn joined(invalid: &[options::Invalid]) -> String {
     let all: Vec<_> = invalid.iter().map(ToString::to_string).collect();
     all.join("; ")
 }
@@ -152,7 +152,7 @@ pub struct Handle {
     gate: Gate,
     ended: channel::Receiver<bool>,
     abort: CancellationToken,
-    out: Outbound,
+    outbound: Outbound,
 }
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
@@ -160,8 +160,8 @@ pub struct Handle {
 pub struct Prepared {
     options: Options,
     certificates: Option<Arc<Certificates>>,
-    place: KnownRegions,
-    shut: bool,
+    regions: KnownRegions,
+    is_draining: bool,
 }
 
 impl Prepared {
@@ -179,11 +179,11 @@ impl Prepared {
         Ok(Self {
             options,
             certificates,
-            place: KnownRegions {
+            regions: KnownRegions {
                 region: Arc::from(config::Fleet::default().region),
                 others: None,
             },
-            shut: false,
+            is_draining: false,
         })
     }
 
@@ -191,18 +191,21 @@ impl Prepared {
     /// gateway knows no other region.
     #[must_use]
     pub fn among(self, region: &str, regions: Option<Arc<Regions>>) -> Self {
-        let place = KnownRegions {
+        let regions = KnownRegions {
             region: Arc::from(region),
             others: regions,
         };
-        Self { place, ..self }
+        Self { regions, ..self }
     }
 
     /// Configures the gateway to accept no events, as after a drain. It then only tells the cores what it knows
     /// about Ingestors.
     #[must_use]
     pub fn shut(self) -> Self {
-        Self { shut: true, ..self }
+        Self {
+            is_draining: true,
+            ..self
+        }
     }
 
     /// Creates the state that all requests share, and registers its metrics.
@@ -213,10 +216,10 @@ impl Prepared {
     ) -> Result<Arc<Shared>, Error> {
         let metrics = Metrics::register(with.registry)?;
         let limits = &self.options.limits;
-        let bodies = Arc::new(Budget::of(limits));
+        let bodies = Arc::new(BodyBudget::from_limits(limits));
         let addresses = Arc::new(Addresses::new(limits.address));
         let waiters = Arc::new(Semaphore::new(limits.waiters));
-        let levels = Levels::new(
+        let levels = LoadGauges::new(
             Arc::clone(&bodies),
             Arc::clone(&addresses),
             Arc::clone(&waiters),
@@ -224,10 +227,10 @@ impl Prepared {
         with.registry.register(Box::new(levels))?;
         let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(&with.clock));
         let facts = Arc::new(facts);
-        let refusing = Refusing::new(Arc::clone(&facts))?;
+        let refusing = RefusalCounters::new(Arc::clone(&facts))?;
         with.registry.register(Box::new(refusing))?;
         let draining = CancellationToken::new();
-        if self.shut {
+        if self.is_draining {
             draining.cancel();
         }
         let guard = fetch::Guard::new(self.options.fetch.clone());
@@ -249,7 +252,7 @@ impl Prepared {
                 waiters,
                 addresses,
             },
-            regions: self.place,
+            regions: self.regions,
             clock: Arc::clone(&with.clock),
             started: with.clock.instant(),
             facts,
@@ -258,17 +261,20 @@ impl Prepared {
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            in_vain: Addresses::new(Quota::new(listener::IN_VAIN.0, listener::IN_VAIN.1)),
+            fruitless: Addresses::new(Quota::new(
+                listener::FRUITLESS_QUOTA.0,
+                listener::FRUITLESS_QUOTA.1,
+            )),
             bodies,
-            late: Semaphore::new(handler::LATE_AT_ONCE),
+            delayed: Semaphore::new(handler::MAX_DELAYED),
             leaving: CancellationToken::new(),
             draining,
-            base: Base::new(self.certificates.is_some()),
-            fetched: Arc::new(Fetched::new(guard, Arc::clone(&with.clock))),
-            sources: Arc::new(Sources::new(Arc::clone(&with.clock))),
+            responder: Responder::new(self.certificates.is_some()),
+            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(&with.clock))),
+            sources: Arc::new(SourceLimiter::new(Arc::clone(&with.clock))),
             clock: Arc::clone(&with.clock),
             metrics,
-            sight: Arc::<Sight>::default(),
+            watch_health: Arc::<WatchHealth>::default(),
             tasks: with.tasks.clone(),
             readiness: with.readiness.clone(),
             options: self.options,
@@ -295,12 +301,13 @@ impl Gateway {
         let journal = Arc::new(Parts(Arc::clone(&with.journal)));
         let shared = prepared.shared(&with, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
-        let guests = shared.metrics.connections_apart.clone();
-        let slow_lane = SlowLane::start(Arc::clone(&with.clock), guests).map_err(Error::Thread)?;
+        let slow_connections = shared.metrics.slow_connections.clone();
+        let slow_lane =
+            SlowLane::start(Arc::clone(&with.clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| own_url(address, certificates.is_some()));
         let (gate, access) = (with.readiness.gate(GATE), with.readiness.gate(ACCESS));
-        let out = Outbound::new(
+        let outbound = Outbound::new(
             with.client.clone(),
             Arc::clone(&with.clock),
             with.tasks.clone(),
@@ -308,14 +315,14 @@ impl Gateway {
             shared.options.receivers.clone(),
             Arc::clone(&shared.intake.regions.region),
         );
-        let (sight, client) = (&shared.sight, with.client.clone());
-        sight.follow(client, &shared.options, access, with.tasks);
+        let (health, client) = (&shared.watch_health, with.client.clone());
+        health.spawn_readiness_check(client, &shared.options, access, with.tasks);
         let (sharing, watched) = (Arc::clone(&shared), gate.clone());
-        let control = Control::new(sharing, journal, with.client, watched, &url);
+        let control = ControlLoop::new(sharing, journal, with.client, watched, &url);
         with.tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {
             let following = Arc::clone(certificates);
-            let following = following.follow(shared.metrics.clone(), with.tasks.token());
+            let following = following.reload_on_change(shared.metrics.clone(), with.tasks.token());
             with.tasks.spawn("gateway-certificates", following);
         }
         let ended = channel::Sender::new(false);
@@ -326,11 +333,11 @@ impl Gateway {
             gate,
             ended: ended.subscribe(),
             abort: CancellationToken::new(),
-            out,
+            outbound,
         };
         let listener = Listener {
             socket,
-            host: Host {
+            dispatcher: Dispatcher {
                 shared,
                 certificates,
                 slow_lane,
@@ -383,7 +390,7 @@ impl Handle {
     /// Returns the rate limits for events of sources inside the cluster.
     #[must_use]
     pub fn source_limit(&self) -> Arc<dyn SourceLimit> {
-        Arc::<Sources>::clone(&self.shared.sources)
+        Arc::<SourceLimiter>::clone(&self.shared.sources)
     }
 
     /// Returns the newest events, for the page on the admin port.
@@ -395,7 +402,7 @@ impl Handle {
     /// Returns the sender that delivers Observations to Destinations.
     #[must_use]
     pub fn sender(&self) -> Arc<dyn Sender> {
-        Arc::new(self.out.clone())
+        Arc::new(self.outbound.clone())
     }
 
     /// Returns the service that accepts events from other regions.

@@ -18,7 +18,7 @@ use super::{
     handler::Shared,
     options::Options,
     sender_score::SenderScore,
-    serving::{Serving, Socket},
+    serving::{MovableConnection, Socket},
     slow_lane::SlowLane,
     tls::Certificates,
 };
@@ -26,21 +26,21 @@ use endpoint::{address, limits::network_of};
 
 /// Wait before the next connection is accepted if the kernel has no file descriptors or memory for it. Some
 /// connections must close first.
-const EXHAUSTED: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Interval at which old failed requests of client addresses are forgotten, and refused requests that had no log
 /// line are reported in the log.
-const SWEEP: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How many connections without an accepted event an address may open: the average per second, and the number at
 /// once. Beyond that, its next connections start on a separate thread, to take no CPU time from other senders.
 /// Opening a connection costs more than a request, and failing clients open many.
-pub(super) const IN_VAIN: (u32, u32) = (5, 50);
+pub(super) const FRUITLESS_QUOTA: (u32, u32) = (5, 50);
 
 /// Accepts the connections of senders, and owns them until they end.
 pub(super) struct Listener {
     pub(super) socket: TcpListener,
-    pub(super) host: Host,
+    pub(super) dispatcher: Dispatcher,
     /// Set when all connections of senders have ended.
     pub(super) ended: watch::Sender<bool>,
     /// Cancelled to cut off the senders' connections that are left after a drain's deadline.
@@ -48,7 +48,7 @@ pub(super) struct Listener {
 }
 
 /// Parts of the gateway that are needed to serve accepted connections, such as its TLS certificate.
-pub(super) struct Host {
+pub(super) struct Dispatcher {
     pub(super) shared: Arc<Shared>,
     pub(super) certificates: Option<Arc<Certificates>>,
     /// Thread for connections whose requests were refused or over a limit, so that they slow no other sender.
@@ -57,7 +57,7 @@ pub(super) struct Host {
 
 /// Tasks that serve the open connections of senders. A task that returns its connection wants another Tokio runtime
 /// to serve it.
-type Connections = JoinSet<Option<Serving>>;
+type Connections = JoinSet<Option<MovableConnection>>;
 
 impl Listener {
     /// Accepts connections until the gateway drains, and then waits until the open ones end.
@@ -65,36 +65,36 @@ impl Listener {
     /// Connections live in a set of their own instead of the process's tasks: they are joined here,
     /// and a task's span would be entered at every poll.
     pub(super) async fn run(self) {
-        let (host, shared) = (&self.host, &self.host.shared);
+        let (dispatcher, shared) = (&self.dispatcher, &self.dispatcher.shared);
         let stop = shared.tasks.token();
         let mut connections = Connections::new();
-        let places = Places::default();
+        let counts = ConnectionCounts::default();
         let limits = shared.options.limits.clone();
-        let mut sweep = tokio::time::interval(SWEEP);
+        let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 () = shared.draining.cancelled() => break,
-                Some(ended) = connections.join_next() => host.ended(ended, &mut connections),
+                Some(ended) = connections.join_next() => dispatcher.on_task_end(ended, &mut connections),
                 _ = sweep.tick() => {
                     shared.intake.limits.addresses.sweep(shared.intake.uptime());
-                    shared.in_vain.sweep(shared.intake.uptime());
-                    shared.tell_left_out();
+                    shared.fruitless.sweep(shared.intake.uptime());
+                    shared.log_suppressed_refusals();
                 }
                 accepted = self.socket.accept(), if connections.len() < limits.connections => {
-                    let Some((socket, peer)) = taken(accepted).await else {
+                    let Some((socket, peer)) = configure_accepted(accepted).await else {
                         continue;
                     };
-                    let Some(place) = places.take(peer, most(&shared.options, peer)) else {
+                    let Some(slot) = counts.try_open(peer, connection_limit(&shared.options, peer)) else {
                         shared.metrics.connections_refused.inc();
                         debug!(%peer, "too many connections of one address");
                         continue;
                     };
                     shared.metrics.connections.inc();
                     shared.metrics.connections_total.inc();
-                    let serving = host.begin(socket, peer, place);
-                    host.serve(serving, &mut connections);
+                    let serving = dispatcher.prepare(socket, peer, slot);
+                    dispatcher.spawn(serving, &mut connections);
                 }
             }
         }
@@ -106,7 +106,7 @@ impl Listener {
         loop {
             tokio::select! {
                 ended = connections.join_next() => match ended {
-                    Some(ended) => host.ended(ended, &mut connections),
+                    Some(ended) => dispatcher.on_task_end(ended, &mut connections),
                     None => break,
                 },
                 () = self.abort.cancelled() => {
@@ -121,48 +121,52 @@ impl Listener {
     }
 }
 
-impl Host {
+impl Dispatcher {
     /// Prepares the accepted connection of a client to be served.
-    fn begin(&self, stream: TcpStream, peer: IpAddr, place: OpenConnection) -> Serving {
+    fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: OpenConnection) -> MovableConnection {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
-        let is_apart = shared.in_vain.check(peer, shared.intake.uptime()).is_err();
-        let score = Arc::new(SenderScore::new(!is_proxy, is_apart));
-        let asks = shared.intake.table.load().asks_clients();
+        let is_slow = shared
+            .fruitless
+            .check(peer, shared.intake.uptime())
+            .is_err();
+        let score = Arc::new(SenderScore::new(!is_proxy, is_slow));
+        let wants_certificate = shared.intake.table.load().asks_clients();
         let tls = self.certificates.as_ref();
-        let tls = tls.map(|certificates| TlsAcceptor::from(certificates.current(asks)));
+        let tls =
+            tls.map(|certificates| TlsAcceptor::from(certificates.current(wants_certificate)));
         let socket = Socket::new(stream, Arc::clone(&score));
         let record = Arc::clone(&score);
-        Serving::new(score, async move {
+        MovableConnection::new(score, async move {
             let other = Peer {
                 address: peer,
-                place: &place,
+                slot: &slot,
                 score: &record,
             };
             connection::serve(Arc::clone(&shared), socket, other, tls).await;
-            if record.was_in_vain() {
-                shared.in_vain.charge(peer, shared.intake.uptime());
+            if record.was_fruitless() {
+                shared.fruitless.charge(peer, shared.intake.uptime());
             }
         })
     }
 
     /// Starts a task for a connection, on a separate thread if the connection's requests keep being refused.
-    fn serve(&self, serving: Serving, connections: &mut Connections) {
-        if serving.is_apart() {
-            let guest = self.slow_lane.guest();
+    fn spawn(&self, serving: MovableConnection, connections: &mut Connections) {
+        if serving.is_slow() {
+            let guest = self.slow_lane.enter();
             connections.spawn_on(serving.run(Some(guest)), self.slow_lane.runtime());
         } else {
             connections.spawn(serving.run(None));
         }
     }
 
-    fn ended(
+    fn on_task_end(
         &self,
-        ended: Result<Option<Serving>, tokio::task::JoinError>,
+        ended: Result<Option<MovableConnection>, tokio::task::JoinError>,
         connections: &mut Connections,
     ) {
         match ended {
-            Ok(Some(moves)) => return self.serve(moves, connections),
+            Ok(Some(moving)) => return self.spawn(moving, connections),
             Ok(None) => {}
             Err(error) => warn!(%error, "a connection's task failed"),
         }
@@ -172,7 +176,7 @@ impl Host {
 
 /// Returns how many connections a peer may have. A trusted proxy speaks for many clients, so only the total limits
 /// it.
-fn most(options: &Options, peer: IpAddr) -> usize {
+fn connection_limit(options: &Options, peer: IpAddr) -> usize {
     if address::within(&options.trusted_proxies, peer) {
         usize::MAX
     } else {
@@ -182,7 +186,7 @@ fn most(options: &Options, peer: IpAddr) -> usize {
 
 /// Number of open connections of each client. An IPv6 host has 2^64 addresses, and counts as one client.
 #[derive(Clone, Debug, Default)]
-struct Places {
+struct ConnectionCounts {
     open: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
 
@@ -190,49 +194,49 @@ struct Places {
 /// connection's task panics.
 #[derive(Debug)]
 pub(super) struct OpenConnection {
-    places: Places,
+    counts: ConnectionCounts,
     client: IpAddr,
     /// Maximum number of open connections of this client.
-    most: usize,
+    limit: usize,
 }
 
 impl OpenConnection {
     /// Returns whether the client has so many open connections that it will soon be refused more.
     pub(super) fn is_crowded(&self) -> bool {
-        let open = self.places.open.lock().get(&self.client).copied();
-        is_crowded(open.unwrap_or_default(), self.most)
+        let open = self.counts.open.lock().get(&self.client).copied();
+        is_crowded(open.unwrap_or_default(), self.limit)
     }
 }
 
 /// Returns whether three quarters of the allowed connections are open. Idle connections are then closed sooner, and
 /// the last quarter is left for new ones.
-pub(super) const fn is_crowded(open: usize, most: usize) -> bool {
-    open >= most.saturating_sub(most / 4)
+pub(super) const fn is_crowded(open: usize, limit: usize) -> bool {
+    open >= limit.saturating_sub(limit / 4)
 }
 
-impl Places {
-    /// Counts another open connection of the client `peer`. `None`: it already has `most`.
-    fn take(&self, peer: IpAddr, most: usize) -> Option<OpenConnection> {
+impl ConnectionCounts {
+    /// Counts another open connection of the client `peer`. `None`: it already has `connection_limit`.
+    fn try_open(&self, peer: IpAddr, limit: usize) -> Option<OpenConnection> {
         let client = network_of(peer);
         let mut all = self.open.lock();
         let open = all.entry(client).or_default();
-        if *open >= most {
+        if *open >= limit {
             return None;
         }
         *open += 1;
         drop(all);
-        let places = self.clone();
+        let counts = self.clone();
         Some(OpenConnection {
-            places,
+            counts,
             client,
-            most,
+            limit,
         })
     }
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        let mut all = self.places.open.lock();
+        let mut all = self.counts.open.lock();
         if let Some(open) = all.get_mut(&self.client) {
             *open -= 1;
             if *open == 0 {
@@ -243,8 +247,8 @@ impl Drop for OpenConnection {
 }
 
 /// Returns the socket and the client's address of an accepted connection. If the kernel has no resources for
-/// another connection, this waits for [`EXHAUSTED`] and returns `None`.
-async fn taken(
+/// another connection, this waits for [`ACCEPT_BACKOFF`] and returns `None`.
+async fn configure_accepted(
     accepted: io::Result<(TcpStream, core::net::SocketAddr)>,
 ) -> Option<(TcpStream, IpAddr)> {
     match accepted {
@@ -262,7 +266,7 @@ async fn taken(
             );
             if !gone {
                 warn!(%error, "connection not accepted");
-                tokio::time::sleep(EXHAUSTED).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
             None
         }
@@ -274,9 +278,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_does_not_gain_by_changing_its_ipv6_suffix() {
-        let places = Places::default();
-        let take = |peer: &str| places.take(peer.parse().unwrap(), 1);
+    fn ipv6_suffixes_share_one_limit() {
+        let counts = ConnectionCounts::default();
+        let take = |peer: &str| counts.try_open(peer.parse().unwrap(), 1);
         let held = take("2001:db8::1").unwrap();
         assert!(take("2001:db8::ffff").is_none());
         let other = take("2001:db8:0:1::1");
@@ -286,29 +290,32 @@ mod tests {
     }
 
     #[test]
-    fn a_trusted_proxy_has_more_connections_than_a_client() {
+    fn trusted_proxy_has_no_address_limit() {
         let mut options = Options::loopback();
         options.limits.connections_per_address = 2;
         options.trusted_proxies = vec!["10.0.0.0/8".parse().unwrap()];
-        assert_eq!(most(&options, "192.0.2.1".parse().unwrap()), 2);
-        assert_eq!(most(&options, "10.1.2.3".parse().unwrap()), usize::MAX);
+        assert_eq!(connection_limit(&options, "192.0.2.1".parse().unwrap()), 2);
+        assert_eq!(
+            connection_limit(&options, "10.1.2.3".parse().unwrap()),
+            usize::MAX
+        );
     }
 
     #[tokio::test]
-    async fn a_connection_that_panics_gives_its_place_back() {
-        let places = Places::default();
+    async fn panicking_connection_frees_its_slot() {
+        let counts = ConnectionCounts::default();
         let peer: IpAddr = "192.0.2.1".parse().unwrap();
-        let place = places.take(peer, 1).unwrap();
-        assert!(places.take(peer, 1).is_none());
-        assert!(places.take("192.0.2.2".parse().unwrap(), 1).is_some());
+        let slot = counts.try_open(peer, 1).unwrap();
+        assert!(counts.try_open(peer, 1).is_none());
+        assert!(counts.try_open("192.0.2.2".parse().unwrap(), 1).is_some());
         let mut connections: JoinSet<()> = JoinSet::new();
         connections.spawn(async move {
-            let _place = place;
+            let _slot = slot;
             panic!("as a connection might");
         });
         let ended = connections.join_next().await.unwrap();
         assert!(ended.unwrap_err().is_panic());
-        assert!(places.open.lock().is_empty());
-        assert!(places.take(peer, 1).is_some());
+        assert!(counts.open.lock().is_empty());
+        assert!(counts.try_open(peer, 1).is_some());
     }
 }

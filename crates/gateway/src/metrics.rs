@@ -28,7 +28,7 @@ pub(super) struct Metrics {
     pub(super) body_bytes: IntCounter,
     pub(super) hung_up: IntCounter,
     pub(super) connections: IntGauge,
-    pub(super) connections_apart: IntGauge,
+    pub(super) slow_connections: IntGauge,
     pub(super) connections_total: IntCounter,
     pub(super) connections_refused: IntCounter,
     pub(super) connections_timed_out: IntCounter,
@@ -88,7 +88,7 @@ impl Metrics {
                 "Requests whose sender was gone before their append was done; it was finished nevertheless",
             )?,
             connections: add.gauge("gateway_connections", "Open connections")?,
-            connections_apart: add.gauge(
+            slow_connections: add.gauge(
                 "gateway_connections_apart",
                 "Open connections that are served after the others, since their requests are refused or over a limit",
             )?,

@@ -120,7 +120,7 @@ const BODIES_BYTES: usize = 256 * 1_024 * 1_024;
 impl Default for Limits {
     /// Returns the limits for connections, requests and memory that apply without any configuration.
     fn default() -> Self {
-        Self::of(&config::Gateway::default())
+        Self::from_config(&config::Gateway::default())
     }
 }
 
@@ -134,7 +134,7 @@ impl Limits {
         u32::try_from(served * 2).unwrap_or(u32::MAX)
     }
 
-    fn of(gateway: &config::Gateway) -> Self {
+    fn from_config(gateway: &config::Gateway) -> Self {
         Self {
             connections: gateway.max_connections,
             connections_per_address: (gateway.max_connections / 8).max(1),
@@ -273,7 +273,7 @@ impl Options {
             },
             receivers: Vec::new(),
             namespaces: Vec::new(),
-            limits: Limits::of(gateway),
+            limits: Limits::from_config(gateway),
             recent_bytes: gateway.recent_bytes.0,
         }
     }
@@ -310,7 +310,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_http_is_for_the_loopback_or_by_flag() {
+    fn plain_http_needs_loopback_or_flag() {
         let mut options = Options::loopback();
         assert_eq!(options.validate(), Ok(()));
         options.listen = SocketAddr::from(([0, 0, 0, 0], 0));
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_configuration_may_say_can_be_served() {
+    fn extreme_configurations_are_valid() {
         let extremes = [
             &[
                 ("max-headers", "1"),
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn all_mistakes_are_named_at_once() {
+    fn all_invalid_options_are_named() {
         let mut options = Options::loopback();
         options.limits.connections = 0;
         options.limits.headers = 101;

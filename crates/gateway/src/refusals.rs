@@ -9,11 +9,11 @@ use base::Millis;
 use journal::facts::RefusedRequests;
 
 /// Minimum time between two log lines about requests that the same endpoint refused for the same reason.
-pub(super) const LINE_EVERY: Duration = Duration::from_secs(10);
+pub(super) const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum length, in bytes, of the explanation that is kept for the last request refused for one reason. With one
 /// for every possible reason, an endpoint takes 10 KiB of memory at most.
-const LONGEST: usize = 256;
+const MAX_DETAIL: usize = 256;
 
 /// Details of a refused request, for the log and for the Ingestor's status.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ pub(super) struct RefusedRequest<'a> {
 
 /// Refused requests of one endpoint, by reason. Reasons are fixed words of this program, so there are few.
 #[derive(Debug, Default)]
-pub(super) struct Book {
+pub(super) struct RefusalLog {
     entries: BTreeMap<&'static str, Entry>,
 }
 
@@ -38,20 +38,20 @@ struct Entry {
     requests: RefusedRequests,
     client: IpAddr,
     /// Time of the last log line about requests that were refused for this reason, since the gateway's start.
-    line: Option<Duration>,
+    last_logged: Option<Duration>,
     /// Number of requests that were refused for this reason since the last log line about it.
-    without: u64,
+    unlogged: u64,
 }
 
-impl Book {
+impl RefusalLog {
     /// Counts a refused request of the endpoint, and decides whether the log gets a line about it. If so, returns
     /// how many requests with the same reason got no line since the last one. `now` is the time since the gateway's
-    /// start, and `may` returns false if the log has had too many lines lately.
-    pub(super) fn note(
+    /// start, and `may_log` returns false if the log has had too many lines lately.
+    pub(super) fn record(
         &mut self,
         refused: &RefusedRequest<'_>,
         now: Duration,
-        may: impl FnOnce() -> bool,
+        may_log: impl FnOnce() -> bool,
     ) -> Option<u64> {
         let entry = self.entry(refused);
         entry.client = refused.client;
@@ -59,15 +59,15 @@ impl Book {
         requests.count = requests.count.saturating_add(1);
         requests.last_at = refused.at;
         refused.request_id.clone_into(&mut requests.request_id);
-        let end = refused.detail.floor_char_boundary(LONGEST);
+        let end = refused.detail.floor_char_boundary(MAX_DETAIL);
         let detail = refused.detail.get(..end).unwrap_or_default();
         detail.clone_into(&mut requests.detail);
-        if entry.rests(now) || !may() {
-            entry.without += 1;
+        if entry.was_logged_lately(now) || !may_log() {
+            entry.unlogged += 1;
             return None;
         }
-        entry.line = Some(now);
-        Some(std::mem::take(&mut entry.without))
+        entry.last_logged = Some(now);
+        Some(std::mem::take(&mut entry.unlogged))
     }
 
     fn entry(&mut self, refused: &RefusedRequest<'_>) -> &mut Entry {
@@ -82,30 +82,31 @@ impl Book {
                 request_id: String::new(),
                 detail: String::new(),
             },
-            line: None,
-            without: 0,
+            last_logged: None,
+            unlogged: 0,
         })
     }
 
     /// Returns the reasons about which the log should get a line now, each with the number of requests that were
     /// refused for it since its last line. These requests then count as logged.
-    pub(super) fn left_out(
+    pub(super) fn take_unlogged(
         &mut self,
         now: Duration,
-        may: impl Fn() -> bool,
+        may_log: impl Fn() -> bool,
     ) -> Vec<(RefusedRequests, u64)> {
         let entries = self.entries.values_mut();
-        let due = entries.filter(|entry| entry.without > 0 && !entry.rests(now) && may());
-        let told = due.map(|entry| {
-            entry.line = Some(now);
-            (entry.requests(), std::mem::take(&mut entry.without))
+        let due = entries
+            .filter(|entry| entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log());
+        let logged = due.map(|entry| {
+            entry.last_logged = Some(now);
+            (entry.requests(), std::mem::take(&mut entry.unlogged))
         });
-        told.collect()
+        logged.collect()
     }
 
     /// Returns whether the endpoint has refused requests that the log hasn't mentioned yet.
-    pub(super) fn owes_lines(&self) -> bool {
-        self.entries.values().any(|entry| entry.without > 0)
+    pub(super) fn has_unlogged(&self) -> bool {
+        self.entries.values().any(|entry| entry.unlogged > 0)
     }
 
     /// Returns the number of requests that the endpoint has refused, whatever the reason.
@@ -128,9 +129,10 @@ impl Entry {
         }
     }
 
-    fn rests(&self, now: Duration) -> bool {
+    fn was_logged_lately(&self, now: Duration) -> bool {
         let since = |line| now.saturating_sub(line);
-        self.line.is_some_and(|line| since(line) < LINE_EVERY)
+        self.last_logged
+            .is_some_and(|line| since(line) < LOG_INTERVAL)
     }
 }
 
@@ -149,43 +151,46 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_has_a_line_now_and_then_and_every_request_is_counted() {
-        let mut book = Book::default();
+    fn flood_is_counted_and_logged_sparsely() {
+        let mut log = RefusalLog::default();
         let mut lines = Vec::new();
         for millis in 0..25_000 {
             let now = Duration::from_millis(millis);
-            lines.extend(book.note(&refused("bad_signature", "no"), now, || true));
+            lines.extend(log.record(&refused("bad_signature", "no"), now, || true));
         }
         assert_eq!(lines, [0, 9_999, 9_999]);
-        let other = book.note(&refused("stale", "old"), Duration::from_secs(24), || true);
+        let other = log.record(&refused("stale", "old"), Duration::from_secs(24), || true);
         assert_eq!(other, Some(0), "no reason hides another");
-        assert!(book.left_out(Duration::from_secs(25), || true).is_empty());
-        assert!(book.owes_lines());
-        let left_out = book.left_out(Duration::from_secs(30), || true);
+        assert!(
+            log.take_unlogged(Duration::from_secs(25), || true)
+                .is_empty()
+        );
+        assert!(log.has_unlogged());
+        let left_out = log.take_unlogged(Duration::from_secs(30), || true);
         let left_out: Vec<_> = left_out
             .iter()
             .map(|(of, count)| (&*of.reason, *count))
             .collect();
         assert_eq!(left_out, [("bad_signature", 4_999)]);
-        assert!(!book.owes_lines());
-        let counts: Vec<_> = book.requests().iter().map(|one| one.count).collect();
+        assert!(!log.has_unlogged());
+        let counts: Vec<_> = log.requests().iter().map(|one| one.count).collect();
         assert_eq!(counts, [25_000, 1]);
     }
 
     #[test]
-    fn what_may_have_no_line_is_told_later() {
-        let mut book = Book::default();
+    fn suppressed_line_is_counted_in_next_one() {
+        let mut log = RefusalLog::default();
         let first = refused("stale", "old");
-        assert_eq!(book.note(&first, Duration::ZERO, || false), None);
-        assert!(book.left_out(Duration::ZERO, || false).is_empty());
-        assert_eq!(book.note(&first, Duration::ZERO, || true), Some(1));
+        assert_eq!(log.record(&first, Duration::ZERO, || false), None);
+        assert!(log.take_unlogged(Duration::ZERO, || false).is_empty());
+        assert_eq!(log.record(&first, Duration::ZERO, || true), Some(1));
     }
 
     #[test]
-    fn a_long_text_is_cut_where_a_character_ends() {
-        let mut book = Book::default();
+    fn long_detail_is_cut_at_char_boundary() {
+        let mut log = RefusalLog::default();
         let long: &'static str = Box::leak("ä".repeat(1_000).into_boxed_str());
-        book.note(&refused("media_type", long), Duration::ZERO, || true);
-        assert_eq!(book.requests()[0].detail, "ä".repeat(LONGEST / 2));
+        log.record(&refused("media_type", long), Duration::ZERO, || true);
+        assert_eq!(log.requests()[0].detail, "ä".repeat(MAX_DETAIL / 2));
     }
 }

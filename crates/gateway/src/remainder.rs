@@ -21,20 +21,20 @@ use tokio::runtime::Handle;
 use super::watched_socket::{LINGER, LINGER_SILENCE};
 
 /// Body of an HTTP request. If it is dropped before its end over HTTP/2, the rest is read and discarded.
-pub(super) struct Whole {
+pub(super) struct DrainOnDrop {
     /// Unread part of the request's body. `None` once the body was dropped.
     body: Option<Incoming>,
     is_http2: bool,
 }
 
-impl Whole {
+impl DrainOnDrop {
     pub(super) const fn new(body: Incoming, is_http2: bool) -> Self {
         let body = Some(body);
         Self { body, is_http2 }
     }
 }
 
-impl Body for Whole {
+impl Body for DrainOnDrop {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -57,17 +57,17 @@ impl Body for Whole {
     }
 }
 
-impl Drop for Whole {
+impl Drop for DrainOnDrop {
     fn drop(&mut self) {
         let unread = self.body.take().filter(|body| !body.is_end_stream());
         if let (true, Some(body), Ok(_)) = (self.is_http2, unread, Handle::try_current()) {
             // As the library's own tasks, it ends with the connection. Without a runtime, the process is ending.
-            TokioExecutor::new().execute(forget(body));
+            TokioExecutor::new().execute(drain(body));
         }
     }
 }
 
-async fn forget(mut body: Incoming) {
+async fn drain(mut body: Incoming) {
     let pieces = async {
         while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_SILENCE, body.frame()).await {}
     };

@@ -45,7 +45,7 @@ pub struct WatchKey {
 /// Maximum number of Secrets that the gateway watches one by one in a namespace. With such watches, it reads no
 /// other Secret, and a role with `resourceNames` suffices. If Ingestors reference more Secrets, one watch of the
 /// whole namespace costs the API server less.
-const NAMED_WATCHES: usize = 8;
+const MAX_NAMED_WATCHES: usize = 8;
 
 /// Secrets, `ConfigMap`s or URLs that Ingestors reference, and the tasks that watch them or fetch them regularly.
 #[derive(Debug, Default)]
@@ -57,8 +57,8 @@ pub struct References {
     by_name_only: BTreeSet<String>,
     /// Watches that must run now, so that the gateway learns of changes of all referenced Secrets.
     watches: BTreeSet<WatchKey>,
-    /// Watches of Secrets that have become necessary or superfluous since the last call of `turned()`.
-    turned: BTreeSet<WatchKey>,
+    /// Watches of Secrets that have become necessary or superfluous since the last call of `changed_watches()`.
+    changed_watches: BTreeSet<WatchKey>,
 }
 
 impl References {
@@ -79,7 +79,7 @@ impl References {
         }
         let users = BTreeSet::from([ingestor.to_owned()]);
         secrets.insert(secret.to_owned(), users);
-        self.count_changed(namespace, secret, |count| count.saturating_sub(1));
+        self.update_watches(namespace, secret, |count| count.saturating_sub(1));
     }
 
     /// Removes an Ingestor's reference to a Secret. Returns true if nobody references the Secret any more.
@@ -95,7 +95,7 @@ impl References {
             return false;
         }
         secrets.remove(secret);
-        self.count_changed(namespace, secret, |count| count + 1);
+        self.update_watches(namespace, secret, |count| count + 1);
         if self.users.get(namespace).is_some_and(BTreeMap::is_empty) {
             self.users.remove(namespace);
         }
@@ -104,23 +104,23 @@ impl References {
 
     /// Updates the watches of Secrets after a Secret got its first reference or lost its last one. Either only its
     /// own watch comes or goes, or the namespace switches between one watch for each Secret and one watch for all.
-    fn count_changed(&mut self, namespace: &str, secret: &str, before: impl Fn(usize) -> usize) {
+    fn update_watches(&mut self, namespace: &str, secret: &str, before: impl Fn(usize) -> usize) {
         let now = self.users.get(namespace).map_or(0, BTreeMap::len);
         let (was, is) = (
-            self.are_named(namespace, before(now)),
-            self.are_named(namespace, now),
+            self.is_watched_by_name(namespace, before(now)),
+            self.is_watched_by_name(namespace, now),
         );
         if was && is {
             let needed = self.users(namespace, secret).next().is_some();
-            self.need(namespace, Some(secret), needed);
+            self.set_needed(namespace, Some(secret), needed);
         } else if was != is {
-            self.watch_anew(namespace, is);
+            self.replace_watches(namespace, is);
         }
     }
 
     /// Replaces the watch of all Secrets in a namespace by a watch for each referenced Secret, or the other way
     /// round.
-    fn watch_anew(&mut self, namespace: &str, named: bool) {
+    fn replace_watches(&mut self, namespace: &str, named: bool) {
         let before = WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
@@ -129,18 +129,18 @@ impl References {
         let before = self.watches.range(before..);
         let before = before.take_while(|key| key.namespace == namespace);
         for key in before.cloned().collect::<Vec<_>>() {
-            self.need(namespace, key.name.as_deref(), false);
+            self.set_needed(namespace, key.name.as_deref(), false);
         }
         if named {
             for name in self.of_namespace(namespace).cloned().collect::<Vec<_>>() {
-                self.need(namespace, Some(&name), true);
+                self.set_needed(namespace, Some(&name), true);
             }
         } else {
-            self.need(namespace, None, true);
+            self.set_needed(namespace, None, true);
         }
     }
 
-    fn need(&mut self, namespace: &str, name: Option<&str>, needed: bool) {
+    fn set_needed(&mut self, namespace: &str, name: Option<&str>, needed: bool) {
         let key = WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
@@ -152,7 +152,7 @@ impl References {
             self.watches.remove(&key)
         };
         if changed {
-            self.turned.insert(key);
+            self.changed_watches.insert(key);
         }
     }
 
@@ -172,7 +172,7 @@ impl References {
     /// Records that the gateway may not watch all Secrets of the namespace, so that each Secret is watched by name.
     pub fn only_by_name(&mut self, namespace: &str) {
         if self.by_name_only.insert(namespace.to_owned()) {
-            self.watch_anew(namespace, true);
+            self.replace_watches(namespace, true);
         }
     }
 
@@ -180,7 +180,7 @@ impl References {
     #[must_use]
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
         let count = self.users.get(namespace).map_or(0, BTreeMap::len);
-        let named = self.are_named(namespace, count);
+        let named = self.is_watched_by_name(namespace, count);
         WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
@@ -189,10 +189,10 @@ impl References {
     }
 
     /// Returns whether each Secret of a namespace has a watch of its own if `count` Secrets are referenced.
-    fn are_named(&self, namespace: &str, count: usize) -> bool {
+    fn is_watched_by_name(&self, namespace: &str, count: usize) -> bool {
         // URLs have nothing in common that could be watched.
         let named = self.kind == Holder::Url || self.by_name_only.contains(namespace);
-        count <= NAMED_WATCHES || named
+        count <= MAX_NAMED_WATCHES || named
     }
 
     /// Returns the watches of Secrets that are needed at present.
@@ -204,7 +204,7 @@ impl References {
     /// Returns the watches of Secrets that Ingestors may have begun (`true`) or ceased (`false`) to need since the
     /// last call.
     pub fn turned(&mut self) -> BTreeMap<WatchKey, bool> {
-        let turned = std::mem::take(&mut self.turned).into_iter();
+        let turned = std::mem::take(&mut self.changed_watches).into_iter();
         turned
             .map(|key| {
                 let needed = self.watches.contains(&key);
@@ -229,7 +229,7 @@ mod tests {
                 namespace: namespace.clone(),
                 name: name.cloned(),
             };
-            if references.are_named(namespace, secrets.len()) {
+            if references.is_watched_by_name(namespace, secrets.len()) {
                 watches.extend(secrets.keys().map(|name| key(Some(name))));
             } else {
                 watches.insert(key(None));
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn watches_are_those_that_a_pass_over_all_references_asks_for() {
+    fn incremental_watches_equal_recomputed_ones() {
         let mut random = StdRng::seed_from_u64(13);
         let mut references = References::default();
         let mut running = BTreeSet::new();
@@ -272,12 +272,12 @@ mod tests {
     }
 
     #[test]
-    fn few_are_watched_by_name_and_many_by_namespace() {
+    fn many_secrets_share_a_namespace_watch() {
         let mut references = References::default();
-        for n in 0..NAMED_WATCHES {
+        for n in 0..MAX_NAMED_WATCHES {
             references.add("team", &format!("secret-{n}"), "ingestor");
         }
-        assert_eq!(references.watches().len(), NAMED_WATCHES);
+        assert_eq!(references.watches().len(), MAX_NAMED_WATCHES);
         references.add("team", "one-more", "ingestor");
         let whole = WatchKey {
             kind: Holder::Secret,
@@ -286,20 +286,20 @@ mod tests {
         };
         assert_eq!(*references.watches(), BTreeSet::from([whole]));
         references.only_by_name("team");
-        assert_eq!(references.watches().len(), NAMED_WATCHES + 1);
+        assert_eq!(references.watches().len(), MAX_NAMED_WATCHES + 1);
     }
 
     #[test]
-    fn each_url_is_followed_by_itself() {
+    fn each_url_has_its_own_watch() {
         let mut references = References::new(Holder::Url);
-        for n in 0..3 * NAMED_WATCHES {
+        for n in 0..3 * MAX_NAMED_WATCHES {
             references.add("team", &format!("https://{n}.example.test"), "ingestor");
         }
-        assert_eq!(references.watches().len(), 3 * NAMED_WATCHES);
+        assert_eq!(references.watches().len(), 3 * MAX_NAMED_WATCHES);
     }
 
     #[test]
-    fn a_secret_is_let_go_with_its_last_user() {
+    fn watch_ends_with_last_reference() {
         let mut references = References::default();
         references.add("team", "s", "a");
         references.add("team", "s", "b");

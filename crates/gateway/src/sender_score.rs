@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 /// Number of refused requests in a row after which a connection moves to a separate thread, so that it takes no CPU
 /// time from other senders. An honest sender whose secret has just changed has fewer.
-const REFUSED: u32 = 8;
+const SLOW_LANE_THRESHOLD: u32 = 8;
 
 /// Number of accepted requests in a row after which a connection that was over a rate limit leaves the thread for
 /// refused senders. A sender that keeps exceeding its limit has a refused request among so many.
-const OVER: u32 = 32;
+const ACCEPTED_TO_RECOVER: u32 = 32;
 
 /// Record of whether the requests of one connection were accepted or refused.
 #[derive(Debug)]
 pub(super) struct SenderScore {
-    /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next`].
+    /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_debt`].
     debt: AtomicU32,
-    is_judged: bool,
+    is_scored: bool,
     /// Whether the connection has brought an accepted event.
     accepted: AtomicBool,
     /// Whether another Tokio runtime is taking the connection over, and its socket is not registered there yet.
@@ -39,60 +39,60 @@ pub(super) enum Outcome {
 
 impl Outcome {
     /// Returns the new score of a connection after a request with this result. Refused requests raise it. At
-    /// [`REFUSED`], the connection moves to a separate thread, so that it takes no CPU time from other senders.
-    const fn next(self, debt: u32) -> u32 {
+    /// [`SLOW_LANE_THRESHOLD`], the connection moves to a separate thread, so that it takes no CPU time from other senders.
+    const fn next_debt(self, debt: u32) -> u32 {
         match self {
-            Self::Accepted if debt <= REFUSED => 0,
+            Self::Accepted if debt <= SLOW_LANE_THRESHOLD => 0,
             Self::Accepted => debt - 1,
-            Self::Refused if debt < REFUSED => debt + 1,
+            Self::Refused if debt < SLOW_LANE_THRESHOLD => debt + 1,
             Self::Refused => debt,
-            Self::Limited => REFUSED + OVER - 1,
+            Self::Limited => SLOW_LANE_THRESHOLD + ACCEPTED_TO_RECOVER - 1,
         }
     }
 }
 
 impl SenderScore {
-    /// Creates a new connection's record. `is_judged`: many refused requests move it to a separate, slower thread.
-    /// `is_apart`: it starts there, because too many connections of its address have brought no event.
-    pub(super) const fn new(is_judged: bool, is_apart: bool) -> Self {
+    /// Creates a new connection's record. `is_scored`: many refused requests move it to a separate, slower thread.
+    /// `is_slow`: it starts there, because too many connections of its address have brought no event.
+    pub(super) const fn new(is_scored: bool, starts_slow: bool) -> Self {
         Self {
-            debt: AtomicU32::new(if is_apart { REFUSED } else { 0 }),
-            is_judged,
+            debt: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
+            is_scored,
             accepted: AtomicBool::new(false),
-            moved: AtomicBool::new(is_judged && is_apart),
+            moved: AtomicBool::new(is_scored && starts_slow),
         }
     }
 
     /// Records the result of a request on this connection. Returns true for the connection's first accepted event.
-    pub(super) fn note(&self, outcome: Outcome) -> bool {
-        if !self.is_judged {
+    pub(super) fn record(&self, outcome: Outcome) -> bool {
+        if !self.is_scored {
             return false;
         }
         self.debt
             .update(Ordering::Relaxed, Ordering::Relaxed, |debt| {
-                outcome.next(debt)
+                outcome.next_debt(debt)
             });
         outcome == Outcome::Accepted && !self.accepted.swap(true, Ordering::Relaxed)
     }
 
     /// Returns whether the connection belongs to the thread for refused senders.
-    pub(super) fn is_apart(&self) -> bool {
-        self.is_judged && self.debt.load(Ordering::Relaxed) >= REFUSED
+    pub(super) fn is_slow(&self) -> bool {
+        self.is_scored && self.debt.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
     }
 
     /// Returns whether the connection has brought no accepted event. A connection without any request counts, too,
     /// because its handshake cost more than a request.
-    pub(super) fn was_in_vain(&self) -> bool {
-        self.is_judged && !self.accepted.load(Ordering::Relaxed)
+    pub(super) fn was_fruitless(&self) -> bool {
+        self.is_scored && !self.accepted.load(Ordering::Relaxed)
     }
 
     /// Records that the connection moves to the thread for refused senders, or back to the other threads.
-    pub(super) fn moves(&self) {
+    pub(super) fn mark_moved(&self) {
         self.moved.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the connection has moved to another thread (Tokio runtime) since the last call.
-    pub(super) fn has_moved(&self) -> bool {
+    pub(super) fn take_moved(&self) -> bool {
         self.moved.load(Ordering::Relaxed) && self.moved.swap(false, Ordering::Relaxed)
     }
 }
@@ -104,7 +104,7 @@ mod tests {
     fn after(outcomes: impl IntoIterator<Item = Outcome>) -> SenderScore {
         let score = SenderScore::new(true, false);
         for outcome in outcomes {
-            score.note(outcome);
+            score.record(outcome);
         }
         score
     }
@@ -114,38 +114,38 @@ mod tests {
     }
 
     #[test]
-    fn who_is_only_ever_refused_is_served_apart_until_a_request_is_accepted() {
-        assert!(!after(times(REFUSED - 1, Outcome::Refused)).is_apart());
+    fn refused_sender_is_slow_until_accepted() {
+        assert!(!after(times(SLOW_LANE_THRESHOLD - 1, Outcome::Refused)).is_slow());
         let score = after(times(1_000, Outcome::Refused));
-        assert!(score.is_apart() && score.was_in_vain());
-        assert!(score.note(Outcome::Accepted), "the first");
-        assert!(!score.is_apart() && !score.was_in_vain());
-        assert!(!score.note(Outcome::Accepted));
+        assert!(score.is_slow() && score.was_fruitless());
+        assert!(score.record(Outcome::Accepted), "the first");
+        assert!(!score.is_slow() && !score.was_fruitless());
+        assert!(!score.record(Outcome::Accepted));
     }
 
     #[test]
-    fn a_refusal_now_and_then_changes_nothing() {
+    fn occasional_refusals_change_nothing() {
         let mixed = [Outcome::Refused, Outcome::Refused, Outcome::Accepted];
-        assert!(!after(mixed.into_iter().cycle().take(1_000)).is_apart());
+        assert!(!after(mixed.into_iter().cycle().take(1_000)).is_slow());
     }
 
     #[test]
-    fn who_is_over_a_limit_is_served_apart_until_it_keeps_to_it() {
+    fn limited_sender_is_slow_until_it_complies() {
         let score = after([Outcome::Accepted, Outcome::Limited]);
-        for _ in 1..OVER {
-            score.note(Outcome::Accepted);
-            assert!(score.is_apart());
+        for _ in 1..ACCEPTED_TO_RECOVER {
+            score.record(Outcome::Accepted);
+            assert!(score.is_slow());
         }
-        score.note(Outcome::Accepted);
-        assert!(!score.is_apart());
+        score.record(Outcome::Accepted);
+        assert!(!score.is_slow());
     }
 
     #[test]
-    fn a_proxy_is_not_judged_by_what_its_clients_send() {
+    fn proxy_is_not_scored() {
         let proxy = SenderScore::new(false, true);
         for outcome in times(100, Outcome::Refused).chain([Outcome::Limited]) {
-            proxy.note(outcome);
+            proxy.record(outcome);
         }
-        assert!(!proxy.is_apart() && !proxy.was_in_vain());
+        assert!(!proxy.is_slow() && !proxy.was_fruitless());
     }
 }

@@ -13,15 +13,15 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::{sender_score::SenderScore, slow_lane::Guest};
+use super::{sender_score::SenderScore, slow_lane::SlowLaneGuard};
 
 /// Future that serves a connection, from its first byte to its end. Another Tokio runtime can take it over.
-pub(super) struct Serving {
+pub(super) struct MovableConnection {
     connection: Pin<Box<dyn Future<Output = ()> + Send>>,
     score: Arc<SenderScore>,
 }
 
-impl Serving {
+impl MovableConnection {
     /// Wraps the future that serves a connection, so that it can move to another thread. `score` records whether
     /// the connection's requests are refused, and the [`Socket`] in the future must have the same `score`.
     pub(super) fn new(
@@ -34,20 +34,20 @@ impl Serving {
         }
     }
 
-    pub(super) fn is_apart(&self) -> bool {
-        self.score.is_apart()
+    pub(super) fn is_slow(&self) -> bool {
+        self.score.is_slow()
     }
 
     /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if a separate thread
-    /// must serve it, because too many of its requests were refused, or if it may leave that thread again. `apart`
+    /// must serve it, because too many of its requests were refused, or if it may leave that thread again. `slow_lane`
     /// is set only on that thread, and counts the connection as served there.
-    pub(super) async fn run(mut self, apart: Option<Guest>) -> Option<Self> {
+    pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
-            if let Some(guest) = &apart {
-                guest.served();
+            if let Some(guest) = &slow_lane {
+                guest.pause_if_due();
             }
-            if ended || self.score.is_apart() != apart.is_some() {
+            if ended || self.score.is_slow() != slow_lane.is_some() {
                 Poll::Ready(ended)
             } else {
                 Poll::Pending
@@ -56,7 +56,7 @@ impl Serving {
         if ended.await {
             return None;
         }
-        self.score.moves();
+        self.score.mark_moved();
         Some(self)
     }
 }
@@ -80,11 +80,11 @@ impl Socket {
 
     /// Waits until the client's first byte can be read, without reading it, or until the client has closed the
     /// connection.
-    pub(super) async fn speaks(&mut self) {
+    pub(super) async fn wait_for_data(&mut self) {
         poll_fn(|cx| {
             let mut first = [0];
             let mut first = ReadBuf::new(&mut first);
-            match self.here() {
+            match self.registered_stream() {
                 Ok(stream) => stream.poll_peek(cx, &mut first).map(drop),
                 Err(_gone) => Poll::Ready(()),
             }
@@ -93,8 +93,8 @@ impl Socket {
     }
 
     /// Returns the TCP stream. If another Tokio runtime has taken the connection over, registers it there first.
-    fn here(&mut self) -> io::Result<&mut TcpStream> {
-        if self.score.has_moved() {
+    fn registered_stream(&mut self) -> io::Result<&mut TcpStream> {
+        if self.score.take_moved() {
             let stream = self.stream.take().map(TcpStream::into_std).transpose()?;
             self.stream = stream.map(TcpStream::from_std).transpose()?;
         }
@@ -109,7 +109,7 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(self.here()?).poll_read(cx, buffer)
+        Pin::new(self.registered_stream()?).poll_read(cx, buffer)
     }
 }
 
@@ -119,7 +119,7 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(self.here()?).poll_write(cx, bytes)
+        Pin::new(self.registered_stream()?).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -127,7 +127,7 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(self.here()?).poll_write_vectored(cx, buffers)
+        Pin::new(self.registered_stream()?).poll_write_vectored(cx, buffers)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -137,11 +137,11 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(self.here()?).poll_flush(cx)
+        Pin::new(self.registered_stream()?).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(self.here()?).poll_shutdown(cx)
+        Pin::new(self.registered_stream()?).poll_shutdown(cx)
     }
 }
 
@@ -161,33 +161,37 @@ mod tests {
     /// Sends each received byte back, with a second one that says whether the thread for refused senders served it.
     async fn echo(mut socket: Socket) {
         let mut byte = [0];
-        socket.speaks().await;
+        socket.wait_for_data().await;
         while socket.read_exact(&mut byte).await.is_ok() {
-            let apart = std::thread::current().name() == Some("gateway-apart");
-            if socket.write_all(&[byte[0], u8::from(apart)]).await.is_err() {
+            let slow_lane = std::thread::current().name() == Some("gateway-apart");
+            if socket
+                .write_all(&[byte[0], u8::from(slow_lane)])
+                .await
+                .is_err()
+            {
                 return;
             }
         }
     }
 
     #[tokio::test]
-    async fn a_connection_is_served_apart_and_back_again_and_loses_nothing() {
+    async fn connection_moves_between_threads_without_loss() {
         let count = IntGauge::new("apart", "Connections").unwrap();
-        let apart = SlowLane::start(Arc::new(SystemClock), count.clone()).unwrap();
+        let slow_lane = SlowLane::start(Arc::new(SystemClock), count.clone()).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut client = TcpStream::connect(address).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         let score = Arc::new(SenderScore::new(true, false));
         let socket = Socket::new(stream, Arc::clone(&score));
-        let mut serving = Serving::new(Arc::clone(&score), echo(socket));
+        let mut serving = MovableConnection::new(Arc::clone(&score), echo(socket));
         let mut tasks = JoinSet::new();
         let mut answer = [0; 2];
         for round in 0..20_u8 {
-            let is_apart = serving.is_apart();
-            assert_eq!(is_apart, round % 2 == 1);
-            if is_apart {
-                tasks.spawn_on(serving.run(Some(apart.guest())), apart.runtime());
+            let is_slow = serving.is_slow();
+            assert_eq!(is_slow, round % 2 == 1);
+            if is_slow {
+                tasks.spawn_on(serving.run(Some(slow_lane.enter())), slow_lane.runtime());
             } else {
                 tasks.spawn(serving.run(None));
             }
@@ -197,15 +201,15 @@ mod tests {
             }
             client.write_all(&[round]).await.unwrap();
             client.read_exact(&mut answer).await.unwrap();
-            assert_eq!(answer, [round, u8::from(is_apart)]);
-            assert_eq!(count.get(), i64::from(is_apart));
-            let outcome = if is_apart {
+            assert_eq!(answer, [round, u8::from(is_slow)]);
+            assert_eq!(count.get(), i64::from(is_slow));
+            let outcome = if is_slow {
                 Outcome::Accepted
             } else {
                 Outcome::Refused
             };
             for _ in 0..8 {
-                score.note(outcome);
+                score.record(outcome);
             }
             // It moves as soon as something comes, which is answered before or after.
             client.write_all(&[u8::MAX]).await.unwrap();

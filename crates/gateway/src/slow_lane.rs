@@ -24,20 +24,20 @@ use ops::process;
 
 /// Shortest pause of the thread that serves refused senders. It pauses often, to leave CPU time to others. With
 /// little to do, a response waits this long.
-const LEAST: Duration = Duration::from_millis(5);
+const MIN_PAUSE: Duration = Duration::from_millis(5);
 
 /// Longest pause of the thread that serves connections with refused requests. It pauses this long after it has
 /// checked the signature of a body of 25 MiB.
-const MOST: Duration = Duration::from_millis(100);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Working time after which the thread for refused senders pauses, to leave CPU time to others. If a piece of work
 /// takes longer, the pause is longer, too.
-const LONG: Duration = Duration::from_millis(15);
+const MAX_TURN: Duration = Duration::from_millis(15);
 
 /// Returns how long the thread that serves refused senders pauses after it has worked for the time `turn`: a third
-/// of that time, but at least `LEAST` and at most `MOST`. So it takes three quarters of a CPU at most.
-fn rest(turn: Duration) -> Duration {
-    (turn / 3).clamp(LEAST, MOST)
+/// of that time, but at least `MIN_PAUSE` and at most `MAX_PAUSE`. So it takes three quarters of a CPU at most.
+fn pause_after(turn: Duration) -> Duration {
+    (turn / 3).clamp(MIN_PAUSE, MAX_PAUSE)
 }
 
 /// Thread that serves connections whose requests are refused or over a limit. The thread ends when this value is
@@ -45,14 +45,14 @@ fn rest(turn: Duration) -> Duration {
 #[derive(Debug)]
 pub(super) struct SlowLane {
     runtime: Handle,
-    turn: Arc<Turn>,
-    guests: IntGauge,
+    turn: Arc<TurnTimer>,
+    connections: IntGauge,
     _stop: DropGuard,
 }
 
 /// When the thread that serves refused senders last began to work. It pauses often, to leave CPU time to others.
 #[derive(Debug)]
-struct Turn {
+struct TurnTimer {
     clock: Arc<dyn Clock>,
     started: Instant,
     /// End of the thread's last pause, which left CPU time to other threads, in nanoseconds since `started`.
@@ -61,34 +61,35 @@ struct Turn {
 
 /// Counts a connection as served by the thread for refused senders, until this value is dropped.
 #[derive(Debug)]
-pub(super) struct Guest {
-    turn: Arc<Turn>,
-    guests: IntGauge,
+pub(super) struct SlowLaneGuard {
+    turn: Arc<TurnTimer>,
+    connections: IntGauge,
 }
 
-impl Turn {
-    fn now(&self) -> u64 {
+impl TurnTimer {
+    fn nanos_since_start(&self) -> u64 {
         let since = self.clock.instant().saturating_duration_since(self.started);
         u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
     }
 
     fn begin(&self) {
-        self.begun.store(self.now(), Ordering::Relaxed);
+        self.begun
+            .store(self.nanos_since_start(), Ordering::Relaxed);
     }
 
-    fn took(&self) -> Duration {
+    fn elapsed(&self) -> Duration {
         let begun = self.begun.load(Ordering::Relaxed);
-        Duration::from_nanos(self.now().saturating_sub(begun))
+        Duration::from_nanos(self.nanos_since_start().saturating_sub(begun))
     }
 }
 
 impl SlowLane {
-    /// Starts the thread that serves connections with refused requests; `guests` counts these connections.
+    /// Starts the thread that serves connections with refused requests; `connections` counts these connections.
     ///
     /// # Errors
     /// The system can't create the thread or its Tokio runtime.
-    pub(super) fn start(clock: Arc<dyn Clock>, guests: IntGauge) -> io::Result<Self> {
-        let turn = Arc::new(Turn {
+    pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
+        let turn = Arc::new(TurnTimer {
             started: clock.instant(),
             clock,
             begun: AtomicU64::new(0),
@@ -99,7 +100,7 @@ impl SlowLane {
             // Sockets are looked at between turns alone.
             .event_interval(u32::MAX)
             .on_thread_unpark(move || begins.begin())
-            .on_thread_park(move || std::thread::sleep(rest(ends.took())))
+            .on_thread_park(move || std::thread::sleep(pause_after(ends.elapsed())))
             .build()?;
         let (handle, stop) = (runtime.handle().clone(), CancellationToken::new());
         let stopped = stop.clone();
@@ -114,7 +115,7 @@ impl SlowLane {
         Ok(Self {
             runtime: handle,
             turn,
-            guests,
+            connections,
             _stop: stop.drop_guard(),
         })
     }
@@ -125,31 +126,31 @@ impl SlowLane {
     }
 
     /// Counts another connection on this thread for senders of refused requests, until the result is dropped.
-    pub(super) fn guest(&self) -> Guest {
-        self.guests.inc();
-        Guest {
+    pub(super) fn enter(&self) -> SlowLaneGuard {
+        self.connections.inc();
+        SlowLaneGuard {
             turn: Arc::clone(&self.turn),
-            guests: self.guests.clone(),
+            connections: self.connections.clone(),
         }
     }
 }
 
-impl Guest {
+impl SlowLaneGuard {
     /// Pauses the thread for refused senders if it has worked for too long without a pause. The thread calls this
     /// after each piece of work for the connection. Otherwise a sender that always has more to send would keep the
     /// thread from pausing.
-    pub(super) fn served(&self) {
-        let took = self.turn.took();
-        if took >= LONG {
-            std::thread::sleep(rest(took));
+    pub(super) fn pause_if_due(&self) {
+        let took = self.turn.elapsed();
+        if took >= MAX_TURN {
+            std::thread::sleep(pause_after(took));
             self.turn.begin();
         }
     }
 }
 
-impl Drop for Guest {
+impl Drop for SlowLaneGuard {
     fn drop(&mut self) {
-        self.guests.dec();
+        self.connections.dec();
     }
 }
 
@@ -165,50 +166,50 @@ mod tests {
     }
 
     #[test]
-    fn the_more_the_thread_has_to_do_the_longer_it_rests() {
+    fn pause_grows_with_work() {
         for (turn, rests) in [(0, 5), (15, 5), (30, 10), (300, 100), (10_000, 100)] {
             let rests = Duration::from_millis(rests);
-            assert_eq!(rest(Duration::from_millis(turn)), rests);
+            assert_eq!(pause_after(Duration::from_millis(turn)), rests);
         }
     }
 
     #[tokio::test]
-    async fn who_always_has_more_to_say_keeps_no_turn_from_its_end() {
+    async fn busy_connection_cannot_prevent_pause() {
         let clock = ManualClock::at(Millis(0));
-        let apart = SlowLane::start(Arc::new(clock.clone()), gauge()).unwrap();
-        let guest = apart.guest();
-        clock.advance(LONG);
-        assert_eq!(guest.turn.took(), LONG);
-        guest.served();
-        assert_eq!(guest.turn.took(), Duration::ZERO);
+        let lane = SlowLane::start(Arc::new(clock.clone()), gauge()).unwrap();
+        let guest = lane.enter();
+        clock.advance(MAX_TURN);
+        assert_eq!(guest.turn.elapsed(), MAX_TURN);
+        guest.pause_if_due();
+        assert_eq!(guest.turn.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test]
-    async fn a_connection_that_panics_ends_alone() {
+    async fn panic_ends_only_its_connection() {
         let (clock, count) = (Arc::new(SystemClock), gauge());
-        let apart = SlowLane::start(clock, count.clone()).unwrap();
+        let lane = SlowLane::start(clock, count.clone()).unwrap();
         let mut tasks = JoinSet::new();
-        let guest = apart.guest();
+        let guest = lane.enter();
         let panics = async move {
             let _guest = guest;
             panic!("as a connection might");
         };
-        tasks.spawn_on(panics, apart.runtime());
+        tasks.spawn_on(panics, lane.runtime());
         let ended = tasks.join_next().await.unwrap();
         assert!(ended.unwrap_err().is_panic());
         assert_eq!(count.get(), 0);
-        tasks.spawn_on(async {}, apart.runtime());
+        tasks.spawn_on(async {}, lane.runtime());
         assert!(tasks.join_next().await.unwrap().is_ok());
     }
 
     #[tokio::test]
-    async fn what_runs_there_is_done_and_holds_up_nobody_here() {
-        let apart = SlowLane::start(Arc::new(SystemClock), gauge()).unwrap();
+    async fn busy_slow_lane_blocks_no_other_thread() {
+        let lane = SlowLane::start(Arc::new(SystemClock), gauge()).unwrap();
         let (end, ended) = std::sync::mpsc::channel::<()>();
         let mut tasks = JoinSet::new();
         let blocks = async move { ended.recv_timeout(Duration::from_mins(1)).is_ok() };
-        tasks.spawn_on(blocks, apart.runtime());
-        tasks.spawn_on(async { true }, apart.runtime());
+        tasks.spawn_on(blocks, lane.runtime());
+        tasks.spawn_on(async { true }, lane.runtime());
         // The thread is busy, and this one goes on.
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(tasks.try_join_next().is_none());

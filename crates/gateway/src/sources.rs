@@ -16,13 +16,13 @@ use remote::limit::SourceLimit;
 
 /// Limits, for each tenant (namespace), the events that its Ingestors get from inside the cluster.
 #[derive(Debug)]
-pub(super) struct Sources {
+pub(super) struct SourceLimiter {
     clock: Arc<dyn Clock>,
     started: Instant,
     tenants: RwLock<HashMap<IngestorUid, Arc<Tenant>>>,
 }
 
-impl Sources {
+impl SourceLimiter {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             started: clock.instant(),
@@ -55,7 +55,7 @@ impl Sources {
     }
 }
 
-impl SourceLimit for Sources {
+impl SourceLimit for SourceLimiter {
     fn check(&self, ingestor: &IngestorUid) -> Result<(), String> {
         self.tenant(ingestor)
             .map_or(Ok(()), |(tenant, now)| tenant.check_sources(now))

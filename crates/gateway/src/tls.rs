@@ -46,12 +46,12 @@ pub enum Error {
 }
 
 /// Contents of the files with the gateway's TLS certificate and key.
-struct Contents {
+struct PemContents {
     certificate: Vec<u8>,
     key: Zeroizing<Vec<u8>>,
 }
 
-impl Contents {
+impl PemContents {
     async fn read(files: &TlsFiles) -> Result<Self, Error> {
         let read = async |path: &PathBuf| {
             let failed = |source| Error::Read {
@@ -74,7 +74,7 @@ impl Contents {
     }
 
     /// Returns the earliest expiry in the certificate chain, as a Unix time in seconds.
-    fn ends(&self) -> i64 {
+    fn expires_at(&self) -> i64 {
         let chain: Vec<_> = CertificateDer::pem_slice_iter(&self.certificate)
             .filter_map(Result::ok)
             .collect();
@@ -104,11 +104,11 @@ impl Contents {
             source,
         };
         let provider = Arc::new(aws_lc_rs::default_provider());
-        let config = |asks: bool| -> Result<_, Error> {
+        let config = |wants_certificate: bool| -> Result<_, Error> {
             let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_safe_default_protocol_versions()
                 .map_err(refused)?;
-            let builder = if asks {
+            let builder = if wants_certificate {
                 builder.with_client_cert_verifier(Arc::new(Anyone(Arc::clone(&provider))))
             } else {
                 builder.with_no_client_auth()
@@ -127,44 +127,44 @@ impl Contents {
 pub(super) struct Certificates {
     files: TlsFiles,
     configs: ArcSwap<[Arc<ServerConfig>; 2]>,
-    seen: [u8; 32],
-    ends: i64,
+    digest: [u8; 32],
+    expires_at: i64,
 }
 
 impl Certificates {
     pub(super) async fn load(files: TlsFiles) -> Result<Self, Error> {
-        let contents = Contents::read(&files).await?;
+        let contents = PemContents::read(&files).await?;
         let configs = contents.configs(&files)?;
         Ok(Self {
             configs: ArcSwap::from_pointee(configs),
-            seen: contents.digest(),
-            ends: contents.ends(),
+            digest: contents.digest(),
+            expires_at: contents.expires_at(),
             files,
         })
     }
 
-    /// Returns the TLS configuration for a new connection. `asks`: the client is asked for a certificate.
-    pub(super) fn current(&self, asks: bool) -> Arc<ServerConfig> {
+    /// Returns the TLS configuration for a new connection. `wants_certificate`: the client is asked for a certificate.
+    pub(super) fn current(&self, wants_certificate: bool) -> Arc<ServerConfig> {
         let [plain, asking] = &**self.configs.load();
-        Arc::clone(if asks { asking } else { plain })
+        Arc::clone(if wants_certificate { asking } else { plain })
     }
 
     /// Reads the files with TLS certificate and key again when they change, until `stop` is cancelled. If new files
     /// can't be used, the old certificate stays in use. This is logged once if three checks in a row fail.
-    pub(super) async fn follow(
+    pub(super) async fn reload_on_change(
         self: Arc<Self>,
         metrics: Metrics,
         stop: tokio_util::sync::CancellationToken,
     ) {
-        metrics.certificate_expires.set(self.ends);
-        let mut seen = self.seen;
+        metrics.certificate_expires.set(self.expires_at);
+        let mut in_use = self.digest;
         let mut settling = Settling::default();
         while stop
             .run_until_cancelled(tokio::time::sleep(INTERVAL))
             .await
             .is_some()
         {
-            let contents = match Contents::read(&self.files).await {
+            let contents = match PemContents::read(&self.files).await {
                 Ok(contents) => contents,
                 Err(error) => {
                     if settling.refuses(None) {
@@ -178,17 +178,17 @@ impl Certificates {
                 }
             };
             let digest = contents.digest();
-            if seen == digest {
+            if in_use == digest {
                 settling.settled();
                 continue;
             }
             match contents.configs(&self.files) {
                 Ok(configs) => {
-                    seen = digest;
+                    in_use = digest;
                     settling.settled();
                     self.configs.store(Arc::new(configs));
                     metrics.tls_reloads.inc();
-                    metrics.certificate_expires.set(contents.ends());
+                    metrics.certificate_expires.set(contents.expires_at());
                     info!(certificate = %self.files.certificate.display(), "certificate read again");
                 }
                 Err(error) if settling.refuses(Some(digest)) => {

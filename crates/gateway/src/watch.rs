@@ -25,10 +25,10 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::asked::Ahead;
-pub(super) use self::asked::Asked;
+use self::asked::DirectReads;
+pub(super) use self::asked::RereadQueue;
 use super::{
-    access::Sight,
+    access::WatchHealth,
     catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable, name_of},
     secrets::{Holder, SecretRead, WatchKey},
 };
@@ -53,15 +53,15 @@ pub(super) type Inputs = mpsc::Sender<Input>;
 
 /// Time after which the gateway asks again for Secrets that it may not read. Once it may, it must use them as
 /// quickly as changed ones. One request per second costs the API server little.
-const REFUSED: Duration = Duration::from_secs(1);
+const FORBIDDEN_RETRY: Duration = Duration::from_secs(1);
 
 /// Wait before the Secrets of a namespace are listed again. Many Ingestors that are created at once then cost one
 /// list, and there are at most ten lists per second.
-const GATHER: Duration = Duration::from_millis(100);
+const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of Secrets that are read one by one. Each costs the API server about as much as a page of a list,
 /// however many others the namespace has. If there are more, all Secrets of the namespace are listed.
-const ONE_BY_ONE: usize = 32;
+const MAX_SINGLE_READS: usize = 32;
 
 /// A change that a Kubernetes watch reports. The API server sends a list object by object, but it is reported as a
 /// whole.
@@ -101,13 +101,13 @@ where
 }
 
 /// Sends each change that a Kubernetes watch reports to the catalog (the gateway's view of all Ingestors), until
-/// the catalog or the process ends. `input` converts the change, and `sight` learns whether the watch works.
+/// the catalog or the process ends. `input` converts the change, and `health` learns whether the watch works.
 async fn forward<K, F>(
     what: &'static str,
     changes: impl Stream<Item = Result<WatchChange<K>, watcher::Error>> + Send,
     sender: Inputs,
     stop: CancellationToken,
-    sight: Option<Arc<Sight>>,
+    health: Option<Arc<WatchHealth>>,
     mut input: F,
 ) where
     F: FnMut(WatchChange<K>) -> Option<Input> + Send,
@@ -118,14 +118,14 @@ async fn forward<K, F>(
     while let Some(Some(change)) = stop.run_until_cancelled(changes.next()).await {
         let input = match change {
             Ok(change) => {
-                if let Some(sight) = &sight {
-                    sight.sees();
+                if let Some(health) = &health {
+                    health.record_success();
                 }
                 input(change)
             }
             Err(error) => {
-                if let Some(sight) = &sight {
-                    sight.failed(&error);
+                if let Some(health) = &health {
+                    health.record_failure(&error);
                 }
                 let wait = trouble.interrupted(what, &error, SystemClock.instant());
                 stop.run_until_cancelled(tokio::time::sleep(wait)).await;
@@ -147,7 +147,7 @@ pub(super) async fn ingestors(
     log: Arc<dyn Log>,
     sender: Inputs,
     stop: CancellationToken,
-    sight: Arc<Sight>,
+    health: Arc<WatchHealth>,
 ) {
     let api: Api<DeserializeGuard<Ingestor>> = match &namespace {
         Some(namespace) => Api::namespaced(client, namespace),
@@ -194,24 +194,24 @@ pub(super) async fn ingestors(
         changes,
         sender,
         stop,
-        Some(sight),
+        Some(health),
         input,
     ))
     .await;
 }
 
-/// Watches namespaces: their names, UIDs and annotations. `usual` has the limits of a namespace whose annotations
+/// Watches namespaces: their names, UIDs and annotations. `defaults` has the limits of a namespace whose annotations
 /// set none.
 pub(super) async fn namespaces(
     client: Client,
-    usual: Allowance,
+    defaults: Allowance,
     sender: Inputs,
     stop: CancellationToken,
 ) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
     let input = |change: WatchChange<PartialObjectMeta<Namespace>>| {
         let entry = |object: &PartialObjectMeta<Namespace>| {
-            let (allowance, unusable) = usual.with(object.annotations());
+            let (allowance, unusable) = defaults.with(object.annotations());
             for Unusable { annotation, why } in unusable {
                 let namespace = object.name_any();
                 warn!(%namespace, annotation, why, "an annotation of the namespace can't be used: the gateway's flags apply instead");
@@ -233,7 +233,7 @@ pub(super) async fn namespaces(
 }
 
 /// Kind of object that holds keys to verify requests with: Secrets and `ConfigMap`s.
-trait Holds:
+trait KeyObject:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
     + fmt::Debug
@@ -250,7 +250,7 @@ trait Holds:
     const ALL: fn(String, BTreeMap<String, SecretRead>) -> Input;
 }
 
-impl Holds for Secret {
+impl KeyObject for Secret {
     fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>> {
         let data = self.data.unwrap_or_default().into_iter();
         data.map(|(key, value)| (key, Arc::new(SecretSlice::from(value.0))))
@@ -261,7 +261,7 @@ impl Holds for Secret {
     const ALL: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::SecretsListed;
 }
 
-impl Holds for ConfigMap {
+impl KeyObject for ConfigMap {
     fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>> {
         let text = self.data.unwrap_or_default().into_iter();
         let text = text.map(|(key, value)| (key, value.into_bytes()));
@@ -277,28 +277,30 @@ impl Holds for ConfigMap {
 }
 
 /// Watches the Secrets or `ConfigMap`s that `key` identifies, and reports their values to the gateway's catalog.
-pub(super) async fn held(
+pub(super) async fn key_objects(
     client: Client,
     key: WatchKey,
     sender: Inputs,
     stop: CancellationToken,
-    asked: Arc<Asked>,
+    rereads: Arc<RereadQueue>,
 ) {
     match key.kind {
-        Holder::Secret => secrets::<Secret>(client, key, sender, stop, asked).await,
-        Holder::ConfigMap => secrets::<ConfigMap>(client, key, sender, stop, asked).await,
+        Holder::Secret => key_objects_of_kind::<Secret>(client, key, sender, stop, rereads).await,
+        Holder::ConfigMap => {
+            key_objects_of_kind::<ConfigMap>(client, key, sender, stop, rereads).await
+        }
         // URLs are followed by `fetched`.
         Holder::Url => {}
     }
 }
 
-/// Watches one Secret or `ConfigMap`, or all of a namespace. Also reads those that Ingestors newly need (`asked`).
-async fn secrets<K: Holds>(
+/// Watches one Secret or `ConfigMap`, or all of a namespace. Also reads those that Ingestors newly need (`rereads`).
+async fn key_objects_of_kind<K: KeyObject>(
     client: Client,
     key: WatchKey,
     sender: Inputs,
     stop: CancellationToken,
-    asked: Arc<Asked>,
+    rereads: Arc<RereadQueue>,
 ) {
     let api: Api<K> = Api::namespaced(client, &key.namespace);
     let mut config = client::watching();
@@ -307,7 +309,7 @@ async fn secrets<K: Holds>(
     }
     let watching = async {
         loop {
-            let listing = follow_secrets(&api, &config, &key, &sender, &asked).await;
+            let listing = follow_secrets(&api, &config, &key, &sender, &rereads).await;
             if listing.is_err() {
                 return;
             }
@@ -320,17 +322,17 @@ async fn secrets<K: Holds>(
 
 /// Reports the changes of Secrets that a watch sees to the gateway's catalog of Ingestors, until everything must be
 /// listed again. Fails when the catalog is gone.
-async fn follow_secrets<K: Holds>(
+async fn follow_secrets<K: KeyObject>(
     api: &Api<K>,
     config: &watcher::Config,
     key: &WatchKey,
     sender: &Inputs,
-    asked: &Asked,
+    rereads: &RereadQueue,
 ) -> Result<(), mpsc::error::SendError<Input>> {
     let changes = changes(api.clone(), config.clone());
     pin_mut!(changes);
     let mut listed = false;
-    let mut ahead = Ahead::default();
+    let mut direct_reads = DirectReads::default();
     let mut trouble = Trouble::default();
     let what = format!("Secrets in {}", key.namespace);
     loop {
@@ -338,17 +340,17 @@ async fn follow_secrets<K: Holds>(
             biased;
             // A list that is under way is finished first, else a stream of new Ingestors would keep
             // every list from its end.
-            () = asked.told(), if listed => {
-                tokio::time::sleep(GATHER).await;
-                let names = asked.take();
-                if key.name.is_some() || names.len() > ONE_BY_ONE {
+            () = rereads.wait(), if listed => {
+                tokio::time::sleep(RELIST_DELAY).await;
+                let names = rereads.take();
+                if key.name.is_some() || names.len() > MAX_SINGLE_READS {
                     return Ok(());
                 }
                 for name in names {
                     let Some((version, read)) = read_one(api, &name).await else {
                         return Ok(());
                     };
-                    ahead.read(&name, version);
+                    direct_reads.record(&name, version);
                     sender.send(K::ONE((key.namespace.clone(), name), read)).await?;
                 }
                 continue;
@@ -357,14 +359,16 @@ async fn follow_secrets<K: Holds>(
         };
         match change {
             None => {
-                tokio::time::sleep(GATHER).await;
+                tokio::time::sleep(RELIST_DELAY).await;
                 return Ok(());
             }
             Some(Ok(change)) => {
                 match &change {
-                    WatchChange::Listed(_) => (listed, ahead) = (true, Ahead::default()),
+                    WatchChange::Listed(_) => {
+                        (listed, direct_reads) = (true, DirectReads::default())
+                    }
                     WatchChange::Applied(secret) | WatchChange::Deleted(secret) => {
-                        if ahead.is_old(secret.meta()) {
+                        if direct_reads.is_outdated(secret.meta()) {
                             continue;
                         }
                     }
@@ -373,7 +377,7 @@ async fn follow_secrets<K: Holds>(
             }
             Some(Err(error)) if trouble::code(&error) == Some(403) => {
                 sender.send(Input::SecretsForbidden(key.clone())).await?;
-                tokio::time::sleep(REFUSED).await;
+                tokio::time::sleep(FORBIDDEN_RETRY).await;
             }
             Some(Err(error)) => {
                 trouble.interrupted(&what, &error, SystemClock.instant());
@@ -384,7 +388,7 @@ async fn follow_secrets<K: Holds>(
 
 /// Reads one Secret of a namespace with a request of its own. Returns its content, with the resource version at
 /// which it was read. `None`: it can't be read this way.
-async fn read_one<K: Holds>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
+async fn read_one<K: KeyObject>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
     // A list of one: who may watch a namespace may list it, and it says its version also of nothing.
     let one = ListParams::default().fields(&format!("metadata.name={name}"));
     let found = api.list(&one).await.ok()?;
@@ -394,7 +398,7 @@ async fn read_one<K: Holds>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead
     Some((version, secret.map_or(SecretRead::Missing, values)))
 }
 
-fn secret_input<K: Holds>(key: &WatchKey, change: WatchChange<K>) -> Input {
+fn secret_input<K: KeyObject>(key: &WatchKey, change: WatchChange<K>) -> Input {
     match (change, &key.name) {
         (WatchChange::Listed(all), None) => {
             let read = all
@@ -418,7 +422,7 @@ fn secret_input<K: Holds>(key: &WatchKey, change: WatchChange<K>) -> Input {
     }
 }
 
-fn values(held: impl Holds) -> SecretRead {
+fn values(held: impl KeyObject) -> SecretRead {
     SecretRead::Values(held.values())
 }
 

@@ -15,8 +15,8 @@ use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(super) use self::linger::{LINGER, LINGER_SILENCE};
-use self::{linger::Linger, refusal::own_refusal};
-use super::{activity::Activity, frames::Frames};
+use self::{linger::Linger, refusal::replacement_for};
+use super::{activity::Activity, frames::FrameScanner};
 use endpoint::problem::Kind;
 
 /// Function that is called when the HTTP library refuses a request by itself. This happens at most once per
@@ -27,13 +27,13 @@ type OnRefusal = Box<dyn FnOnce(Kind) + Send>;
 pub(super) struct WatchedSocket<S> {
     socket: S,
     /// Bytes that were read from the client to detect the protocol. The HTTP library gets them first.
-    before: Bytes,
+    prefix: Bytes,
     activity: Arc<Activity>,
     /// Parser for the HTTP/2 frames that the client sends, which shows when a request's header is incomplete.
-    frames: Frames,
+    frames: FrameScanner,
     /// Unwritten rest of the gateway's own response to a request that the HTTP library has refused. It replaces the
     /// library's response.
-    instead: Option<Bytes>,
+    replacement: Option<Bytes>,
     on_refusal: Option<OnRefusal>,
     linger: Option<Linger>,
 }
@@ -41,16 +41,16 @@ pub(super) struct WatchedSocket<S> {
 impl<S> WatchedSocket<S> {
     pub(super) fn new(
         socket: S,
-        before: Bytes,
+        prefix: Bytes,
         activity: Arc<Activity>,
         on_refusal: impl FnOnce(Kind) + Send + 'static,
     ) -> Self {
         Self {
-            frames: Frames::default(),
+            frames: FrameScanner::default(),
             socket,
-            before,
+            prefix,
             activity,
-            instead: None,
+            replacement: None,
             on_refusal: Some(Box::new(on_refusal)),
             linger: None,
         }
@@ -60,17 +60,22 @@ impl<S> WatchedSocket<S> {
 impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
     /// Checks whether `bytes` are a refusal that the HTTP library has written by itself. If so, writes the
     /// gateway's own problem document to the client instead. `None`: they aren't, and must be written as they are.
-    fn replaced(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Option<Poll<io::Result<usize>>> {
-        if self.instead.is_none() {
-            let refusal = own_refusal(bytes).filter(|_| self.activity.reads_header());
+    fn replace_library_refusal(
+        &mut self,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Option<Poll<io::Result<usize>>> {
+        if self.replacement.is_none() {
+            let refusal =
+                replacement_for(bytes).filter(|_| self.activity.is_reading_http1_header());
             let (kind, document) = refusal?;
-            self.instead = Some(document);
+            self.replacement = Some(document);
             self.activity.unread.store(true, Ordering::Relaxed);
             if let Some(on_refusal) = self.on_refusal.take() {
                 on_refusal(kind);
             }
         }
-        let document = self.instead.as_mut()?;
+        let document = self.replacement.as_mut()?;
         while document.has_remaining() {
             match Pin::new(&mut self.socket).poll_write(cx, document) {
                 Poll::Ready(Ok(0)) => {
@@ -81,7 +86,7 @@ impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
                 Poll::Pending => return Some(Poll::Pending),
             }
         }
-        self.instead = None;
+        self.replacement = None;
         Some(Poll::Ready(Ok(bytes.len())))
     }
 }
@@ -93,16 +98,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedSocket<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let filled = buffer.filled().len();
-        if self.before.has_remaining() {
-            let length = self.before.len().min(buffer.remaining());
-            let bytes = self.before.split_to(length);
+        if self.prefix.has_remaining() {
+            let length = self.prefix.len().min(buffer.remaining());
+            let bytes = self.prefix.split_to(length);
             buffer.put_slice(&bytes);
         } else {
             ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
         }
         let read = buffer.filled().get(filled..).unwrap_or_default();
         let watched = &mut *self;
-        watched.activity.read(read, &mut watched.frames);
+        watched.activity.record_read(read, &mut watched.frames);
         Poll::Ready(Ok(()))
     }
 }
@@ -113,7 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if let Some(written) = self.replaced(cx, bytes) {
+        if let Some(written) = self.replace_library_refusal(cx, bytes) {
             return written;
         }
         Pin::new(&mut self.socket).poll_write(cx, bytes)
@@ -125,7 +130,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         if let Some(first) = buffers.iter().find(|buffer| !buffer.is_empty())
-            && let Some(written) = self.replaced(cx, first)
+            && let Some(written) = self.replace_library_refusal(cx, first)
         {
             return written;
         }

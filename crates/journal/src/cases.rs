@@ -102,12 +102,12 @@ pub trait LogStorage: Send + Sync + fmt::Debug {
 /// Storage on which a test case runs: that of a complete journal, or that of a bare [`Log`], which only stores
 /// events and gives them to cores. A complete journal also has event counts and dead letters.
 #[derive(Clone, Copy, Debug)]
-enum Place<'a> {
+enum Subject<'a> {
     Journal(&'a dyn Storage),
     Log(&'a dyn LogStorage),
 }
 
-impl<'a> Place<'a> {
+impl<'a> Subject<'a> {
     fn open(self, limits: Limits) -> (Arc<dyn Log>, Option<Arc<dyn Journal>>) {
         match self {
             Self::Journal(storage) => {
@@ -160,19 +160,19 @@ impl FactSource for Nothing {
 pub type Case = for<'a> fn(&'a dyn Storage) -> BoxFuture<'a, ()>;
 pub type LogCase = for<'a> fn(&'a dyn LogStorage) -> BoxFuture<'a, ()>;
 
-/// Builds a table of test cases, each with its name. `$place` says whether a case tests a whole journal or only its
+/// Builds a table of test cases, each with its name. `$subject` says whether a case tests a whole journal or only its
 /// [`Log`], the part that stores events and gives them to cores.
 macro_rules! cases {
-    ($place:path: $($module:ident: $($case:ident)*;)*) => {
+    ($subject:path: $($module:ident: $($case:ident)*;)*) => {
         &[$($(
-            (stringify!($case), |storage| Box::pin($module::$case($place(storage)))),
+            (stringify!($case), |storage| Box::pin($module::$case($subject(storage)))),
         )*)*]
     };
 }
 
 macro_rules! log_cases {
-    ($place:path) => {
-        cases! { $place:
+    ($subject:path) => {
+        cases! { $subject:
             order:
                 an_append_survives_a_power_cut
                 headers_given_apart_are_those_of_the_event
@@ -208,20 +208,20 @@ macro_rules! log_cases {
 
 /// Test cases that every implementation of [`Log`] must pass, the part of a journal that stores events and gives
 /// them to cores. If there is a complete journal, its event counts are checked, too.
-pub const LOG: &[(&str, LogCase)] = log_cases!(Place::Log);
+pub const LOG: &[(&str, LogCase)] = log_cases!(Subject::Log);
 
-const LOG_OF_A_JOURNAL: &[(&str, Case)] = log_cases!(Place::Journal);
+const LOG_OF_A_JOURNAL: &[(&str, Case)] = log_cases!(Subject::Journal);
 
 /// Test cases for the event counts and the disk usage of each Ingestor, which every implementation of
 /// [`Endpoints`](crate::port::Endpoints) must pass.
-pub const ENDPOINTS: &[(&str, Case)] = cases! { Place::Journal:
+pub const ENDPOINTS: &[(&str, Case)] = cases! { Subject::Journal:
     ends: an_end_is_counted_once;
     limits: a_full_share_closes_one_ingestor;
 };
 
 /// Test cases for storing events from inside the cluster, which every implementation of
 /// [`Intake`](crate::port::Intake) must pass.
-pub const INTAKE: &[(&str, Case)] = cases! { Place::Journal:
+pub const INTAKE: &[(&str, Case)] = cases! { Subject::Journal:
     batches:
         events_of_a_source_are_known_when_they_come_again
         a_core_that_was_replaced_appends_nothing
@@ -229,7 +229,7 @@ pub const INTAKE: &[(&str, Case)] = cases! { Place::Journal:
 };
 
 /// Test cases for the dead letters of a journal, which every implementation must pass.
-pub const LETTERS: &[(&str, Case)] = cases! { Place::Journal:
+pub const LETTERS: &[(&str, Case)] = cases! { Subject::Journal:
     letters:
         a_dead_letter_holds_the_event_whole
         a_dead_letter_is_replayed_once
@@ -261,7 +261,7 @@ const DAY: Duration = Duration::from_hours(24);
 /// A journal under test, with helpers for what most test cases do.
 #[derive(Debug)]
 struct Bench<'a> {
-    place: Place<'a>,
+    subject: Subject<'a>,
     limits: Limits,
     log: Option<Arc<dyn Log>>,
     /// The whole journal. `None`: the case tests only its [`Log`], the part that stores events and gives them to
@@ -271,14 +271,14 @@ struct Bench<'a> {
 }
 
 impl<'a> Bench<'a> {
-    fn new(place: Place<'a>) -> Self {
-        Self::with(place, Limits::default())
+    fn new(subject: Subject<'a>) -> Self {
+        Self::with(subject, Limits::default())
     }
 
-    fn with(place: Place<'a>, limits: Limits) -> Self {
-        let (log, journal) = place.open(limits);
+    fn with(subject: Subject<'a>, limits: Limits) -> Self {
+        let (log, journal) = subject.open(limits);
         Self {
-            place,
+            subject,
             limits,
             log: Some(log),
             journal,
@@ -296,15 +296,15 @@ impl<'a> Bench<'a> {
 
     /// Simulates a power cut, and opens the journal again.
     fn crash(&mut self) {
-        self.place.cut_power();
+        self.subject.cut_power();
         self.source = OnceCell::new();
         (self.log, self.journal) = (None, None);
-        let (log, journal) = self.place.open(self.limits);
+        let (log, journal) = self.subject.open(self.limits);
         (self.log, self.journal) = (Some(log), journal);
     }
 
     async fn source(&self) -> &dyn Source {
-        let Place::Journal(storage) = self.place else {
+        let Subject::Journal(storage) = self.subject else {
             unreachable!("a log alone has no source")
         };
         let journal = || Arc::clone(self.journal.as_ref().unwrap());
@@ -319,7 +319,7 @@ impl<'a> Bench<'a> {
         self.source().await.highest_epoch().await.unwrap()
     }
 
-    async fn spec(&self, ingestor: &IngestorUid) -> SpecDigest {
+    async fn put_spec(&self, ingestor: &IngestorUid) -> SpecDigest {
         self.log()
             .put_spec(ingestor, spec_text(ingestor).into())
             .await
@@ -327,7 +327,7 @@ impl<'a> Bench<'a> {
     }
 
     fn event(&self, ingestor: &IngestorUid, body: &str) -> Event {
-        event(ingestor, body, self.place.clock())
+        event(ingestor, body, self.subject.clock())
     }
 
     async fn append(&self, ingestor: &IngestorUid, body: &str) -> RecordId {
@@ -355,7 +355,7 @@ impl<'a> Bench<'a> {
     /// Asserts the counts of an Ingestor's events. Does nothing if a [`Log`] is tested alone, since that keeps no
     /// counts.
     #[track_caller]
-    fn counts<T: PartialEq + fmt::Debug>(
+    fn assert_counts<T: PartialEq + fmt::Debug>(
         &self,
         ingestor: &IngestorUid,
         counts: impl FnOnce(Tally) -> T,
@@ -451,7 +451,7 @@ fn limit(records: u32) -> FetchLimit {
     }
 }
 
-async fn all(subscription: &dyn Subscription, ingestor: &IngestorUid) -> Vec<Record> {
+async fn fetch_all(subscription: &dyn Subscription, ingestor: &IngestorUid) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     loop {
         let after: Option<Position> = records.last().map(|record| record.id.position);
@@ -474,7 +474,7 @@ fn bodies(records: &[Record]) -> Vec<String> {
         .collect()
 }
 
-fn later(clock: &ManualClock, by: Duration) -> Millis {
+fn advance(clock: &ManualClock, by: Duration) -> Millis {
     use base::time::Clock as _;
     clock.advance(by);
     clock.now()

@@ -15,7 +15,7 @@ use std::{
 
 /// Maximum number of keys of a table that are remembered as changed, such as Ingestors with new event counts. A
 /// reader that missed more changes looks at the whole table, which then costs little more.
-const REMEMBERED: usize = 4_096;
+const MAX_REMEMBERED: usize = 4_096;
 
 /// Position up to which a reader has seen the changes of a table, such as that with the event counts of all
 /// Ingestors. The default has seen none.
@@ -51,10 +51,10 @@ impl<K> Since<K> {
 pub struct Changes<K> {
     /// Number of the latest recorded change, such as that of an Ingestor's event counts. Later changes get higher
     /// numbers.
-    now: u64,
-    /// Number of the latest change (`now`) when a reader last asked for changes. A key that has changed since then
+    latest: u64,
+    /// Number of the latest change (`latest`) when a reader last asked for changes. A key that has changed since then
     /// keeps its number if it changes again, because no reader has seen the first change yet.
-    looked: u64,
+    last_read: u64,
     /// Number of the latest change whose key isn't remembered any more. A reader that last looked before that
     /// change must look at the whole table.
     floor: u64,
@@ -66,8 +66,8 @@ impl<K> Default for Changes<K> {
     fn default() -> Self {
         Self {
             // Above the cursor of a new reader, which has to look at everything.
-            now: 1,
-            looked: 1,
+            latest: 1,
+            last_read: 1,
             floor: 1,
             last: HashMap::new(),
             order: BTreeMap::new(),
@@ -79,18 +79,18 @@ impl<K: Clone + Eq + Hash> Changes<K> {
     /// Records that the value of a key was changed, added or removed.
     pub fn note(&mut self, key: &K) {
         if let Some(last) = self.last.get_mut(key) {
-            if *last > self.looked {
+            if *last > self.last_read {
                 return;
             }
             self.order.remove(last);
-            self.now += 1;
-            *last = self.now;
+            self.latest += 1;
+            *last = self.latest;
         } else {
-            self.now += 1;
-            self.last.insert(key.clone(), self.now);
+            self.latest += 1;
+            self.last.insert(key.clone(), self.latest);
         }
-        self.order.insert(self.now, key.clone());
-        if self.order.len() > REMEMBERED
+        self.order.insert(self.latest, key.clone());
+        if self.order.len() > MAX_REMEMBERED
             && let Some((at, oldest)) = self.order.pop_first()
         {
             self.last.remove(&oldest);
@@ -100,22 +100,22 @@ impl<K: Clone + Eq + Hash> Changes<K> {
 
     /// Records that any value in the table may have changed, so that every reader looks at the whole table.
     pub fn note_all(&mut self) {
-        self.now += 1;
-        self.floor = self.now;
+        self.latest += 1;
+        self.floor = self.latest;
         self.last.clear();
         self.order.clear();
     }
 
     /// Returns the keys whose values changed since `cursor` was given, and the next cursor.
     pub fn since(&mut self, cursor: Cursor) -> (Cursor, Since<K>) {
-        self.looked = self.now;
+        self.last_read = self.latest;
         let since = if cursor.0 < self.floor {
             Since::All
         } else {
             let changed = self.order.range(cursor.0.saturating_add(1)..);
             Since::These(changed.map(|(_, key)| key.clone()).collect())
         };
-        (Cursor(self.now), since)
+        (Cursor(self.latest), since)
     }
 }
 
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_find_what_changed_since_they_looked_whatever_the_order() {
+    fn readers_find_every_change_once() {
         let mut random = StdRng::seed_from_u64(7);
         let mut changes = Changes::default();
         let mut readers: Vec<(Cursor, Option<BTreeSet<u16>>)> = vec![(Cursor::default(), None); 3];
@@ -167,18 +167,18 @@ mod tests {
     }
 
     #[test]
-    fn one_who_was_away_while_too_much_changed_looks_at_everything() {
+    fn lagging_reader_must_read_everything() {
         let mut changes = Changes::default();
         let (cursor, _) = changes.since(Cursor::default());
-        for key in 0..REMEMBERED {
+        for key in 0..MAX_REMEMBERED {
             changes.note(&key);
         }
         let (late, since) = changes.since(cursor);
-        assert!(matches!(since, Since::These(keys) if keys.len() == REMEMBERED));
-        changes.note(&REMEMBERED);
+        assert!(matches!(since, Since::These(keys) if keys.len() == MAX_REMEMBERED));
+        changes.note(&MAX_REMEMBERED);
         assert_eq!(changes.since(cursor).1, Since::All);
-        assert_eq!(changes.since(late).1, Since::These(vec![REMEMBERED]));
-        assert_eq!(changes.order.len(), REMEMBERED);
-        assert_eq!(changes.last.len(), REMEMBERED);
+        assert_eq!(changes.since(late).1, Since::These(vec![MAX_REMEMBERED]));
+        assert_eq!(changes.order.len(), MAX_REMEMBERED);
+        assert_eq!(changes.last.len(), MAX_REMEMBERED);
     }
 }

@@ -62,7 +62,7 @@ pub fn merge(all: impl IntoIterator<Item = Facts>) -> Option<Facts> {
         if one.keys.len() > merged.keys.len() {
             merged.keys = one.keys;
         }
-        if badness(&one.secret) > badness(&merged.secret) {
+        if severity(&one.secret) > severity(&merged.secret) {
             merged.secret = one.secret;
         }
         for requests in one.refused_requests {
@@ -87,7 +87,7 @@ fn add_refused(sum: &mut Vec<RefusedRequests>, one: RefusedRequests) {
 
 /// Returns a number that is higher the worse the state of an Ingestor's Secret is. A missing Secret is worse than
 /// one that the gateway may not read, because the unreadable one may be all right.
-const fn badness(secret: &SecretState) -> u8 {
+const fn severity(secret: &SecretState) -> u8 {
     match secret {
         SecretState::Usable => 0,
         SecretState::Forbidden { .. } => 1,
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_requests_add_up_and_the_last_is_the_last_of_all() {
+    fn refused_requests_add_up() {
         let refused = |reason: &'static str, count, at, id: &str| RefusedRequests {
             reason: reason.into(),
             count,
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn gateways_serve_together_what_all_have() {
+    fn facts_merge_to_worst_state() {
         let serving = Facts {
             generation: Some(3),
             serving: true,

@@ -53,7 +53,7 @@ use self::{
     entry::headers_of,
     format::Kind,
     read::{Entry, read_off_thread},
-    stage::{Admission, Prepared, What},
+    stage::{Admission, Effect, Prepared},
 };
 use super::{
     AppendError, Appended, Event, IngestorUid, LogId, Position, RecordId, Seen, SpecDigest,
@@ -180,10 +180,10 @@ impl Wal {
         let engine = Arc::new(engine);
         let committer = Arc::clone(&engine);
         let broken = CancellationToken::new();
-        let tell = broken.clone();
+        let on_panic = broken.clone();
         let thread = thread::Builder::new()
             .name("journal".to_owned())
-            .spawn(move || committer::run(&committer, &tell))
+            .spawn(move || committer::run(&committer, &on_panic))
             .map_err(OpenError::Thread)?;
         Ok(Arc::new(Self {
             engine,
@@ -245,20 +245,23 @@ impl Wal {
     ) -> Result<Appended, AppendError> {
         loop {
             match admission {
-                Admission::Staged(flight, id) => {
-                    flight.landed().await?;
+                Admission::Staged(commit, id) => {
+                    commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
-                Admission::After(flight) => {
+                Admission::After(commit) => {
                     // Whether that commit failed or not, the next try sees what became of the key.
-                    drop(flight.landed().await);
+                    drop(commit.wait().await);
                 }
                 Admission::Known { slot, same } => {
-                    if let Some(seen) = self.recall(slot.position, slot.place()).await? {
+                    if let Some(earlier) = self
+                        .read_earlier_delivery(slot.position, slot.location())
+                        .await?
+                    {
                         return if same {
-                            Ok(Appended::Replayed(seen))
+                            Ok(Appended::Replayed(earlier))
                         } else {
-                            Err(AppendError::Conflict(seen))
+                            Err(AppendError::Conflict(earlier))
                         };
                     }
                 }
@@ -269,12 +272,12 @@ impl Wal {
 
     /// Reads from disk what is remembered of the first delivery with an idempotency key, such as the event's id.
     /// `None`: the key's entry on disk was moved or lost since it was looked up.
-    async fn recall(
+    async fn read_earlier_delivery(
         &self,
         position: u64,
-        place: format::Place,
+        location: format::EntryLocation,
     ) -> Result<Option<Seen>, AppendError> {
-        let source = self.engine.state().source(place);
+        let source = self.engine.state().source(location);
         let entry = read_off_thread(vec![source], self.engine.seed).await.pop();
         let record = RecordId {
             log: self.engine.log,
@@ -283,25 +286,29 @@ impl Wal {
         match entry {
             Some(Entry::Failed(error)) => Err(AppendError::Disk(error.to_string())),
             Some(entry) => {
-                let seen = Engine::seen(record, &entry);
-                if seen.is_none() {
+                let earlier = Engine::earlier_delivery(record, &entry);
+                if earlier.is_none() {
                     let mut state = self.engine.state();
                     let still = state
                         .index
                         .keys
                         .by_position(position)
-                        .is_some_and(|key| key.place() == place);
+                        .is_some_and(|key| key.location() == location);
                     if still {
                         state.index.lose_key(position);
                     }
                 }
-                Ok(seen)
+                Ok(earlier)
             }
             None => Err(AppendError::Disk("reading a key's entry failed".to_owned())),
         }
     }
 
-    async fn put(&self, ingestor: IngestorUid, text: Arc<str>) -> Result<SpecDigest, AppendError> {
+    async fn store_spec(
+        &self,
+        ingestor: IngestorUid,
+        text: Arc<str>,
+    ) -> Result<SpecDigest, AppendError> {
         let digest = SpecDigest::of(&text);
         let size = text.len() + ingestor.0.len();
         if size > self.engine.options.record_bytes {
@@ -310,19 +317,19 @@ impl Wal {
                 limit: self.engine.options.record_bytes,
             });
         }
-        let flight = {
+        let commit = {
             let mut state = self.engine.state();
-            state.refused()?;
+            state.check_accepting()?;
             if state
                 .in_force(&ingestor)
                 .is_some_and(|spec| spec.digest == digest)
             {
                 return Ok(digest);
             }
-            let number = state.index.number(&ingestor);
+            let number = state.index.number_or_insert(&ingestor);
             let mut payload = Vec::new();
             entry::put_spec(&mut payload, &ingestor, &text);
-            let what = What::Spec {
+            let effect = Effect::Spec {
                 ingestor: number,
                 digest,
                 text,
@@ -332,17 +339,17 @@ impl Wal {
                 Kind::Spec,
                 recover::SPEC_IN_FORCE,
                 &payload,
-                what,
+                effect,
             )
         };
-        flight.landed().await?;
+        commit.wait().await?;
         Ok(digest)
     }
 
     async fn forget_ingestor(&self, ingestor: IngestorUid) -> Result<(), AppendError> {
-        let flight = {
+        let commit = {
             let mut state = self.engine.state();
-            state.refused()?;
+            state.check_accepting()?;
             let Some(number) = state.index.number_of(&ingestor) else {
                 return Ok(());
             };
@@ -353,11 +360,11 @@ impl Wal {
             {
                 return Ok(());
             }
-            let what = What::Forget { ingestor: number };
+            let effect = Effect::Forget { ingestor: number };
             self.engine
-                .stage(&mut state, Kind::Forget, 0, ingestor.0.as_bytes(), what)
+                .stage(&mut state, Kind::Forget, 0, ingestor.0.as_bytes(), effect)
         };
-        Ok(flight.landed().await?)
+        Ok(commit.wait().await?)
     }
 }
 

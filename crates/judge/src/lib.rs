@@ -35,9 +35,9 @@ pub struct Step {
 /// result.
 #[must_use]
 pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
-    let unpacked = unpacked(endpoint, request);
+    let unpacked = unpack_body(endpoint, request);
     let mut steps = vec![
-        step("method", method(endpoint, request)),
+        step("method", check_method(endpoint, request)),
         step(
             "contentType",
             media::check(endpoint, request.headers).map(|()| {
@@ -46,7 +46,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
                     .to_owned()
             }),
         ),
-        step("size", size(endpoint, request)),
+        step("size", check_size(endpoint, request)),
     ];
     let before = match &unpacked {
         Ok(before) => before.as_deref(),
@@ -64,11 +64,11 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     let body = before.unwrap_or(request.body);
     let wrapped = decide::body::wrapped(content_type, body);
     let others = [before, wrapped.as_deref().map(str::as_bytes)];
-    let verdict = signed(verifiers, request, &others);
+    let verdict = verify_any_body(verifiers, request, &others);
     let id = verdict
         .as_ref()
         .ok()
-        .map(|accepted| delivery(endpoint, accepted, request, body));
+        .map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
     let verdict =
         verdict.map(|accepted| format!("it is accepted by the entry {}", accepted.scheme));
     steps.push(step("signature", verdict.map_err(Problem::unverified)));
@@ -84,7 +84,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
 ///
 /// # Errors
 /// No entry of `auth` accepts the request. The error is that of the first entry whose signature the request has.
-pub fn signed<'a>(
+pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
     others: &[Option<&'a [u8]>],
@@ -109,9 +109,12 @@ pub fn signed<'a>(
 ///
 /// # Errors
 /// The body can't be decompressed.
-pub fn stored(endpoint: &Endpoint, request: &Request<'_>) -> Result<(Headers, Vec<u8>), Problem> {
-    let unpacked = unpacked(endpoint, request)?;
-    let assumed = media::assumed(request.headers);
+pub fn stored_parts(
+    endpoint: &Endpoint,
+    request: &Request<'_>,
+) -> Result<(Headers, Vec<u8>), Problem> {
+    let unpacked = unpack_body(endpoint, request)?;
+    let assumed = media::assumed_type(request.headers);
     let is_kept = |name: &HeaderName| {
         let is_replaced = assumed.is_some() && *name == CONTENT_TYPE;
         let is_of_packed = unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
@@ -131,7 +134,7 @@ fn step(name: &'static str, verdict: Result<String, Problem>) -> Step {
     Step { name, verdict }
 }
 
-fn method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
+fn check_method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
     if endpoint.methods.contains(request.method) {
         return Ok(request.method.to_string());
     }
@@ -144,7 +147,7 @@ fn method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem>
     )))
 }
 
-fn size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
+fn check_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
     let (bytes, max) = (request.body.len(), endpoint.max_body);
     if bytes > max {
         let problem = Problem::too_large(max);
@@ -154,16 +157,16 @@ fn size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
 }
 
 /// Returns the request's body as it was before compression. `None`: it wasn't compressed.
-fn unpacked(endpoint: &Endpoint, request: &Request<'_>) -> Result<Option<Vec<u8>>, Problem> {
+fn unpack_body(endpoint: &Endpoint, request: &Request<'_>) -> Result<Option<Vec<u8>>, Problem> {
     let coding = encoding::declared(request.headers)?;
-    let coding = coding.filter(|coding| coding.is_in(request.body));
+    let coding = coding.filter(|coding| coding.matches_magic(request.body));
     let unpack =
         |coding: encoding::Coding| coding.unpack(request.body, endpoint.max_body, |_bytes| Ok(()));
     coding.map(unpack).transpose()
 }
 
 /// Returns a text for people that names the id by which a repeated delivery of the request is recognized.
-fn delivery(
+fn describe_delivery_id(
     endpoint: &Endpoint,
     accepted: &Accepted<'_>,
     request: &Request<'_>,

@@ -18,7 +18,7 @@ pub(super) fn find(at: &str, field: &Field, scope: Scope) -> Vec<Finding> {
     let mapped = field.map.iter();
     let mapped = mapped.map(|(key, text)| (format!("map[{key:?}]"), text));
     let finding = |(part, text): (String, &String)| {
-        let expression = meant(text, scope)?;
+        let expression = intended_expression(text, scope)?;
         Some(Finding {
             field: format!("{at}.{part}"),
             why: format!(
@@ -31,7 +31,7 @@ pub(super) fn find(at: &str, field: &Field, scope: Scope) -> Vec<Finding> {
 }
 
 /// Returns the expression that a constant in an Ingestor was probably meant to be.
-fn meant(text: &str, scope: Scope) -> Option<String> {
+fn intended_expression(text: &str, scope: Scope) -> Option<String> {
     let inner = TEMPLATES.iter().find_map(|(open, close)| {
         let (_, rest) = text.split_once(open)?;
         Some(rest.split_once(close)?.0)
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_in_a_constant_is_told_with_the_expression_that_was_meant() {
+    fn path_in_constant_suggests_expression() {
         for (text, expression) in [
             ("body.kind", "body.kind"),
             ("body.?kind.orValue('x')", "body.?kind.orValue('x')"),
@@ -115,7 +115,7 @@ mod tests {
             "source.code",
             "{}",
         ] {
-            assert_eq!(meant(text, Scope::REQUEST), None, "{text}");
+            assert_eq!(intended_expression(text, Scope::REQUEST), None, "{text}");
         }
     }
 }

@@ -31,15 +31,15 @@ pub struct Finding {
 pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     let spec = &ingestor.spec;
     let normalize = &spec.normalize;
-    let world = World {
+    let world = LintContext {
         endpoint,
         normalize,
         inside: spec.source.inside(),
     };
     let mut found = Vec::new();
     if let Some(text) = &spec.explode {
-        found.extend(world.expression("explode", text, true));
-        found.extend(no_list(text));
+        found.extend(world.lint_expression("explode", text, true));
+        found.extend(lint_explode(text));
     }
     let scope = match spec.explode {
         Some(_) => Scope::REQUEST.with(Variable::Item),
@@ -51,30 +51,30 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
         if let Some(text) = &field.expression {
             let is_needed = required && field.default.is_none();
             let at = format!("normalize.{name}.expression");
-            found.extend(world.expression(&at, text, is_needed));
+            found.extend(world.lint_expression(&at, text, is_needed));
         }
     }
     for (index, filter) in spec.filters.iter().enumerate() {
         let at = format!("filters[{index}].keepIf");
-        found.extend(world.expression(&at, &filter.keep_if, false));
+        found.extend(world.lint_expression(&at, &filter.keep_if, false));
     }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
         let at = format!("dedup.fields[{index}]");
-        // A field of the Observation is written without `event`.
+        // A field of the Observation is written without `why_event_field_absent`.
         match text.strip_prefix("details.") {
             Some(detail) if normalize.details.contains_key(detail) => {}
             Some(detail) => found.push(Finding {
                 field: at,
-                why: no_detail(detail),
+                why: unknown_detail(detail),
                 fatal: false,
             }),
-            None => found.extend(world.expression(&at, text, false)),
+            None => found.extend(world.lint_expression(&at, text, false)),
         }
     }
-    found.extend(words("severity", &normalize.severity, |word| {
+    found.extend(lint_vocabulary("severity", &normalize.severity, |word| {
         vocabulary::severity(word).is_some()
     }));
-    found.extend(words("category", &normalize.category, |word| {
+    found.extend(lint_vocabulary("category", &normalize.category, |word| {
         vocabulary::category(word).is_some()
     }));
     if let Some(endpoint) = endpoint {
@@ -109,17 +109,17 @@ fn fields(normalize: &Normalize) -> Vec<(String, &Field)> {
     named.chain(details).collect()
 }
 
-struct World<'a> {
+struct LintContext<'a> {
     endpoint: Option<&'a Endpoint>,
     normalize: &'a Normalize,
     /// Source inside the cluster, if the Ingestor has one instead of an endpoint.
     inside: Option<Inside<'a>>,
 }
 
-impl World<'_> {
+impl LintContext<'_> {
     /// Returns a finding for each part of an expression that reads something that no event has. `is_needed`:
     /// without the expression's result, no event becomes an Observation.
-    fn expression(&self, at: &str, text: &str, is_needed: bool) -> Vec<Finding> {
+    fn lint_expression(&self, at: &str, text: &str, is_needed: bool) -> Vec<Finding> {
         let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
         // One that doesn't compile has its own error.
         let program = Program::compile(text, scope).ok();
@@ -128,7 +128,7 @@ impl World<'_> {
             .filter_map(|lookup| {
                 Some(Finding {
                     field: at.to_owned(),
-                    why: self.absent(&lookup)?,
+                    why: self.why_absent(&lookup)?,
                     fatal: is_needed && lookup.needed,
                 })
             })
@@ -136,10 +136,10 @@ impl World<'_> {
     }
 
     /// Returns why no event has the value that an expression reads with `lookup`. `None`: an event may have it.
-    fn absent(&self, lookup: &Lookup) -> Option<String> {
+    fn why_absent(&self, lookup: &Lookup) -> Option<String> {
         let name = lookup.path.first()?;
         match lookup.variable {
-            Variable::Headers | Variable::HeaderValues => self.header(name),
+            Variable::Headers | Variable::HeaderValues => self.why_header_absent(name),
             Variable::Body => {
                 if let Some(source) = self.inside {
                     return source.lacks_field(name);
@@ -152,11 +152,11 @@ impl World<'_> {
                     format!(
                         "the body is a text where contentTypes is {}: {}",
                         types.join(", "),
-                        field_of_text(types, name)
+                        advice_for_text_body(types, name)
                     )
                 })
             }
-            Variable::Event => self.event(lookup, name),
+            Variable::Event => self.why_event_field_absent(lookup, name),
             Variable::Query | Variable::QueryValues => self
                 .endpoint
                 .is_none()
@@ -170,7 +170,7 @@ impl World<'_> {
         }
     }
 
-    fn header(&self, name: &str) -> Option<String> {
+    fn why_header_absent(&self, name: &str) -> Option<String> {
         let lower = name.to_ascii_lowercase();
         if *name != *lower {
             return Some(format!(
@@ -186,7 +186,7 @@ impl World<'_> {
         })
     }
 
-    fn event(&self, lookup: &Lookup, name: &str) -> Option<String> {
+    fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
         let inner = lookup.path.get(1);
         let odd = |canonical: fn(&str) -> Option<&'static str>| {
             let mut compared = lookup.compared.iter().map(|word| &**word);
@@ -209,7 +209,7 @@ impl World<'_> {
             "source" | "eventType" | "detectedAt" | "ended" | "resource" => None,
             "details" => inner
                 .filter(|detail| !self.normalize.details.contains_key(&***detail))
-                .map(|detail| no_detail(detail)),
+                .map(|detail| unknown_detail(detail)),
             _ => Some(format!(
                 "event has no {name}, but source, category, severity, eventType, detectedAt, ended, resource and details"
             )),
@@ -218,7 +218,7 @@ impl World<'_> {
 }
 
 /// Returns advice for the author of an expression on how to get a field out of a body that is text.
-fn field_of_text(types: &[String], name: &str) -> String {
+fn advice_for_text_body(types: &[String], name: &str) -> String {
     if types.iter().any(|one| one.starts_with("multipart/")) {
         return format!(
             r#"the field {name} of a form is body.split('name="{name}"')[1].split('\r\n\r\n')[1].split('\r\n--')[0]"#
@@ -233,13 +233,13 @@ fn field_of_text(types: &[String], name: &str) -> String {
     format!("a field of JSON in it is json.decode(body).{name}")
 }
 
-fn no_detail(name: &str) -> String {
+fn unknown_detail(name: &str) -> String {
     format!("normalize.details makes no {name}, so that no event has it")
 }
 
 /// Finds the texts that the expression of the field `name` can return and that aren't valid there, such as a
 /// misspelled severity.
-fn words(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> {
+fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> {
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);
     let program = program.and_then(|text| Program::compile(text, scope).ok());
@@ -260,7 +260,7 @@ fn words(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> 
 }
 
 /// Returns a finding if `explode`, which splits an event into items, never returns a list.
-fn no_list(text: &str) -> Option<Finding> {
+fn lint_explode(text: &str) -> Option<Finding> {
     let program = Program::compile(text, Scope::REQUEST).ok()?;
     program.never_lists().then(|| Finding {
         field: "explode".to_owned(),
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_event_can_have_is_told_and_refused_where_all_events_need_it() {
+    fn impossible_lookups_are_found() {
         assert_eq!(found(|_| {}), []);
         for (at, value, told, fatal) in cases() {
             let found = found(|spec| put(spec, at, &value));
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_where_it_comes_from() {
+    fn log_line_has_its_origin() {
         let told = |expression: &str| {
             found(|spec| {
                 spec["source"] = json!({ "logs": { "podSelector": "app" } });
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_has_no_request_around_it() {
+    fn object_has_no_request() {
         let told = |expression: &str| {
             found(|spec| {
                 spec["source"] = json!({ "informer": { "version": "v1", "resource": "pods" } });
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_its_pod_and_no_fields() {
+    fn log_line_has_pod_but_no_fields() {
         let told = |expression: &str| {
             found(|spec| {
                 spec["normalize"].as_object_mut().unwrap().remove("details");
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_of_a_text_need_json_decode() {
+    fn text_body_needs_json_decode() {
         let plain = |expression: &'static str| {
             move |spec: &mut Value| {
                 put(spec, "/source/webhook/contentTypes", &json!(["text/plain"]));
@@ -479,14 +479,14 @@ mod tests {
     }
 
     #[test]
-    fn the_advice_for_a_form_and_for_xml_gives_the_field() {
+    fn advice_for_form_and_xml_works() {
         let form = "--limit\r\nContent-Disposition: form-data; name=\"kind\"\r\nContent-Type: text/plain\r\n\r\nplay\r\n--limit--\r\n";
         for (content_type, body) in [
             ("multipart/form-data", form),
             ("application/xml", "<a><kind>play</kind></a>"),
             ("application/rss+xml", "<a><kind>play</kind></a>"),
         ] {
-            let told = field_of_text(&[content_type.to_owned()], "kind");
+            let told = advice_for_text_body(&[content_type.to_owned()], "kind");
             let (_, advice) = told.split_once(" is ").unwrap();
             let compared = format!("{advice} == 'play'");
             let program = Program::compile(&compared, Scope::REQUEST).unwrap();
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_provider_never_sends_is_told() {
+    fn provider_mismatches_are_found() {
         let secret = json!({ "name": "s" });
         let by = |scheme: &str| json!({ scheme: { "secretRef": secret } });
         let sns = json!({ "sns": { "topicArns": ["arn:aws:sns:eu-west-1:123456789012:alerts"] } });

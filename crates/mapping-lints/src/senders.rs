@@ -25,11 +25,11 @@ const SAME_EACH_TIME: [&str; 12] = [
 ];
 
 pub(super) fn find(endpoint: &Endpoint) -> Vec<Finding> {
-    let mut found = types(endpoint);
-    found.extend(method(endpoint));
-    found.extend(handshake(endpoint));
-    found.extend(answer(endpoint));
-    found.extend(key(endpoint));
+    let mut found = lint_media_types(endpoint);
+    found.extend(lint_method(endpoint));
+    found.extend(lint_handshake(endpoint));
+    found.extend(lint_response_status(endpoint));
+    found.extend(lint_idempotency_header(endpoint));
     found
 }
 
@@ -42,7 +42,7 @@ fn providers(endpoint: &Endpoint) -> Vec<Provider> {
 }
 
 /// Returns a finding for each provider whose media types the endpoint refuses.
-fn types(endpoint: &Endpoint) -> Vec<Finding> {
+fn lint_media_types(endpoint: &Endpoint) -> Vec<Finding> {
     let is_refused = |one: &Provider| !one.sends.iter().any(|sent| endpoint.accepts(sent));
     let mut refused = providers(endpoint);
     refused.retain(is_refused);
@@ -59,7 +59,7 @@ fn types(endpoint: &Endpoint) -> Vec<Finding> {
     refused.iter().map(finding).collect()
 }
 
-fn method(endpoint: &Endpoint) -> Option<Finding> {
+fn lint_method(endpoint: &Endpoint) -> Option<Finding> {
     let providers = providers(endpoint);
     let first = providers.first()?;
     (!endpoint.methods.contains(&Method::POST)).then(|| Finding {
@@ -70,7 +70,7 @@ fn method(endpoint: &Endpoint) -> Option<Finding> {
 }
 
 /// Returns a finding if the provider signs its validation request and no entry of `auth` can verify it.
-fn handshake(endpoint: &Endpoint) -> Option<Finding> {
+fn lint_handshake(endpoint: &Endpoint) -> Option<Finding> {
     let signs_time = |auth: &Auth| {
         let template = auth.hmac.as_ref().and_then(|hmac| hmac.template.as_ref());
         template.is_some_and(|template| template.contains("{timestamp}"))
@@ -107,7 +107,7 @@ fn handshake(endpoint: &Endpoint) -> Option<Finding> {
 }
 
 /// Returns a finding if the provider treats the endpoint's response as a failure.
-fn answer(endpoint: &Endpoint) -> Option<Finding> {
+fn lint_response_status(endpoint: &Endpoint) -> Option<Finding> {
     let is_meta = endpoint.handshake == Some(Handshake::Meta);
     (is_meta && endpoint.accepted == StatusCode::NO_CONTENT).then(|| Finding {
         field: "source.webhook.response.status".to_owned(),
@@ -118,7 +118,7 @@ fn answer(endpoint: &Endpoint) -> Option<Finding> {
 
 /// Returns a finding if the header that should identify deliveries is the same in many of them. All but the first
 /// would be refused.
-fn key(endpoint: &Endpoint) -> Option<Finding> {
+fn lint_idempotency_header(endpoint: &Endpoint) -> Option<Finding> {
     let events = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
     let mut known = events.chain(SAME_EACH_TIME);
     let name = &endpoint.replay.header;

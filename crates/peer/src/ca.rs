@@ -67,10 +67,10 @@ impl Pair {
     /// # Errors
     /// A file can't be written.
     pub fn keep(&self, dir: &Path) -> Result<(), Error> {
-        make_dir(dir).map_err(failed(dir))?;
+        make_dir(dir).map_err(write_error(dir))?;
         for (name, text) in [("tls.key", &*self.key), ("tls.crt", &self.certificate)] {
             let path = dir.join(name);
-            write_private(&path, text.as_bytes()).map_err(failed(&path))?;
+            write_private(&path, text.as_bytes()).map_err(write_error(&path))?;
         }
         Ok(())
     }
@@ -89,7 +89,7 @@ impl std::fmt::Debug for Authority {
 }
 
 /// Returns the date `days` after `now`, for the end of a certificate.
-fn day(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
+fn date_after(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
     let today = Timestamp::from_millisecond(now.0).ok()?;
     let today = today.to_zoned(TimeZone::UTC).date();
     let day = today.checked_add(Span::new().try_days(days).ok()?).ok()?;
@@ -99,14 +99,14 @@ fn day(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
 
 /// Sets the expiry of a certificate to `days` after `now`. Its validity begins in the past, so that a peer with a
 /// slow clock accepts it.
-fn lasting(params: &mut CertificateParams, now: Millis, days: i32) {
+fn set_expiry(params: &mut CertificateParams, now: Millis, days: i32) {
     // A day more, since certificates end at midnight.
-    if let Some((year, month, day)) = day(now, days + 1) {
+    if let Some((year, month, day)) = date_after(now, days + 1) {
         params.not_after = rcgen::date_time_ymd(year, month, day);
     }
 }
 
-fn authority() -> CertificateParams {
+fn authority_params() -> CertificateParams {
     let mut params = CertificateParams::default();
     let name = "zen-fabric peers";
     params.distinguished_name.push(DnType::CommonName, name);
@@ -122,9 +122,9 @@ impl Authority {
     /// # Errors
     /// The certificate can't be made.
     pub fn create(now: Option<Millis>) -> Result<(Self, Pair), Error> {
-        let mut params = authority();
+        let mut params = authority_params();
         if let Some(now) = now {
-            lasting(&mut params, now, AUTHORITY_DAYS);
+            set_expiry(&mut params, now, AUTHORITY_DAYS);
         }
         let key = KeyPair::generate()?;
         let pair = Pair {
@@ -190,12 +190,12 @@ impl Authority {
     /// # Errors
     /// The certificate can't be made.
     pub fn sign(&self, identity: &PeerIdentity, now: Millis) -> Result<Pair, Error> {
-        let mut params = leaf(identity)?;
-        lasting(&mut params, now, LEAF_DAYS);
-        self.signed(&params)
+        let mut params = leaf_params(identity)?;
+        set_expiry(&mut params, now, LEAF_DAYS);
+        self.sign_params(&params)
     }
 
-    fn signed(&self, params: &CertificateParams) -> Result<Pair, Error> {
+    fn sign_params(&self, params: &CertificateParams) -> Result<Pair, Error> {
         let key = KeyPair::generate()?;
         Ok(Pair {
             certificate: params.signed_by(&key, &self.issuer)?.pem(),
@@ -209,7 +209,7 @@ impl Authority {
     /// # Errors
     /// A file can't be written.
     pub fn write(&self, dir: &Path, pair: &Pair) -> Result<Files, Error> {
-        make_dir(dir).map_err(failed(dir))?;
+        make_dir(dir).map_err(write_error(dir))?;
         let files = Files {
             ca: dir.join("ca.crt"),
             certificate: dir.join("tls.crt"),
@@ -220,14 +220,14 @@ impl Authority {
             (&files.key, &*pair.key),
             (&files.certificate, &*pair.certificate),
         ] {
-            write_private(path, text.as_bytes()).map_err(failed(path))?;
+            write_private(path, text.as_bytes()).map_err(write_error(path))?;
         }
         Ok(files)
     }
 }
 
 /// Returns the parameters for the certificate of a core or gateway, without its expiry.
-fn leaf(identity: &PeerIdentity) -> Result<CertificateParams, Error> {
+fn leaf_params(identity: &PeerIdentity) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::default();
     let uri = identity.to_string();
     params.subject_alt_names = vec![SanType::URI(uri.as_str().try_into()?)];
@@ -259,7 +259,7 @@ impl Dev {
     /// The folder or the authority's certificate can't be created.
     pub fn create(dir: &Path) -> Result<Self, Error> {
         let (authority, _) = Authority::create(None)?;
-        make_dir(dir).map_err(failed(dir))?;
+        make_dir(dir).map_err(write_error(dir))?;
         Ok(Self {
             dir: dir.to_owned(),
             authority,
@@ -288,7 +288,7 @@ impl Dev {
     /// # Errors
     /// The files can't be written, or the certificate can't be made.
     pub fn issue(&self, identity: &PeerIdentity) -> Result<Files, Error> {
-        self.make(identity, &leaf(identity)?)
+        self.sign_and_write(identity, &leaf_params(identity)?)
     }
 
     /// Issues a certificate that has already expired, for tests.
@@ -297,13 +297,17 @@ impl Dev {
     /// The files can't be written, or the certificate can't be made.
     #[cfg(any(test, feature = "testing"))]
     pub fn issue_expired(&self, identity: &PeerIdentity) -> Result<Files, Error> {
-        let mut params = leaf(identity)?;
+        let mut params = leaf_params(identity)?;
         params.not_after = rcgen::date_time_ymd(2020, 1, 1);
-        self.make(identity, &params)
+        self.sign_and_write(identity, &params)
     }
 
-    fn make(&self, identity: &PeerIdentity, params: &CertificateParams) -> Result<Files, Error> {
-        let pair = self.authority.signed(params)?;
+    fn sign_and_write(
+        &self,
+        identity: &PeerIdentity,
+        params: &CertificateParams,
+    ) -> Result<Files, Error> {
+        let pair = self.authority.sign_params(params)?;
         let dir = self.dir.join(&*identity.fleet).join(match &identity.pod {
             Some(pod) => format!("{}-{pod}", identity.role.as_str()),
             None => identity.role.as_str().to_owned(),
@@ -312,7 +316,7 @@ impl Dev {
     }
 }
 
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> Error {
+fn write_error(path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Write { path, source }
 }
@@ -322,9 +326,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_end_a_week_after_they_were_made() {
+    fn date_after_crosses_months_and_years() {
         let day_of = |text: &str| Millis(text.parse::<Timestamp>().unwrap().as_millisecond());
-        assert_eq!(day(day_of("2026-12-28T23:59:59Z"), 8), Some((2027, 1, 5)));
-        assert_eq!(day(day_of("2028-02-28T00:00:00Z"), 1), Some((2028, 2, 29)));
+        assert_eq!(
+            date_after(day_of("2026-12-28T23:59:59Z"), 8),
+            Some((2027, 1, 5))
+        );
+        assert_eq!(
+            date_after(day_of("2028-02-28T00:00:00Z"), 1),
+            Some((2028, 2, 29))
+        );
     }
 }

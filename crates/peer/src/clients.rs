@@ -45,7 +45,7 @@ impl ClientCertVerifier for Anyone {
 
 /// Maximum length, in bytes, of the header in which a proxy forwards a client's certificate. Three certificates in
 /// PEM with escapes fit.
-const LONGEST: usize = 32 * 1_024;
+const MAX_HEADER: usize = 32 * 1_024;
 
 /// Returns the client certificates that a trusted proxy has written into a header: one in the form of RFC 9440, or
 /// PEM with percent escapes, as nginx and AWS write it. `None`: there are none.
@@ -54,7 +54,10 @@ pub fn forwarded(headers: &HeaderMap, name: &HeaderName) -> Option<Chain> {
     let (value, None) = (values.next()?, values.next()) else {
         return None;
     };
-    let text = value.to_str().ok().filter(|text| text.len() <= LONGEST)?;
+    let text = value
+        .to_str()
+        .ok()
+        .filter(|text| text.len() <= MAX_HEADER)?;
     if let Some(encoded) = text
         .strip_prefix(':')
         .and_then(|text| text.strip_suffix(':'))
@@ -63,13 +66,13 @@ pub fn forwarded(headers: &HeaderMap, name: &HeaderName) -> Option<Chain> {
         let der = STANDARD.decode(encoded).ok()?;
         return Some([CertificateDer::from(der)].into());
     }
-    let pem = unescaped(text);
+    let pem = percent_decode(text);
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     chain.ok().filter(|chain| !chain.is_empty()).map(Arc::from)
 }
 
 /// Decodes the percent escapes of a forwarded client certificate. A `+` stays, because base64 contains it.
-fn unescaped(text: &str) -> Vec<u8> {
+fn percent_decode(text: &str) -> Vec<u8> {
     let mut rest = text.as_bytes();
     let mut bytes = Vec::with_capacity(rest.len());
     while let Some((byte, after)) = rest.split_first() {
@@ -104,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn proxies_write_certificates_in_two_ways() {
+    fn both_proxy_formats_are_read() {
         let made = rcgen::generate_simple_self_signed(["a.example.test".to_owned()]).unwrap();
         let der = made.cert.der().clone();
         let encoded = format!(":{}:", STANDARD.encode(&der));

@@ -33,7 +33,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 /// Host name for the TLS library, which requires one. It is neither checked nor sent, because peers are known by
 /// their certificates.
-const NAME: &str = "peer.zen-fabric.invalid";
+const SERVER_NAME: &str = "peer.zen-fabric.invalid";
 
 /// Reason why this process has no connection to another core or gateway. No data was sent.
 #[derive(Debug, thiserror::Error)]
@@ -69,8 +69,8 @@ pub async fn open(
         source,
     };
     // It is usual that a peer isn't there, so that isn't logged.
-    let odd = !matches!(reason, Reason::Unreachable | Reason::Slow);
-    if odd && credentials.first(address, reason) {
+    let is_unusual = !matches!(reason, Reason::Unreachable | Reason::Slow);
+    if is_unusual && credentials.should_log(address, reason) {
         let error = &error as &dyn std::error::Error;
         warn!(error, "peer not connected to; not logged again");
     }
@@ -82,8 +82,10 @@ async fn handshake(
     credentials: &Credentials,
     expected: &Expected,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let config = credentials.client(expected).map_err(io::Error::other)?;
-    let name = DnsName::try_from(NAME).map_err(io::Error::other)?;
+    let config = credentials
+        .client_config(expected)
+        .map_err(io::Error::other)?;
+    let name = DnsName::try_from(SERVER_NAME).map_err(io::Error::other)?;
     let socket = TcpStream::connect(address).await?;
     // Messages are small and complete: waiting for more to send would only delay them.
     if let Err(error) = socket.set_nodelay(true) {
@@ -171,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_grow_and_stay_within_a_second() {
+    fn backoff_grows_to_one_second() {
         assert!(backoff(1) <= BACKOFF.0);
         assert!(backoff(4) > BACKOFF.0 * 4);
         for failures in [10, u32::MAX] {

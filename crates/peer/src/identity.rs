@@ -8,7 +8,7 @@ use super::region::{self, Region};
 const PREFIX: &str = "spiffe://zen-fabric/";
 
 /// Maximum length of a name in the URI that identifies a core or gateway: that of a Kubernetes name.
-const LONGEST: usize = 253;
+const MAX_NAME: usize = 253;
 
 /// Role of a process in its fleet: core or gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -89,7 +89,7 @@ impl PeerIdentity {
         let read: Self = text.parse()?;
         (read == identity)
             .then_some(identity)
-            .ok_or_else(|| NotAnIdentity(shown(&text)))
+            .ok_or_else(|| NotAnIdentity(shortened(&text)))
     }
 
     /// Returns the identity of a core or gateway from the URIs of its certificate. There must be exactly one. URIs
@@ -102,7 +102,7 @@ impl PeerIdentity {
         let mut ours = uris.filter(|uri| uri.starts_with("spiffe://"));
         let first = ours.next().ok_or_else(|| NotAnIdentity(String::new()))?;
         if let Some(second) = ours.next() {
-            return Err(NotAnIdentity(shown(&format!("{first}, {second}"))));
+            return Err(NotAnIdentity(shortened(&format!("{first}, {second}"))));
         }
         first.parse()
     }
@@ -122,16 +122,19 @@ impl FromStr for PeerIdentity {
     type Err = NotAnIdentity;
 
     fn from_str(text: &str) -> Result<Self, NotAnIdentity> {
-        let wrong = || NotAnIdentity(shown(text));
+        let wrong = || NotAnIdentity(shortened(text));
         let mut parts = text.strip_prefix(PREFIX).ok_or_else(wrong)?.split('/');
-        let fleet = parts.next().filter(|part| plain(part)).ok_or_else(wrong)?;
+        let fleet = parts
+            .next()
+            .filter(|part| is_plain_name(part))
+            .ok_or_else(wrong)?;
         let role = match parts.next() {
             Some("core") => Role::Core,
             Some("gateway") => Role::Gateway,
             Some(_) | None => return Err(wrong()),
         };
         let pod = parts.next();
-        if pod.is_some_and(|part| !plain(part)) || parts.next().is_some() {
+        if pod.is_some_and(|part| !is_plain_name(part)) || parts.next().is_some() {
             return Err(wrong());
         }
         Ok(Self {
@@ -145,13 +148,13 @@ impl FromStr for PeerIdentity {
 
 /// Returns whether a name can be a part of the URI that identifies a core or gateway, without being escaped.
 /// Kubernetes names can.
-fn plain(part: &str) -> bool {
+fn is_plain_name(part: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    (1..=LONGEST).contains(&part.len()) && part.bytes().all(fits) && part != "." && part != ".."
+    (1..=MAX_NAME).contains(&part.len()) && part.bytes().all(fits) && part != "." && part != ".."
 }
 
 /// Returns the text of an invalid identity, shortened for a log.
-fn shown(text: &str) -> String {
+fn shortened(text: &str) -> String {
     text.chars().take(300).collect()
 }
 
@@ -188,7 +191,7 @@ impl Expected {
     /// trusted a certificate authority of another region that this rule doesn't trust any more.
     pub(super) fn trusts_all_of(&self, before: &Self) -> bool {
         match (&before.regions, &self.regions) {
-            (Some(before), Some(now)) => region::all_stay(before, now),
+            (Some(before), Some(now)) => region::still_trusted(before, now),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         }
@@ -242,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_reads_as_it_is_written() {
+    fn identity_round_trips() {
         for text in [
             "spiffe://zen-fabric/default.zen-fabric/core/core-0",
             "spiffe://zen-fabric/f/gateway/gw-1.gw",
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_identity_is_refused() {
+    fn malformed_identity_is_refused() {
         let long = "x".repeat(254);
         for text in [
             "",
@@ -279,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_has_exactly_one_identity() {
+    fn certificate_needs_exactly_one_identity() {
         let one = "spiffe://zen-fabric/f/core/a";
         let among = |uris: &[&str]| PeerIdentity::among(uris.iter().copied());
         assert!(among(&[one]).is_ok());
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_expected_passes() {
+    fn only_expected_peer_passes() {
         let check = |expected: &Expected, text: &str| expected.check("f", &identity(text).unwrap());
         let pod = Expected::pod(Role::Core, "a");
         assert_eq!(check(&pod, "spiffe://zen-fabric/f/core/a"), Ok(()));
@@ -307,7 +310,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_read_is_written_again(text in "(spiffe://zen-fabric/)?[a-c/.%]{0,6}(/core)?[a-c/.]{0,5}") {
+        fn parsed_identity_prints_the_same(text in "(spiffe://zen-fabric/)?[a-c/.%]{0,6}(/core)?[a-c/.]{0,5}") {
             if let Ok(read) = identity(&text) {
                 prop_assert_eq!(read.to_string(), text);
             }

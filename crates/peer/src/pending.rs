@@ -26,19 +26,19 @@ impl<T> Pending<T> {
     }
 
     /// Adds a TLS handshake with a peer at this address.
-    pub(super) fn begins(&mut self, address: IpAddr, handle: T) {
+    pub(super) fn push(&mut self, address: IpAddr, handle: T) {
         self.begun.push_back((address, handle));
     }
 
-    /// Removes a TLS handshake that has ended. `is_it` returns true for the handle of this handshake.
-    pub(super) fn ends(&mut self, is_it: impl Fn(&T) -> bool) {
-        self.begun.retain(|(_, handle)| !is_it(handle));
+    /// Removes a TLS handshake that has ended. `matches` returns true for the handle of this handshake.
+    pub(super) fn remove(&mut self, matches: impl Fn(&T) -> bool) {
+        self.begun.retain(|(_, handle)| !matches(handle));
     }
 
     /// Removes and returns the TLS handshake that must end to make room for a new one from the address `newcomer`.
     /// The address with the most handshakes loses its oldest one; the new one counts too. If several addresses have
     /// equally many, the oldest handshake of all of them ends.
-    pub(super) fn gives_way(&mut self, newcomer: IpAddr) -> Option<(IpAddr, T)> {
+    pub(super) fn evict_for(&mut self, newcomer: IpAddr) -> Option<(IpAddr, T)> {
         let mut counts: BTreeMap<IpAddr, usize> = BTreeMap::from([(newcomer, 1)]);
         for (address, _) in &self.begun {
             *counts.entry(*address).or_default() += 1;
@@ -67,13 +67,13 @@ mod tests {
     fn pending(of: &[u8]) -> Pending<usize> {
         let mut pending = Pending::new();
         for (number, last) in of.iter().enumerate() {
-            pending.begins(address(*last), number);
+            pending.push(address(*last), number);
         }
         pending
     }
 
     #[test]
-    fn the_oldest_of_the_address_with_the_most_gives_way() {
+    fn oldest_of_busiest_address_is_evicted() {
         let rows: [(&[u8], u8, Option<usize>); 5] = [
             (&[], 1, None),
             (&[1, 2, 2, 3], 4, Some(1)),
@@ -83,17 +83,17 @@ mod tests {
             (&[1, 2, 2, 1], 1, Some(0)),
         ];
         for (begun, newcomer, gone) in rows {
-            let went = pending(begun).gives_way(address(newcomer));
+            let went = pending(begun).evict_for(address(newcomer));
             assert_eq!(went.map(|(_, number)| number), gone, "{begun:?} {newcomer}");
         }
     }
 
     #[test]
-    fn what_has_ended_gives_no_way() {
+    fn ended_handshake_is_not_evicted() {
         let mut pending = pending(&[1, 1]);
-        pending.ends(|number| *number == 0);
+        pending.remove(|number| *number == 0);
         assert_eq!(pending.len(), 1);
-        assert_eq!(pending.gives_way(address(2)), Some((address(1), 1)));
-        assert_eq!(pending.gives_way(address(2)), None);
+        assert_eq!(pending.evict_for(address(2)), Some((address(1), 1)));
+        assert_eq!(pending.evict_for(address(2)), None);
     }
 }

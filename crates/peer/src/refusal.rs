@@ -44,7 +44,7 @@ with_names! {
 
 /// Reason why a peer's certificate is refused although a trusted certificate authority has issued it.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum Stranger {
+pub(super) enum UnexpectedPeer {
     #[error("the certificate names {named}, which is {}", told(*.mismatch))]
     Other { named: String, mismatch: Mismatch },
     #[error("the certificate names nobody of a fleet")]
@@ -95,8 +95,8 @@ impl Reason {
             | CertificateError::NotValidYet
             | CertificateError::NotValidYetContext { .. } => Self::Expired,
             CertificateError::Other(other) => match other.0.downcast_ref() {
-                Some(Stranger::Nobody(_)) => Self::NotAnIdentity,
-                Some(Stranger::Other { mismatch, .. }) => (*mismatch).into(),
+                Some(UnexpectedPeer::Nobody(_)) => Self::NotAnIdentity,
+                Some(UnexpectedPeer::Other { mismatch, .. }) => (*mismatch).into(),
                 None => Self::BadCertificate,
             },
             _ => Self::BadCertificate,

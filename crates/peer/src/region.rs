@@ -38,7 +38,7 @@ impl Region {
 
     /// Creates a region with this name. Its gateways are those whose certificates were issued by one of these
     /// certificate authorities.
-    pub(super) fn of(name: &str, authorities: &RootCertStore) -> Self {
+    pub(super) fn with_roots(name: &str, authorities: &RootCertStore) -> Self {
         Self {
             name: Arc::from(name),
             anchors: authorities.roots.as_slice().into(),
@@ -59,7 +59,7 @@ impl Region {
 }
 
 /// Returns whether the regions in `now` still have all certificate authorities of the regions in `before`.
-pub(super) fn all_stay(before: &[Region], now: &[Region]) -> bool {
+pub(super) fn still_trusted(before: &[Region], now: &[Region]) -> bool {
     let mut before = before.iter();
     before.all(|region| now.iter().any(|now| now.has_all_of(region)))
 }
@@ -92,7 +92,7 @@ mod tests {
     use crate::ca::Dev;
 
     #[test]
-    fn two_regions_with_one_authority_are_found() {
+    fn shared_authority_is_found() {
         let dir = tempfile::tempdir().unwrap();
         let [first, second] = ["first", "second"].map(|name| {
             let dir = dir.path().join(name);

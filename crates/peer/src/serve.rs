@@ -38,7 +38,7 @@ use super::{
 use base::tasks::Tasks;
 
 /// Wait before the next connection of a peer is accepted if the kernel has no file descriptors or memory for it.
-const EXHAUSTED: Duration = Duration::from_millis(50);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Time that open gRPC streams of peers have to end by themselves when the process stops.
 const GRACE: Duration = Duration::from_secs(1);
@@ -80,7 +80,7 @@ struct Admission {
     expected: Expected,
     /// Token that is cancelled when this process stops trusting one of the certificate authorities. That ends all
     /// connections which were accepted before, so that the peers must connect again, and prove anew who they are.
-    over: CancellationToken,
+    revoked: CancellationToken,
 }
 
 impl Allowed {
@@ -88,7 +88,7 @@ impl Allowed {
     pub fn new(expected: Expected) -> Self {
         Self(Arc::new(ArcSwap::from_pointee(Admission {
             expected,
-            over: CancellationToken::new(),
+            revoked: CancellationToken::new(),
         })))
     }
 
@@ -97,14 +97,14 @@ impl Allowed {
     pub fn change(&self, expected: Expected) {
         let before = self.0.load_full();
         let stays = expected.trusts_all_of(&before.expected);
-        let over = if stays {
-            before.over.clone()
+        let revoked = if stays {
+            before.revoked.clone()
         } else {
             CancellationToken::new()
         };
-        self.0.store(Arc::new(Admission { expected, over }));
+        self.0.store(Arc::new(Admission { expected, revoked }));
         if !stays {
-            before.over.cancel();
+            before.revoked.cancel();
         }
     }
 }
@@ -134,14 +134,14 @@ pub fn serve_changing(
     bounds: Bounds,
 ) {
     let stop = tasks.token();
-    let cut = CancellationToken::new();
+    let abort = CancellationToken::new();
     let (accepted, connections) = mpsc::channel(1);
     let acceptor = Acceptor {
         credentials,
         allowed,
         bounds,
         open: Arc::new(Semaphore::new(bounds.connections)),
-        cut: cut.clone(),
+        abort: abort.clone(),
     };
     tasks.spawn(
         "peer acceptor",
@@ -166,7 +166,7 @@ pub fn serve_changing(
                 stop.cancelled().await;
                 tokio::time::sleep(GRACE).await;
             } => {
-                cut.cancel();
+                abort.cancel();
                 serving.await
             }
         };
@@ -186,7 +186,7 @@ struct Acceptor {
     allowed: Allowed,
     bounds: Bounds,
     open: Arc<Semaphore>,
-    cut: CancellationToken,
+    abort: CancellationToken,
 }
 
 /// TLS handshakes with connecting peers, each in a task of its own.
@@ -204,7 +204,7 @@ impl Handshakes {
         }
     }
 
-    fn ended(&mut self, outcome: Result<(Id, ()), JoinError>) {
+    fn reap(&mut self, outcome: Result<(Id, ()), JoinError>) {
         let id = match outcome {
             Ok((id, ())) => id,
             Err(error) => {
@@ -215,7 +215,7 @@ impl Handshakes {
                 error.id()
             }
         };
-        self.pending.ends(|task| task.id() == id);
+        self.pending.remove(|task| task.id() == id);
     }
 }
 
@@ -231,31 +231,31 @@ impl Acceptor {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
-                Some(ended) = handshakes.tasks.join_next_with_id() => handshakes.ended(ended),
+                Some(ended) = handshakes.tasks.join_next_with_id() => handshakes.reap(ended),
                 taken = listener.accept() => match taken {
                     Ok((socket, peer)) => {
-                        self.begin(socket, peer, &accepted, &mut handshakes);
+                        self.spawn_handshake(socket, peer, &accepted, &mut handshakes);
                     }
-                    Err(error) => failed(&error).await,
+                    Err(error) => handle_accept_error(&error).await,
                 },
             }
         }
     }
 
-    fn begin(
+    fn spawn_handshake(
         &self,
         socket: TcpStream,
         peer: SocketAddr,
         accepted: &mpsc::Sender<Accepted>,
         handshakes: &mut Handshakes,
     ) {
-        let Ok(place) = Arc::clone(&self.open).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.open).try_acquire_owned() else {
             self.refuse(peer.ip().to_canonical(), Reason::Crowded, None);
             return;
         };
         let address = peer.ip().to_canonical();
         if handshakes.pending.len() >= self.bounds.pending {
-            let Some((gone, task)) = handshakes.pending.gives_way(address) else {
+            let Some((gone, task)) = handshakes.pending.evict_for(address) else {
                 self.refuse(address, Reason::Crowded, None);
                 return;
             };
@@ -265,26 +265,26 @@ impl Acceptor {
         let acceptor = self.clone();
         let accepted = accepted.clone();
         let task = handshakes.tasks.spawn(async move {
-            if let Some(connection) = acceptor.shake_hands(socket, address, place).await {
+            if let Some(connection) = acceptor.handshake(socket, address, permit).await {
                 // This fails only when the process stops and nobody serves any more.
                 drop(accepted.send(connection).await);
             }
         });
-        handshakes.pending.begins(address, task);
+        handshakes.pending.push(address, task);
     }
 
-    async fn shake_hands(
+    async fn handshake(
         self,
         socket: TcpStream,
         peer: IpAddr,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Option<Accepted> {
         // Messages are small and complete: waiting for more to send would only delay them.
         if let Err(error) = socket.set_nodelay(true) {
             debug!(%error, "TCP_NODELAY not set");
         }
         let admission = self.allowed.0.load_full();
-        let made = self.credentials.server(&admission.expected);
+        let made = self.credentials.server_config(&admission.expected);
         let (config, issuer) = match made {
             Ok(made) => made,
             Err(error) => {
@@ -319,11 +319,11 @@ impl Acceptor {
         Some(Accepted {
             stream,
             identity,
-            cut: [self.cut.clone(), admission.over.clone()]
+            abort: [self.abort.clone(), admission.revoked.clone()]
                 .map(|token| Box::pin(token.cancelled_owned())),
-            _place: Place {
+            _slot: ConnectionSlot {
                 open: metrics.open.clone(),
-                _permit: place,
+                _permit: permit,
             },
         })
     }
@@ -333,7 +333,7 @@ impl Acceptor {
         let address = peer.to_string();
         // Orchestrators, and peers that check whether anybody listens, connect and say nothing.
         // That is usual, so it isn't logged.
-        if why != Reason::Unreachable && self.credentials.first(&address, why) {
+        if why != Reason::Unreachable && self.credentials.should_log(&address, why) {
             warn!(
                 peer = address,
                 reason = why.label(),
@@ -344,25 +344,25 @@ impl Acceptor {
     }
 }
 
-async fn failed(error: &io::Error) {
+async fn handle_accept_error(error: &io::Error) {
     let gone = matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
     );
     if !gone {
         warn!(%error, "peer's connection not accepted");
-        tokio::time::sleep(EXHAUSTED).await;
+        tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
 }
 
 /// Counts one open connection of a peer until this guard value is dropped.
 #[derive(Debug)]
-struct Place {
+struct ConnectionSlot {
     open: IntGauge,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.open.dec();
     }
@@ -375,14 +375,14 @@ struct Accepted {
     /// Two signals that end the connection. The first comes when this process stops and the connection's streams
     /// haven't ended by themselves in time. The second comes when this process stops trusting a certificate
     /// authority, because it may be the one that issued the peer's certificate.
-    cut: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
-    _place: Place,
+    abort: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
+    _slot: ConnectionSlot,
 }
 
 impl Accepted {
-    fn is_cut(&mut self, context: &mut Context<'_>) -> bool {
-        let mut cut = self.cut.iter_mut();
-        cut.any(|cut| cut.as_mut().poll(context).is_ready())
+    fn is_aborted(&mut self, context: &mut Context<'_>) -> bool {
+        let mut abort = self.abort.iter_mut();
+        abort.any(|abort| abort.as_mut().poll(context).is_ready())
     }
 }
 
@@ -400,7 +400,7 @@ impl AsyncRead for Accepted {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.is_cut(context) {
+        if self.is_aborted(context) {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         Pin::new(&mut self.stream).poll_read(context, into)

@@ -3,14 +3,14 @@
 
 /// Number of checks in a row, a second apart, that must find unusable certificate files before the files are
 /// refused. Replacing three files takes far less time.
-const LOOKS: u32 = 3;
+const CHECKS_BEFORE_REFUSAL: u32 = 3;
 
 /// Digest of the content of certificate files.
 pub type Digest = [u8; 32];
 
 /// Certificate files that were refused last, so that the same ones are logged only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Refused {
+enum RefusedFiles {
     #[default]
     Nothing,
     /// The certificate files can't be read.
@@ -22,8 +22,8 @@ enum Refused {
 #[derive(Debug, Default)]
 pub struct Settling {
     /// Number of checks in a row that found unusable certificate files. After the third one, the files are refused.
-    looks: u32,
-    refused: Refused,
+    failed_checks: u32,
+    refused: RefusedFiles,
 }
 
 impl Settling {
@@ -37,9 +37,10 @@ impl Settling {
     /// can't even be read. Returns whether to log this: after the third such check in a row, and only once for the
     /// same content.
     pub fn refuses(&mut self, found: Option<Digest>) -> bool {
-        self.looks = self.looks.saturating_add(1);
-        let found = found.map_or(Refused::Unreadable, Refused::Content);
-        self.looks >= LOOKS && std::mem::replace(&mut self.refused, found) != found
+        self.failed_checks = self.failed_checks.saturating_add(1);
+        let found = found.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
+        self.failed_checks >= CHECKS_BEFORE_REFUSAL
+            && std::mem::replace(&mut self.refused, found) != found
     }
 }
 
@@ -48,13 +49,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_renewal_under_way_is_not_refused_and_what_stays_is_refused_once() {
+    fn only_lasting_failure_is_logged_once() {
         let mut files = Settling::default();
         assert!(!files.refuses(Some([1; 32])));
         assert!(!files.refuses(None));
         files.settled();
-        let told: Vec<bool> = (0..5).map(|_| files.refuses(Some([2; 32]))).collect();
-        assert_eq!(told, [false, false, true, false, false]);
+        let logged: Vec<bool> = (0..5).map(|_| files.refuses(Some([2; 32]))).collect();
+        assert_eq!(logged, [false, false, true, false, false]);
         assert!(files.refuses(Some([3; 32])), "another content");
     }
 }

@@ -30,7 +30,7 @@ use super::{
     region::{self, Region},
     settling::Settling,
     told::Told,
-    verify::{self, Clients, Issuer, Names, Servers},
+    verify::{self, ClientVerifier, IdentityCheck, Issuer, ServerVerifier},
 };
 use base::tasks::Tasks;
 
@@ -116,16 +116,16 @@ pub struct Credentials {
     files: Files,
     provider: Arc<CryptoProvider>,
     current: ArcSwap<Material>,
-    seen: [u8; 32],
+    digest: [u8; 32],
     pub(super) metrics: Metrics,
-    told: Told<Reason>,
+    logged: Told<Reason>,
 }
 
 impl Contents {
     /// Reads the certificate files on another thread, in one go, because this is done each second.
     async fn read(files: &Files) -> Result<Self, Error> {
         let files = files.clone();
-        let reading = tokio::task::spawn_blocking(move || Self::read_here(&files));
+        let reading = tokio::task::spawn_blocking(move || Self::read_blocking(&files));
         reading.await.unwrap_or_else(|error| {
             Err(Error::Read {
                 path: PathBuf::from("the certificates"),
@@ -134,7 +134,7 @@ impl Contents {
         })
     }
 
-    fn read_here(files: &Files) -> Result<Self, Error> {
+    fn read_blocking(files: &Files) -> Result<Self, Error> {
         let read = |path: &PathBuf| {
             let failed = |source| Error::Read {
                 path: path.clone(),
@@ -174,10 +174,10 @@ impl Contents {
         let identity = leaf.map_err(nobody)?;
         let identity = identity.ok_or_else(|| {
             let problem = "no certificate in it".to_owned();
-            pem(&files.certificate, "certificate", problem)
+            pem_error(&files.certificate, "certificate", problem)
         })?;
         let key = PrivateKeyDer::from_pem_slice(&self.key)
-            .map_err(|error| pem(&files.key, "key", error.to_string()))?;
+            .map_err(|error| pem_error(&files.key, "key", error.to_string()))?;
         Ok(Material {
             identity,
             roots: Arc::new(roots),
@@ -193,7 +193,7 @@ pub(super) fn roots(path: &Path, content: &[u8]) -> Result<RootCertStore, Error>
     for authority in certificates(path, content, "authority")? {
         roots
             .add(authority)
-            .map_err(|error| pem(path, "authority", error.to_string()))?;
+            .map_err(|error| pem_error(path, "authority", error.to_string()))?;
     }
     Ok(roots)
 }
@@ -204,14 +204,14 @@ fn certificates(
     what: &'static str,
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
-    let found = found.map_err(|error| pem(path, what, error.to_string()))?;
+    let found = found.map_err(|error| pem_error(path, what, error.to_string()))?;
     if found.is_empty() {
-        return Err(pem(path, what, "no certificate in it".to_owned()));
+        return Err(pem_error(path, what, "no certificate in it".to_owned()));
     }
     Ok(found)
 }
 
-fn pem(path: &Path, what: &'static str, problem: String) -> Error {
+fn pem_error(path: &Path, what: &'static str, problem: String) -> Error {
     Error::Pem {
         path: path.to_owned(),
         what,
@@ -230,14 +230,14 @@ impl Credentials {
         let material = contents.material(&files)?;
         let credentials = Self {
             provider: Arc::new(aws_lc_rs::default_provider()),
-            seen: contents.digest(),
+            digest: contents.digest(),
             current: ArcSwap::from_pointee(material),
             metrics: Metrics::register(registry)?,
-            told: Told::default(),
+            logged: Told::default(),
             files,
         };
-        credentials.try_out(&credentials.current.load_full())?;
-        credentials.tell_end();
+        credentials.check_usable(&credentials.current.load_full())?;
+        credentials.update_expiry_metric();
         Ok(Arc::new(credentials))
     }
 
@@ -250,7 +250,7 @@ impl Credentials {
     /// Returns the region of this process, with the certificate authorities that this process trusts.
     #[must_use]
     pub fn region(&self, name: &str) -> Region {
-        Region::of(name, &self.current.load().roots)
+        Region::with_roots(name, &self.current.load().roots)
     }
 
     /// Reads the certificate files again when they change, until `tasks` stops. If new files can't be used, the old
@@ -259,57 +259,59 @@ impl Credentials {
         let stop = tasks.token();
         let credentials = Arc::clone(self);
         tasks.spawn("peer certificates", async move {
-            let mut seen = credentials.seen;
+            let mut in_use = credentials.digest;
             let mut settling = Settling::default();
-            let looking = async {
+            let reloading = async {
                 loop {
                     tokio::time::sleep(INTERVAL).await;
-                    credentials.look(&mut seen, &mut settling).await;
+                    credentials
+                        .reload_if_changed(&mut in_use, &mut settling)
+                        .await;
                 }
             };
-            stop.run_until_cancelled(looking).await;
+            stop.run_until_cancelled(reloading).await;
         });
     }
 
-    /// Checks whether the certificate files have changed, and uses them if they are valid. `seen` is the digest of
+    /// Checks whether the certificate files have changed, and uses them if they are valid. `digest` is the digest of
     /// the files in use. `settling` counts failed checks, because files that are only being replaced are unusable
     /// for a moment.
-    async fn look(&self, seen: &mut [u8; 32], settling: &mut Settling) {
+    async fn reload_if_changed(&self, in_use: &mut [u8; 32], settling: &mut Settling) {
         let contents = match Contents::read(&self.files).await {
             Ok(contents) => contents,
             Err(error) => {
                 if settling.refuses(None) {
-                    self.refuse_files(&error);
+                    self.log_unusable_files(&error);
                 }
                 return;
             }
         };
         let digest = contents.digest();
-        if *seen == digest {
+        if *in_use == digest {
             settling.settled();
             return;
         }
-        match self.renewed(&contents) {
+        match self.check_renewal(&contents) {
             Ok(material) => {
-                *seen = digest;
+                *in_use = digest;
                 settling.settled();
                 self.current.store(Arc::new(material));
                 self.metrics.reloads.inc();
-                self.tell_end();
+                self.update_expiry_metric();
                 info!(certificate = %self.files.certificate.display(), "peer certificate read again");
             }
-            Err(error) if settling.refuses(Some(digest)) => self.refuse_files(&error),
+            Err(error) if settling.refuses(Some(digest)) => self.log_unusable_files(&error),
             Err(_) => {}
         }
     }
 
-    fn tell_end(&self) {
+    fn update_expiry_metric(&self) {
         if let Some(ends) = expiry::first(&self.current.load().chain) {
             self.metrics.expires.set(ends);
         }
     }
 
-    fn refuse_files(&self, error: &Error) {
+    fn log_unusable_files(&self, error: &Error) {
         self.metrics.reload_failures.inc();
         warn!(
             error = error as &dyn std::error::Error,
@@ -317,7 +319,7 @@ impl Credentials {
         );
     }
 
-    fn renewed(&self, contents: &Contents) -> Result<Material, Error> {
+    fn check_renewal(&self, contents: &Contents) -> Result<Material, Error> {
         let material = contents.material(&self.files)?;
         let known = self.identity();
         if material.identity != known {
@@ -327,41 +329,45 @@ impl Credentials {
                 known: Box::new(known),
             });
         }
-        self.try_out(&material)?;
+        self.check_usable(&material)?;
         Ok(material)
     }
 
     /// Checks that TLS connections can be accepted and opened with the certificates in `material`.
-    fn try_out(&self, material: &Material) -> Result<(), Error> {
+    fn check_usable(&self, material: &Material) -> Result<(), Error> {
         let anybody = Expected {
             roles: Vec::new(),
             pod: None,
             regions: None,
         };
-        self.server_of(material, &anybody)?;
-        self.client_of(material, &anybody).map(drop)
+        self.build_server_config(material, &anybody)?;
+        self.build_client_config(material, &anybody).map(drop)
     }
 
     /// Returns the TLS configuration for accepting one connection from a peer that is `expected`, with the
     /// certificates in use. After the handshake, the [`Issuer`] says which region's certificate authority issued
     /// the peer's certificate.
-    pub(super) fn server(&self, expected: &Expected) -> Result<(Arc<ServerConfig>, Issuer), Error> {
-        self.server_of(&self.current.load(), expected)
+    pub(super) fn server_config(
+        &self,
+        expected: &Expected,
+    ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
+        self.build_server_config(&self.current.load(), expected)
     }
 
     /// Returns the TLS configuration for connecting to a peer that is `expected`, with the certificates in use.
-    pub(super) fn client(&self, expected: &Expected) -> Result<Arc<ClientConfig>, Error> {
-        self.client_of(&self.current.load(), expected)
+    pub(super) fn client_config(&self, expected: &Expected) -> Result<Arc<ClientConfig>, Error> {
+        self.build_client_config(&self.current.load(), expected)
     }
 
-    fn server_of(
+    fn build_server_config(
         &self,
         material: &Material,
         expected: &Expected,
     ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
-        let (issuer, names) = (Issuer::default(), names(material, expected));
-        let verifier = Clients::new(&material.roots, &self.provider, names, Arc::clone(&issuer));
-        let verifier = verifier.map_err(|source| self.refused(source.into()))?;
+        let (issuer, names) = (Issuer::default(), identity_check(material, expected));
+        let verifier =
+            ClientVerifier::new(&material.roots, &self.provider, names, Arc::clone(&issuer));
+        let verifier = verifier.map_err(|source| self.unusable(source.into()))?;
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
             .and_then(|builder| {
@@ -369,7 +375,7 @@ impl Credentials {
                     .with_client_cert_verifier(Arc::new(verifier))
                     .with_single_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.refused(source.into()))?;
+            .map_err(|source| self.unusable(source.into()))?;
         // A resumed session would not verify the peer's certificate again, which may have expired
         // since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -378,18 +384,18 @@ impl Credentials {
         Ok((Arc::new(config), issuer))
     }
 
-    fn client_of(
+    fn build_client_config(
         &self,
         material: &Material,
         expected: &Expected,
     ) -> Result<Arc<ClientConfig>, Error> {
-        let verifier = Servers {
+        let verifier = ServerVerifier {
             roots: match &expected.regions {
                 Some(regions) => region::roots(regions),
                 None => Arc::clone(&material.roots),
             },
             provider: Arc::clone(&self.provider),
-            names: names(material, expected),
+            names: identity_check(material, expected),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
@@ -399,14 +405,14 @@ impl Credentials {
                     .with_custom_certificate_verifier(Arc::new(verifier))
                     .with_client_auth_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.refused(source.into()))?;
+            .map_err(|source| self.unusable(source.into()))?;
         config.resumption = Resumption::disabled();
         config.enable_sni = false;
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
 
-    fn refused(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
+    fn unusable(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
         Error::Refused {
             certificate: self.files.certificate.clone(),
             key: self.files.key.clone(),
@@ -415,13 +421,13 @@ impl Credentials {
     }
 
     /// Returns whether to log why a connection with this peer failed, which is only the first time for each reason.
-    pub(super) fn first(&self, peer: &str, why: Reason) -> bool {
-        self.told.first(peer, why)
+    pub(super) fn should_log(&self, peer: &str, why: Reason) -> bool {
+        self.logged.first(peer, why)
     }
 }
 
-fn names(material: &Material, expected: &Expected) -> Names {
-    Names {
+fn identity_check(material: &Material, expected: &Expected) -> IdentityCheck {
+    IdentityCheck {
         fleet: Arc::clone(&material.identity.fleet),
         expected: expected.clone(),
     }

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 /// Maximum number of refusals that are logged, one for each peer and reason. Beyond it, nothing more is logged and
 /// only the counters rise, so that a scan of the port from many addresses fills neither memory nor log.
-const MOST: usize = 1_024;
+const MAX_LOGGED: usize = 1_024;
 
 /// Remembers for which reasons each peer was refused, as far as that was logged, so that the log has each reason
 /// only once per peer.
@@ -23,8 +23,8 @@ impl<R: Ord> Told<R> {
     /// Returns whether to log that the peer was refused for this reason. That is so the first time, unless 1,024
     /// pairs of a peer and a reason were logged before.
     pub fn first(&self, peer: &str, why: R) -> bool {
-        let mut told = self.0.lock();
-        told.len() < MOST && told.insert((peer.to_owned(), why))
+        let mut logged = self.0.lock();
+        logged.len() < MAX_LOGGED && logged.insert((peer.to_owned(), why))
     }
 }
 
@@ -33,12 +33,12 @@ mod tests {
     use super::{super::refusal::Reason, *};
 
     #[test]
-    fn each_peer_and_reason_once_and_no_more_than_the_bound() {
-        let told = Told::default();
-        assert!(told.first("a", Reason::Fleet));
-        assert!(!told.first("a", Reason::Fleet));
-        assert!(told.first("a", Reason::Expired));
-        let more = (0..2 * MOST).filter(|n| told.first(&n.to_string(), Reason::Slow));
-        assert_eq!(more.count(), MOST - 2);
+    fn each_peer_and_reason_is_logged_once() {
+        let logged = Told::default();
+        assert!(logged.first("a", Reason::Fleet));
+        assert!(!logged.first("a", Reason::Fleet));
+        assert!(logged.first("a", Reason::Expired));
+        let more = (0..2 * MAX_LOGGED).filter(|n| logged.first(&n.to_string(), Reason::Slow));
+        assert_eq!(more.count(), MAX_LOGGED - 2);
     }
 }

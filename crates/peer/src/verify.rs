@@ -17,7 +17,7 @@ use rustls::{
 use super::{
     identity::{Expected, NotAnIdentity, PeerIdentity},
     proof::checks_proof,
-    refusal::{Reason, Stranger},
+    refusal::{Reason, UnexpectedPeer},
 };
 
 /// Region whose certificate authority has issued a peer's certificate. It is set when the certificate was verified,
@@ -33,21 +33,21 @@ pub(super) fn identity(certificate: &CertificateDer<'_>) -> Result<PeerIdentity,
 
 /// Identities that this process accepts at the other end of a connection.
 #[derive(Clone, Debug)]
-pub(super) struct Names {
+pub(super) struct IdentityCheck {
     pub(super) fleet: Arc<str>,
     pub(super) expected: Expected,
 }
 
-impl Names {
+impl IdentityCheck {
     /// Refuses a certificate whose identity isn't expected. The certificate's chain has been verified before.
     fn check(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        let refused = |stranger: Stranger| {
+        let refused = |stranger: UnexpectedPeer| {
             Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(stranger))))
         };
-        let peer = identity(certificate).map_err(|error| refused(Stranger::Nobody(error)))?;
+        let peer = identity(certificate).map_err(|error| refused(UnexpectedPeer::Nobody(error)))?;
         self.expected.check(&self.fleet, &peer).map_err(|mismatch| {
             let named = peer.to_string();
-            refused(Stranger::Other { named, mismatch })
+            refused(UnexpectedPeer::Other { named, mismatch })
         })
     }
 }
@@ -61,20 +61,20 @@ struct Authorities {
 
 /// Verifies the certificates of cores and gateways that connect to this process.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct ClientVerifier {
     trusted: Vec<Authorities>,
     provider: Arc<CryptoProvider>,
-    names: Names,
+    names: IdentityCheck,
     issuer: Issuer,
 }
 
-impl Clients {
+impl ClientVerifier {
     /// Creates the verifier for connecting peers. `roots` are the certificate authorities of this process's fleet.
     /// `issuer` receives the region whose authority has issued the peer's certificate.
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
-        names: Names,
+        names: IdentityCheck,
         issuer: Issuer,
     ) -> Result<Self, VerifierBuilderError> {
         let of = |region: Option<&Arc<str>>, roots| -> Result<_, VerifierBuilderError> {
@@ -100,7 +100,7 @@ impl Clients {
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     /// Returns no names of trusted certificate authorities, because peers have one certificate each.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
@@ -137,13 +137,13 @@ impl ClientCertVerifier for Clients {
 /// Verifies the certificates of cores and gateways to which this process connects. The host name or address under
 /// which they were found doesn't matter.
 #[derive(Debug)]
-pub(super) struct Servers {
+pub(super) struct ServerVerifier {
     pub(super) roots: Arc<RootCertStore>,
     pub(super) provider: Arc<CryptoProvider>,
-    pub(super) names: Names,
+    pub(super) names: IdentityCheck,
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -22,7 +22,7 @@ pub(super) const BODY: usize = 32 * 1_024 * 1_024;
 
 /// Maximum length, in characters, of the reason that another region gives for a refusal. Longer reasons are
 /// shortened.
-const SHOWN: usize = 300;
+const MAX_REASON: usize = 300;
 
 /// Event that a gateway hands over to another region. It lacks what only the gateway there can say: the UID and the
 /// spec of the Ingestor in that region, the keys by which a repeated event is recognized, and when the event was
@@ -70,7 +70,7 @@ pub(super) struct Malformed(pub(super) &'static str);
 /// Splits an event into the messages that carry it to a gateway of another region. `served` is the uptime of that
 /// gateway, in milliseconds, when it last answered this one. When the event arrives, that gateway compares the
 /// number with its uptime then, and so recognizes an event that was on its way for too long.
-pub(super) fn pieces(
+pub(super) fn split_event(
     event: &Handed,
     served: u64,
 ) -> impl Iterator<Item = pb::Piece> + Send + use<> {
@@ -108,14 +108,14 @@ pub(super) fn pieces(
 }
 
 /// Returns the length of an event's body, in bytes, as the event's first message (its head) says.
-pub(super) fn length(head: &pb::Head) -> Result<usize, Malformed> {
+pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
     let length = usize::try_from(head.body_length).ok();
     let length = length.filter(|length| *length <= BODY);
     length.ok_or(Malformed("a body has at most 32 MiB"))
 }
 
 /// Decodes an event of another region from its first message (its head) and its body.
-pub(super) fn event(head: pb::Head, body: Bytes) -> Result<Handed, Malformed> {
+pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malformed> {
     let id = head.event_id;
     if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Malformed("an event's id is visible ASCII"));
@@ -137,7 +137,7 @@ pub(super) fn event(head: pb::Head, body: Bytes) -> Result<Handed, Malformed> {
 }
 
 /// Decodes another region's answer to an event that was handed over.
-pub(super) fn outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
+pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
     use pb::hand_over_response::Outcome as Told;
     match response.outcome {
         Some(Told::Stored(stored))
@@ -149,16 +149,16 @@ pub(super) fn outcome(response: pb::HandOverResponse) -> Result<Outcome, Malform
             })
         }
         Some(Told::Stored(_)) => Err(Malformed("an event's id is visible ASCII")),
-        Some(Told::Refused(why)) => Ok(Outcome::Refused(shown(&why))),
+        Some(Told::Refused(why)) => Ok(Outcome::Refused(printable(&why))),
         Some(Told::Conflict(_)) => Ok(Outcome::Conflict),
         None => Err(Malformed("an answer says what became of the event")),
     }
 }
 
 #[must_use]
-pub(super) fn from_outcome(outcome: Outcome) -> pb::HandOverResponse {
+pub(super) fn encode_outcome(outcome: Outcome) -> pb::HandOverResponse {
     use pb::hand_over_response::Outcome as Told;
-    let told = match outcome {
+    let message = match outcome {
         Outcome::Stored { event_id, again } => Told::Stored(pb::Stored {
             event_id: event_id.as_ref().to_owned(),
             again,
@@ -167,14 +167,14 @@ pub(super) fn from_outcome(outcome: Outcome) -> pb::HandOverResponse {
         Outcome::Conflict => Told::Conflict(pb::Conflict {}),
     };
     pb::HandOverResponse {
-        outcome: Some(told),
+        outcome: Some(message),
     }
 }
 
 /// Shortens a text that another region wrote, and puts it on one line.
 #[must_use]
-pub(super) fn shown(text: &str) -> String {
-    let plain = text.chars().take(SHOWN);
+pub(super) fn printable(text: &str) -> String {
+    let plain = text.chars().take(MAX_REASON);
     plain
         .map(|char| if char.is_control() { ' ' } else { char })
         .collect()
@@ -187,12 +187,12 @@ mod tests {
 
     use super::*;
 
-    fn read(event: &Handed) -> Handed {
-        let mut pieces = pieces(event, 7);
+    fn round_trip(event: &Handed) -> Handed {
+        let mut pieces = split_event(event, 7);
         let first = pieces.next().unwrap();
         let head = first.head.unwrap();
         assert_eq!(head.served, Some(7));
-        let length = length(&head).unwrap();
+        let length = body_length(&head).unwrap();
         let mut body = first.body.to_vec();
         for piece in pieces {
             assert_eq!(piece.head, None);
@@ -200,14 +200,14 @@ mod tests {
             body.extend_from_slice(&piece.body);
         }
         assert_eq!(body.len(), length);
-        super::event(head, body.into()).unwrap()
+        decode_event(head, body.into()).unwrap()
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(32))]
 
         #[test]
-        fn an_event_is_read_as_it_was_written(
+        fn event_round_trips(
             texts in prop::array::uniform4("[ -~]{0,9}"),
             id in "[!-~]{1,40}",
             (apart, rewritten) in any::<(bool, bool)>(),
@@ -225,31 +225,31 @@ mod tests {
                 query: query.into(),
                 body: vec![7; length].into(),
             };
-            prop_assert_eq!(read(&event), event);
+            prop_assert_eq!(round_trip(&event), event);
         }
     }
 
     #[test]
-    fn what_breaks_a_rule_is_refused() {
+    fn malformed_message_is_refused() {
         let head = |id: &str| pb::Head {
             event_id: id.to_owned(),
             ..pb::Head::default()
         };
         for id in ["", "a b", "é", "a\n"] {
-            assert!(event(head(id), Bytes::new()).is_err(), "{id:?}");
+            assert!(decode_event(head(id), Bytes::new()).is_err(), "{id:?}");
         }
         let long = pb::Head {
             body_length: u64::MAX,
             ..head("a")
         };
-        assert!(length(&long).is_err());
-        assert!(outcome(pb::HandOverResponse::default()).is_err());
+        assert!(body_length(&long).is_err());
+        assert!(decode_outcome(pb::HandOverResponse::default()).is_err());
     }
 
     /// Messages between regions keep their form: regions are upgraded one after the other, so that each release
     /// talks to the one before.
     #[test]
-    fn messages_stay_as_other_releases_know_them() {
+    fn wire_format_is_stable() {
         let event = Handed {
             namespace: "t".to_owned(),
             name: "g".to_owned(),
@@ -261,7 +261,7 @@ mod tests {
             query: "q".into(),
             body: "hi".into(),
         };
-        let piece = pieces(&event, 7).next().unwrap().encode_to_vec();
+        let piece = split_event(&event, 7).next().unwrap().encode_to_vec();
         let head = b"\x0a\x01t\x12\x01g\x1a\x03a/1\x20\x01\x2a\x01p\x32\x06\x0a\x01n\x12\x01v\x3a\x01q\x40\x02\x48\x01\x50\x07";
         assert_eq!(piece, [b"\x0a\x21", &head[..], b"\x12\x02hi"].concat());
         let stand = pb::StandResponse {
@@ -279,19 +279,19 @@ mod tests {
             (Outcome::Refused("no".to_owned()), b"\x12\x02no"),
             (Outcome::Conflict, b"\x1a\x00"),
         ] {
-            assert_eq!(from_outcome(outcome).encode_to_vec(), written);
+            assert_eq!(encode_outcome(outcome).encode_to_vec(), written);
         }
     }
 
     #[test]
-    fn outcomes_are_read_as_they_were_written() {
+    fn outcome_round_trips() {
         let stored = Outcome::Stored {
             event_id: "github/1".into(),
             again: true,
         };
-        for told in [stored, Outcome::Refused("full".into()), Outcome::Conflict] {
-            assert_eq!(outcome(from_outcome(told.clone())), Ok(told));
+        for message in [stored, Outcome::Refused("full".into()), Outcome::Conflict] {
+            assert_eq!(decode_outcome(encode_outcome(message.clone())), Ok(message));
         }
-        assert_eq!(shown("a\nb\u{1b}[1m"), "a b [1m");
+        assert_eq!(printable("a\nb\u{1b}[1m"), "a b [1m");
     }
 }

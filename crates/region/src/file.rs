@@ -16,12 +16,12 @@ use coordination::{
 };
 
 /// Content of the regions file: all regions by name, this process's own among them.
-pub(super) type File = BTreeMap<Arc<str>, Listed>;
+pub(super) type File = BTreeMap<Arc<str>, RegionEntry>;
 
 /// One region, as the regions file lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Listed {
+pub(super) struct RegionEntry {
     /// Address (`host:port`) at which the region's gateways answer those of other regions.
     pub(super) address: String,
     /// PEM file with the CA of the region's certificates. A relative path begins at the folder of the regions file.
@@ -40,7 +40,7 @@ const fn usual() -> u32 {
 ///
 /// # Errors
 /// The regions file can't be used. The text says what is wrong, and what to do.
-pub(super) fn read(text: &str, own: &str) -> Result<File, String> {
+pub(super) fn parse(text: &str, own: &str) -> Result<File, String> {
     let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     if file.len() > REGIONS {
         return Err(format!(
@@ -99,16 +99,16 @@ mod tests {
                        us: {address: 'us.example:8085', ca: us.crt}\n";
 
     #[test]
-    fn the_file_names_the_regions() {
-        let file = read(TWO, "eu").unwrap();
+    fn regions_are_parsed() {
+        let file = parse(TWO, "eu").unwrap();
         assert_eq!(file["us"].weight, 100);
         assert_eq!(file["eu"].address, "eu.example:8085");
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn mistakes_are_named() {
         let line = |name: &str, rest: &str| format!("{TWO}{name}: {{ca: x.crt, {rest}}}\n");
-        for (text, own, told) in [
+        for (text, own, expected) in [
             (TWO.to_owned(), "local", "names eu, us"),
             (
                 line("ap", "address: nowhere"),
@@ -125,12 +125,12 @@ mod tests {
             (line("ap", "address: 'a:1', wait: 1"), "eu", "wait"),
             (line("ap", "weight: 1"), "eu", "address"),
         ] {
-            let error = read(&text, own).unwrap_err();
-            assert!(error.contains(told), "{text}\n{error}");
+            let error = parse(&text, own).unwrap_err();
+            assert!(error.contains(expected), "{text}\n{error}");
         }
         let many: String = (0..17)
             .map(|n| format!("r{n}: {{ca: x, address: 'a:1'}}\n"))
             .collect();
-        assert!(read(&many, "r0").unwrap_err().contains("at most 16"));
+        assert!(parse(&many, "r0").unwrap_err().contains("at most 16"));
     }
 }

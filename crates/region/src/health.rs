@@ -3,18 +3,18 @@
 use std::time::{Duration, Instant};
 
 /// Interval at which each other region is asked whether it takes events.
-pub(super) const ASK_EVERY: Duration = Duration::from_millis(500);
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Time within which another region must answer the question whether it takes events; otherwise it gets no more of
 /// them. If a gateway restarts behind a load balancer, another one answers in its place sooner than this.
-pub(super) const SILENT: Duration = Duration::from_millis(1_500);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Time for which a region that was silent must answer before it gets events again. Otherwise a connection that
 /// comes and goes would spread the Observations of an Ingestor over the regions.
-pub(super) const STEADY: Duration = Duration::from_secs(10);
+pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(10);
 
 /// Time that another region has to answer after the last byte of an event was sent to it.
-const PATIENCE: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Minimum speed at which an event's body must go over to another region, in bytes per second. If the region is
 /// slower, the event is stored elsewhere.
@@ -23,9 +23,9 @@ const BYTES_PER_SECOND: usize = 1_024 * 1_024;
 /// Returns how long to wait for another region's answer to an event with a body of `length` bytes. After that, the
 /// event is stored elsewhere.
 #[must_use]
-pub(super) fn patience(length: usize) -> Duration {
+pub(super) fn hand_over_timeout(length: usize) -> Duration {
     let seconds = u64::try_from(length / BYTES_PER_SECOND).unwrap_or_default();
-    PATIENCE + Duration::from_secs(seconds)
+    ANSWER_TIMEOUT + Duration::from_secs(seconds)
 }
 
 /// Returns whether an event from another region has come so late that the gateway which sent it no longer waits for
@@ -34,12 +34,12 @@ pub(super) fn patience(length: usize) -> Duration {
 /// bytes.
 #[must_use]
 pub(super) fn is_given_up(since: Duration, length: usize) -> bool {
-    since > ASK_EVERY + patience(length)
+    since > PROBE_INTERVAL + hand_over_timeout(length)
 }
 
 /// Whether a region takes events, as far as this gateway knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stand {
+pub(super) enum RegionHealth {
     Takes,
     /// The region says that it takes events, but was silent a moment ago. It is asked only if no other region takes
     /// the event.
@@ -53,86 +53,94 @@ pub(super) enum Stand {
 /// This gateway's knowledge of another region: whether the region takes events. This gateway asks it twice a
 /// second.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Health {
+pub(super) struct HealthTracker {
     /// When the oldest question was sent that the region has not answered yet. `None`: it has answered all.
-    asked: Option<Instant>,
+    unanswered_since: Option<Instant>,
     /// When the region last answered again after it had been silent. `None`: it never was silent.
-    back: Option<Instant>,
+    returned_at: Option<Instant>,
     /// The region's last answer: whether it takes events, or why not.
-    said: Option<Result<(), String>>,
+    last_answer: Option<Result<(), String>>,
     /// Since when the region has refused events.
-    refused: Option<Instant>,
+    refusing_since: Option<Instant>,
     /// Why the region gave no answer when this gateway last asked whether it takes events. `None`: it has answered,
     /// or the answer may still come.
-    failed: Option<String>,
+    last_failure: Option<String>,
 }
 
-impl Health {
+impl HealthTracker {
     /// Records that the region was asked whether it takes events.
-    pub(super) fn asked(&mut self, now: Instant) {
-        self.asked.get_or_insert(now);
+    pub(super) fn record_probe(&mut self, now: Instant) {
+        self.unanswered_since.get_or_insert(now);
     }
 
     /// Records another region's answer to the question whether it takes events. If the region was silent after an
     /// earlier answer, it must answer for a while before it gets events again. The first answer of all is believed
     /// at once, because otherwise regions that are started together would wait for each other.
-    pub(super) fn heard(&mut self, now: Instant, said: Result<(), String>) {
-        if self.said.is_some() && self.is_silent(now) {
-            self.back = Some(now);
+    pub(super) fn record_answer(&mut self, now: Instant, answer: Result<(), String>) {
+        if self.last_answer.is_some() && self.is_silent(now) {
+            self.returned_at = Some(now);
         }
-        self.asked = None;
-        self.failed = None;
-        self.refused = match &said {
+        self.unanswered_since = None;
+        self.last_failure = None;
+        self.refusing_since = match &answer {
             Ok(()) => None,
-            Err(_) => self.refused.or(Some(now)),
+            Err(_) => self.refusing_since.or(Some(now)),
         };
-        self.said = Some(said);
+        self.last_answer = Some(answer);
     }
 
     /// Records why the region gave no answer.
-    pub(super) fn failed(&mut self, why: String) {
-        self.failed = Some(why);
+    pub(super) fn record_failure(&mut self, why: String) {
+        self.last_failure = Some(why);
     }
 
     fn is_silent(&self, now: Instant) -> bool {
-        let since = self.asked;
-        since.is_some_and(|since| now.saturating_duration_since(since) > SILENT)
+        let since = self.unanswered_since;
+        since.is_some_and(|since| now.saturating_duration_since(since) > PROBE_TIMEOUT)
     }
 
     #[must_use]
-    pub(super) fn stand(&self, now: Instant) -> Stand {
-        match self.said.as_ref().filter(|_| !self.is_silent(now)) {
-            None => return Stand::Silent,
-            Some(Err(_)) => return Stand::Refuses,
+    pub(super) fn health(&self, now: Instant) -> RegionHealth {
+        match self.last_answer.as_ref().filter(|_| !self.is_silent(now)) {
+            None => return RegionHealth::Silent,
+            Some(Err(_)) => return RegionHealth::Refuses,
             Some(Ok(())) => {}
         }
-        let back = self.back.map(|back| now.saturating_duration_since(back));
-        if back.is_some_and(|back| back < STEADY) {
-            Stand::Returning
+        let back = self
+            .returned_at
+            .map(|back| now.saturating_duration_since(back));
+        if back.is_some_and(|back| back < RECOVERY_TIME) {
+            RegionHealth::Returning
         } else {
-            Stand::Takes
+            RegionHealth::Takes
         }
     }
 
     /// Returns for how long another region has refused events or not answered. `None`: it accepts events.
     #[must_use]
-    pub(super) fn away(&self, now: Instant) -> Option<Duration> {
-        if matches!(self.stand(now), Stand::Takes | Stand::Returning) {
+    pub(super) fn unavailable_for(&self, now: Instant) -> Option<Duration> {
+        if matches!(
+            self.health(now),
+            RegionHealth::Takes | RegionHealth::Returning
+        ) {
             return None;
         }
-        let since = self.refused.filter(|_| !self.is_silent(now)).or(self.asked);
+        let since = self
+            .refusing_since
+            .filter(|_| !self.is_silent(now))
+            .or(self.unanswered_since);
         Some(since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since)))
     }
 
     /// Returns why this gateway hands no events over to the region: the region doesn't answer, or has said why it
     /// takes none. `None`: the region has said that it takes events.
     #[must_use]
-    pub(super) fn refuses(&self, now: Instant) -> Option<String> {
-        let silent = |what: &str| match &self.failed {
+    pub(super) fn refusal_reason(&self, now: Instant) -> Option<String> {
+        let silent = |what: &str| match &self.last_failure {
             Some(why) => format!("{what}: {why}"),
             None => what.to_owned(),
         };
-        match &self.said {
+        match &self.last_answer {
             _ if self.is_silent(now) => Some(silent("it doesn't answer")),
             None => Some(silent("it has not answered yet")),
             Some(Err(why)) => Some(why.clone()),
@@ -148,55 +156,58 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_after_it_was_given_up_is_known() {
+    fn late_event_counts_as_given_up() {
         let after = Duration::from_millis;
         assert!(!is_given_up(after(2_500), 1_000));
         assert!(is_given_up(after(2_501), 1_000));
         // A large body takes longer on its way, and is waited for as long.
         assert!(!is_given_up(after(12_500), 10 * BYTES_PER_SECOND));
-        assert_eq!(patience(10 * BYTES_PER_SECOND), after(12_000));
+        assert_eq!(hand_over_timeout(10 * BYTES_PER_SECOND), after(12_000));
     }
 
     #[test]
-    fn a_region_that_was_silent_is_believed_after_ten_seconds() {
+    fn silent_region_recovers_after_ten_seconds() {
         let start = SystemClock.instant();
         let at = |millis| start + Duration::from_millis(millis);
-        let mut health = Health::default();
-        assert_eq!(health.stand(at(0)), Stand::Silent);
-        health.asked(at(0));
-        health.heard(at(5_000), Ok(()));
-        assert_eq!(health.stand(at(5_000)), Stand::Takes);
+        let mut health = HealthTracker::default();
+        assert_eq!(health.health(at(0)), RegionHealth::Silent);
+        health.record_probe(at(0));
+        health.record_answer(at(5_000), Ok(()));
+        assert_eq!(health.health(at(5_000)), RegionHealth::Takes);
         // Nobody asks, as while this process is paused: the region isn't to blame.
-        assert_eq!(health.stand(at(60_000)), Stand::Takes);
+        assert_eq!(health.health(at(60_000)), RegionHealth::Takes);
 
-        health.asked(at(60_000));
-        health.asked(at(60_500));
-        assert_eq!(health.stand(at(61_500)), Stand::Takes);
-        assert_eq!(health.stand(at(61_501)), Stand::Silent);
-        let why = |health: &Health, millis| health.refuses(at(millis)).unwrap();
+        health.record_probe(at(60_000));
+        health.record_probe(at(60_500));
+        assert_eq!(health.health(at(61_500)), RegionHealth::Takes);
+        assert_eq!(health.health(at(61_501)), RegionHealth::Silent);
+        let why = |health: &HealthTracker, millis| health.refusal_reason(at(millis)).unwrap();
         assert_eq!(why(&health, 61_501), "it doesn't answer");
-        health.failed("no route".to_owned());
+        health.record_failure("no route".to_owned());
         assert_eq!(why(&health, 61_501), "it doesn't answer: no route");
         let away = Duration::from_millis(1_501);
-        assert_eq!(health.away(at(61_501)), Some(away));
+        assert_eq!(health.unavailable_for(at(61_501)), Some(away));
         for second in 62..72 {
-            health.asked(at(second * 1_000));
-            health.heard(at(second * 1_000), Ok(()));
+            health.record_probe(at(second * 1_000));
+            health.record_answer(at(second * 1_000), Ok(()));
             assert_eq!(
-                health.stand(at(second * 1_000)),
-                Stand::Returning,
+                health.health(at(second * 1_000)),
+                RegionHealth::Returning,
                 "{second}"
             );
         }
-        assert_eq!(health.stand(at(72_000)), Stand::Takes);
+        assert_eq!(health.health(at(72_000)), RegionHealth::Takes);
 
-        assert_eq!(health.away(at(72_000)), None);
-        health.heard(at(73_000), Err("drained".to_owned()));
-        health.heard(at(73_500), Err("drained".to_owned()));
+        assert_eq!(health.unavailable_for(at(72_000)), None);
+        health.record_answer(at(73_000), Err("drained".to_owned()));
+        health.record_answer(at(73_500), Err("drained".to_owned()));
         assert_eq!(why(&health, 73_500), "drained");
-        assert_eq!(health.stand(at(73_500)), Stand::Refuses);
-        assert_eq!(health.away(at(74_000)), Some(Duration::from_secs(1)));
-        health.heard(at(74_000), Ok(()));
-        assert_eq!(health.stand(at(74_000)), Stand::Takes);
+        assert_eq!(health.health(at(73_500)), RegionHealth::Refuses);
+        assert_eq!(
+            health.unavailable_for(at(74_000)),
+            Some(Duration::from_secs(1))
+        );
+        health.record_answer(at(74_000), Ok(()));
+        assert_eq!(health.health(at(74_000)), RegionHealth::Takes);
     }
 }

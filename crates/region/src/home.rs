@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::health::Stand;
+use super::health::RegionHealth;
 
 /// A region that is to store an event: this one or another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,17 +17,17 @@ pub(super) enum Step<'o> {
 }
 
 /// Returns the regions that may store an event, in the order in which they are asked. If two copies of the event
-/// are wanted, the first two regions are asked, and the third only if one of them doesn't store it. `stand` returns
+/// are wanted, the first two regions are asked, and the third only if one of them doesn't store it. `health` returns
 /// whether a region takes events; `own` is the name of this region.
 #[must_use]
 pub(super) fn steps<'o>(
     order: &[&'o str],
     own: &str,
-    stand: impl Fn(&str) -> Stand,
+    health: impl Fn(&str) -> RegionHealth,
 ) -> Vec<Step<'o>> {
-    let of = |wanted: Stand| {
+    let with_health = |wanted: RegionHealth| {
         let all = order.iter().copied();
-        all.filter(|region| stand(region) == wanted)
+        all.filter(|region| health(region) == wanted)
             .map(|region| {
                 if region == own {
                     Step::Keep
@@ -37,14 +37,14 @@ pub(super) fn steps<'o>(
             })
             .collect::<Vec<_>>()
     };
-    let mut steps = of(Stand::Takes);
-    steps.extend(of(Stand::Returning));
+    let mut steps = with_health(RegionHealth::Takes);
+    steps.extend(with_health(RegionHealth::Returning));
     // Where every region says no, one that is listed stores the event while it has room: this one, or else the
     // first that answers. And a second copy there is better than none.
     if order.contains(&own) && !steps.contains(&Step::Keep) {
         steps.push(Step::Keep);
     }
-    let refuse = of(Stand::Refuses).into_iter();
+    let refuse = with_health(RegionHealth::Refuses).into_iter();
     steps.extend(refuse.filter(|step| *step != Step::Keep));
     steps
 }
@@ -53,7 +53,11 @@ pub(super) fn steps<'o>(
 /// `None`: there are enough. `listed` is the number of regions that may store the events, and `away` has a duration
 /// for each of them that takes no events now: for how long it has taken none.
 #[must_use]
-pub(super) fn lacking(listed: usize, copies: usize, mut away: Vec<Duration>) -> Option<Duration> {
+pub(super) fn too_few_regions_for(
+    listed: usize,
+    copies: usize,
+    mut away: Vec<Duration>,
+) -> Option<Duration> {
     let Some(spare) = listed.checked_sub(copies) else {
         return Some(Duration::MAX);
     };

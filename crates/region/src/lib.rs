@@ -42,7 +42,7 @@ pub use self::{
     own::{Own, Seen},
     way::{Placed, Way},
 };
-use self::{file::File, health::Stand, home::Step, link::Link, metrics::Metrics};
+use self::{file::File, health::RegionHealth, home::Step, link::Link, metrics::Metrics};
 use api::ingestor::Placement;
 use base::{Bucket, IngestorUid, tasks::Tasks, time::Clock};
 use coordination::ring::Ring;
@@ -50,7 +50,7 @@ use ops::admin::regions as admin;
 use peer::{Allowed, Credentials, Expected};
 
 /// Interval at which the regions file and the CA files that it names are read again.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the name of the `ConfigMap` that drains a fleet's region while it exists. It is in the namespace of the
 /// fleet's `ShardMap`.
@@ -113,24 +113,24 @@ pub struct Regions {
     path: PathBuf,
     ports: Ports,
     metrics: Metrics,
-    known: ArcSwap<Known>,
+    topology: ArcSwap<Topology>,
     allowed: Allowed,
     /// Whether this region takes events, as its gateway sees it.
-    standing: ArcSwap<Standing>,
+    availability: ArcSwap<Standing>,
 }
 
 /// Content of the regions file and the CA files that it names: all regions, and for each of the others its CA, or
 /// why that can't be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Said {
+struct RegionsConfig {
     file: File,
     authorities: BTreeMap<Arc<str>, Result<peer::Region, String>>,
 }
 
 /// Regions that the regions file names, with their order of preference and the connections to them.
 #[derive(Debug, Default)]
-struct Known {
-    said: Said,
+struct Topology {
+    config: RegionsConfig,
     /// Order in which regions are preferred for an Ingestor whose `placement` names none. `None`: the regions file
     /// was not read yet.
     ring: Option<Ring>,
@@ -140,13 +140,13 @@ struct Known {
 /// Connections to the other regions whose CAs are known, by the regions' names.
 type Links = BTreeMap<Arc<str>, Arc<Link>>;
 
-impl Said {
+impl RegionsConfig {
     fn read(path: &Path, own: &str) -> Result<Self, Error> {
         let text = fs::read_to_string(path).map_err(|source| Error::Read {
             path: path.to_owned(),
             source,
         })?;
-        let file = file::read(&text, own).map_err(|problem| Error::Invalid {
+        let file = file::parse(&text, own).map_err(|problem| Error::Invalid {
             path: path.to_owned(),
             problem,
         })?;
@@ -182,27 +182,27 @@ impl Regions {
         ports: Ports,
         registry: &Registry,
     ) -> Result<Arc<Self>, Error> {
-        let said = read(&path, own).await?;
+        let config = read_config(&path, own).await?;
         let regions = Arc::new(Self {
             own: Arc::from(own),
             path,
             metrics: Metrics::register(registry)?,
-            known: ArcSwap::default(),
+            topology: ArcSwap::default(),
             allowed: Allowed::new(Expected::gateways_of([])),
-            standing: ArcSwap::default(),
+            availability: ArcSwap::default(),
             ports,
         });
-        regions.adopt(said).await;
+        regions.apply_config(config).await;
         let (stop, following) = (regions.ports.tasks.token(), Arc::clone(&regions));
         regions.ports.tasks.spawn("regions", async move {
-            let mut told = None;
-            let looking = async {
+            let mut last_error = None;
+            let reloading = async {
                 loop {
-                    tokio::time::sleep(LOOK_EVERY).await;
-                    following.look(&mut told).await;
+                    tokio::time::sleep(RELOAD_INTERVAL).await;
+                    following.reload(&mut last_error).await;
                 }
             };
-            stop.run_until_cancelled(looking).await;
+            stop.run_until_cancelled(reloading).await;
         });
         Ok(regions)
     }
@@ -216,7 +216,7 @@ impl Regions {
     /// Records whether this region takes events. If it takes none, [`Regions::way`] prefers other regions for new
     /// events, and the gateways of other regions are told so when they ask.
     pub fn stands(&self, standing: Standing) {
-        let before = self.standing.swap(Arc::new(standing.clone()));
+        let before = self.availability.swap(Arc::new(standing.clone()));
         if before.refuses == standing.refuses {
             return;
         }
@@ -230,13 +230,13 @@ impl Regions {
     /// Returns the regions in which an event of an Ingestor is to be stored.
     #[must_use]
     pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> Way {
-        let known = self.known.load();
-        let takes = self.standing.load().refuses.is_none();
-        let stand = |region: &str| match known.links.get(region) {
-            Some(link) => link.stand(),
-            None if *region != *self.own => Stand::Silent,
-            None if takes => Stand::Takes,
-            None => Stand::Refuses,
+        let known = self.topology.load();
+        let takes = self.availability.load().refuses.is_none();
+        let health = |region: &str| match known.links.get(region) {
+            Some(link) => link.health(),
+            None if *region != *self.own => RegionHealth::Silent,
+            None if takes => RegionHealth::Takes,
+            None => RegionHealth::Refuses,
         };
         let order: Vec<&str> = if placement.regions.is_empty() {
             let named = IngestorUid(format!("{namespace}/{name}").into());
@@ -246,20 +246,20 @@ impl Regions {
         } else {
             placement.regions.iter().map(String::as_str).collect()
         };
-        let steps = home::steps(&order, &self.own, stand).into_iter();
+        let steps = home::steps(&order, &self.own, health).into_iter();
         let steps = steps.filter_map(|step| match step {
             Step::Ask(region) => known.links.get(region).cloned().map(Some),
             Step::Keep => Some(None),
         });
         let copies = usize::try_from(placement.copies).unwrap_or(1).max(1);
         let away = |region: &&str| match known.links.get(*region) {
-            Some(link) => link.away(),
+            Some(link) => link.unavailable_for(),
             None => (**region != *self.own).then_some(Duration::MAX),
         };
         // Only events with several copies are refused for want of regions.
         let lacking = (copies > 1).then(|| {
             let away = order.iter().filter_map(away).collect();
-            home::lacking(order.len(), copies, away)
+            home::too_few_regions_for(order.len(), copies, away)
         });
         Way {
             steps: steps.collect(),
@@ -282,22 +282,22 @@ impl Regions {
         );
     }
 
-    /// Reads the regions file and the CA files again, and applies changes. `told` is the last error that was
+    /// Reads the regions file and the CA files again, and applies changes. `last_error` is the last error that was
     /// logged.
-    async fn look(self: &Arc<Self>, told: &mut Option<String>) {
-        match read(&self.path, &self.own).await {
-            Ok(said) => {
-                *told = None;
-                if self.known.load().said != said {
+    async fn reload(self: &Arc<Self>, last_error: &mut Option<String>) {
+        match read_config(&self.path, &self.own).await {
+            Ok(config) => {
+                *last_error = None;
+                if self.topology.load().config != config {
                     info!(file = %self.path.display(), "regions read again");
-                    self.adopt(said).await;
+                    self.apply_config(config).await;
                 }
             }
             Err(error) => {
                 let why = explained(&error);
-                if told.as_ref() != Some(&why) {
+                if last_error.as_ref() != Some(&why) {
                     warn!(%why, "the regions stay as they are");
-                    *told = Some(why);
+                    *last_error = Some(why);
                 }
             }
         }
@@ -305,24 +305,24 @@ impl Regions {
 
     /// Applies new content of the regions file and the CA files. If a region's CA or address has changed, the new
     /// connection is opened before the old one is given up, so that the region gets events without a pause.
-    async fn adopt(self: &Arc<Self>, said: Said) {
-        let before = self.known.load_full();
-        let (links, new) = self.links(&said, &before);
+    async fn apply_config(self: &Arc<Self>, config: RegionsConfig) {
+        let before = self.topology.load_full();
+        let (links, new) = self.build_links(&config, &before);
         let mut regions: Vec<_> = links.values().map(|link| link.region.clone()).collect();
         self.allowed.change(Expected::gateways_of(regions.clone()));
         regions.push(self.ports.credentials.region(&self.own));
         for [one, other] in peer::alike(&regions) {
             warn!(%one, %other, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
         }
-        join_all(new.iter().map(|link| link.ask(true))).await;
-        let named = before.said.authorities.keys();
-        let named: Vec<_> = named.chain(said.authorities.keys()).cloned().collect();
-        let known = Arc::new(Known {
-            ring: Some(file::ring(&said.file)),
-            said,
+        join_all(new.iter().map(|link| link.probe(true))).await;
+        let named = before.config.authorities.keys();
+        let named: Vec<_> = named.chain(config.authorities.keys()).cloned().collect();
+        let known = Arc::new(Topology {
+            ring: Some(file::ring(&config.file)),
+            config,
             links,
         });
-        self.known.store(Arc::clone(&known));
+        self.topology.store(Arc::clone(&known));
         for (name, link) in &before.links {
             let now = known.links.get(name);
             if !now.is_some_and(|now| Arc::ptr_eq(now, link)) {
@@ -330,20 +330,20 @@ impl Regions {
             }
         }
         for link in new {
-            self.follow(link);
+            self.spawn_probes(link);
         }
         for name in named {
-            self.show(&name);
+            self.update_unlinked_metric(&name);
         }
     }
 
     /// Returns the connections to all other regions whose CAs are known, and those among them that are new.
-    fn links(&self, said: &Said, before: &Known) -> (Links, Vec<Arc<Link>>) {
+    fn build_links(&self, config: &RegionsConfig, before: &Topology) -> (Links, Vec<Arc<Link>>) {
         let (mut links, mut new) = (Links::new(), Vec::new());
-        for (name, authorities) in &said.authorities {
+        for (name, authorities) in &config.authorities {
             let known = before.links.get(name);
             if let Err(why) = authorities
-                && before.said.authorities.get(name) != Some(authorities)
+                && before.config.authorities.get(name) != Some(authorities)
             {
                 let then = if known.is_some() {
                     "the one of before stays in force"
@@ -354,7 +354,7 @@ impl Regions {
             }
             let region = authorities.as_ref().ok();
             let region = region.or_else(|| known.map(|link| &link.region));
-            let (Some(region), Some(listed)) = (region, said.file.get(name)) else {
+            let (Some(region), Some(listed)) = (region, config.file.get(name)) else {
                 continue;
             };
             let same =
@@ -379,46 +379,46 @@ impl Regions {
         (links, new)
     }
 
-    fn follow(self: &Arc<Self>, link: Arc<Link>) {
+    fn spawn_probes(self: &Arc<Self>, link: Arc<Link>) {
         let regions = Arc::clone(self);
         self.ports.tasks.spawn("region", async move {
             let name = Arc::clone(&link.region.name);
-            link.follow().await;
+            link.probe_regularly().await;
             // The link's last answer may have set the metric again after the region was taken out of the file.
-            regions.show(&name);
+            regions.update_unlinked_metric(&name);
         });
     }
 
     /// Updates the metric that says whether a region takes events, if this gateway keeps no connection to the
     /// region. Otherwise the code that keeps the connection updates the metric, and this function does nothing.
-    fn show(&self, name: &str) {
-        let known = self.known.load();
+    fn update_unlinked_metric(&self, name: &str) {
+        let known = self.topology.load();
         if known.links.contains_key(name) {
             return;
         }
-        if known.said.file.contains_key(name) {
-            self.metrics.stands(name, Stand::Silent);
+        if known.config.file.contains_key(name) {
+            self.metrics.set_health(name, RegionHealth::Silent);
         } else {
-            self.metrics.gone(name);
+            self.metrics.remove_region(name);
         }
     }
 
     /// Returns whether a region may hand events over to this one.
-    fn knows(&self, region: &str) -> bool {
-        self.known.load().links.contains_key(region)
+    fn is_linked(&self, region: &str) -> bool {
+        self.topology.load().links.contains_key(region)
     }
 }
 
 impl admin::Regions for Regions {
     fn all(&self) -> Vec<admin::Region> {
-        let known = self.known.load();
+        let known = self.topology.load();
         let of = |name: &Arc<str>| {
             let own = **name == *self.own;
-            let unread = known.said.authorities.get(name);
+            let unread = known.config.authorities.get(name);
             let (takes, why) = match known.links.get(name) {
-                Some(link) => (link.stand() == Stand::Takes, link.refuses()),
+                Some(link) => (link.health() == RegionHealth::Takes, link.refusal_reason()),
                 None if own => {
-                    let why = self.standing.load().refuses.clone();
+                    let why = self.availability.load().refuses.clone();
                     (why.is_none(), why)
                 }
                 None => (false, unread.and_then(|read| read.clone().err())),
@@ -430,14 +430,14 @@ impl admin::Regions for Regions {
                 why,
             }
         };
-        known.said.file.keys().map(of).collect()
+        known.config.file.keys().map(of).collect()
     }
 }
 
 /// Reads the regions file and the CA files on another thread, because this is done each second.
-async fn read(path: &Path, own: &str) -> Result<Said, Error> {
+async fn read_config(path: &Path, own: &str) -> Result<RegionsConfig, Error> {
     let (file, own) = (path.to_owned(), own.to_owned());
-    let reading = tokio::task::spawn_blocking(move || Said::read(&file, &own));
+    let reading = tokio::task::spawn_blocking(move || RegionsConfig::read(&file, &own));
     reading.await.unwrap_or_else(|error| {
         Err(Error::Read {
             path: path.to_owned(),

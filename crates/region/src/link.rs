@@ -15,7 +15,7 @@ use tracing::{debug, info};
 
 use super::{
     codec::{self, Handed, Outcome},
-    health::{ASK_EVERY, Health, SILENT, Stand, patience},
+    health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RegionHealth, hand_over_timeout},
     metrics::Metrics,
     pb,
 };
@@ -24,14 +24,14 @@ use peer::{Credentials, Expected};
 
 /// Maximum number of bytes of events that may wait for the answers of one other region. Further events are treated
 /// as if the region didn't answer.
-const WAITING: usize = 64 * 1_024 * 1_024;
+const MAX_PENDING_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Maximum number of bytes that an event takes in memory beside its body.
-const HEAD: usize = 64 * 1_024;
+const EVENT_OVERHEAD: usize = 64 * 1_024;
 
 /// Time for which an event waits for a new connection to the other region if the old one is lost: long enough to
 /// reach another gateway of the region while its first one restarts.
-const AGAIN: Duration = Duration::from_millis(500);
+const RECONNECT_WAIT: Duration = Duration::from_millis(500);
 
 /// Number of times that an event is sent to another region. The second attempt uses another connection, since the
 /// first one was lost. If both attempts have stored the event, its id makes sure that only one Observation results.
@@ -45,12 +45,12 @@ pub(super) struct Link {
     credentials: Arc<Credentials>,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    health: Mutex<Health>,
+    health: Mutex<HealthTracker>,
     connection: watch::Sender<Option<Connection>>,
     /// Notified when an event finds the connection to the other region lost.
     lost: Notify,
     waiting: Semaphore,
-    /// Ends the task [`Link::follow`], which asks the other region again and again whether it takes events.
+    /// Ends the task [`Link::probe_regularly`], which asks the other region again and again whether it takes events.
     pub(super) stop: CancellationToken,
 }
 
@@ -96,88 +96,92 @@ impl Link {
             health: Mutex::default(),
             connection: watch::Sender::new(None),
             lost: Notify::new(),
-            waiting: Semaphore::new(WAITING),
+            waiting: Semaphore::new(MAX_PENDING_BYTES),
             stop,
         }
     }
 
-    pub(super) fn stand(&self) -> Stand {
+    pub(super) fn health(&self) -> RegionHealth {
         let now = self.clock.instant();
-        self.health.lock().stand(now)
+        self.health.lock().health(now)
     }
 
     /// Returns how long the region has taken no events. `None`: it takes them.
-    pub(super) fn away(&self) -> Option<Duration> {
+    pub(super) fn unavailable_for(&self) -> Option<Duration> {
         let now = self.clock.instant();
-        self.health.lock().away(now)
+        self.health.lock().unavailable_for(now)
     }
 
     /// Returns why the region gets no events. `None`: it takes them.
-    pub(super) fn refuses(&self) -> Option<String> {
+    pub(super) fn refusal_reason(&self) -> Option<String> {
         let now = self.clock.instant();
-        self.health.lock().refuses(now)
+        self.health.lock().refusal_reason(now)
     }
 
     /// Asks the region again and again whether it takes events, until the link is stopped.
-    pub(super) async fn follow(self: Arc<Self>) {
+    pub(super) async fn probe_regularly(self: Arc<Self>) {
         let asking = async {
-            let mut anew = false;
+            let mut reconnect = false;
             loop {
                 tokio::select! {
-                    () = tokio::time::sleep(ASK_EVERY) => {}
-                    () = self.lost.notified() => anew = true,
+                    () = tokio::time::sleep(PROBE_INTERVAL) => {}
+                    () = self.lost.notified() => reconnect = true,
                 }
-                anew = self.ask(anew).await;
+                reconnect = self.probe(reconnect).await;
             }
         };
         self.stop.run_until_cancelled(asking).await;
     }
 
-    /// Asks the region once whether it takes events; `anew`: over a new connection. Returns whether the next
+    /// Asks the region once whether it takes events; `reconnect`: over a new connection. Returns whether the next
     /// question should go over a new one, because that may reach another gateway.
-    pub(super) async fn ask(&self, anew: bool) -> bool {
-        let before = self.stand();
-        self.health.lock().asked(self.clock.instant());
-        let known = self.connection.borrow().clone().filter(|_| !anew);
+    pub(super) async fn probe(&self, reconnect: bool) -> bool {
+        let before = self.health();
+        self.health.lock().record_probe(self.clock.instant());
+        let known = self.connection.borrow().clone().filter(|_| !reconnect);
         let asking = async {
             let mut connection = match known {
                 Some(connection) => connection,
                 None => self.connect().await?,
             };
-            let told = connection.client.stand(pb::StandRequest {}).await?;
-            let told = told.into_inner();
-            connection.served = told.served;
-            Ok::<_, AnyError>((connection, told))
+            let response = connection.client.stand(pb::StandRequest {}).await?;
+            let response = response.into_inner();
+            connection.served = response.served;
+            Ok::<_, AnyError>((connection, response))
         };
-        let asked = tokio::time::timeout(SILENT, asking).await;
+        let asked = tokio::time::timeout(PROBE_TIMEOUT, asking).await;
         let again = match asked.unwrap_or_else(|late| Err(late.into())) {
-            Ok((connection, told)) => {
-                let said = told.refuses.map_or(Ok(()), |why| Err(codec::shown(&why)));
-                self.health.lock().heard(self.clock.instant(), said);
+            Ok((connection, response)) => {
+                let answer = response
+                    .refuses
+                    .map_or(Ok(()), |why| Err(codec::printable(&why)));
+                self.health
+                    .lock()
+                    .record_answer(self.clock.instant(), answer);
                 self.connection.send_replace(Some(connection));
-                told.alone
+                response.alone
             }
             Err(error) => {
-                let why = cause(&error);
+                let why = describe_failure(&error);
                 debug!(region = %self.region.name, why, "no answer from another region");
-                self.health.lock().failed(why);
+                self.health.lock().record_failure(why);
                 self.connection.send_replace(None);
                 true
             }
         };
-        self.tell(before);
+        self.report_health(before);
         again
     }
 
-    fn tell(&self, before: Stand) {
-        let (name, now) = (&self.region.name, self.stand());
-        self.metrics.stands(name, now);
+    fn report_health(&self, before: RegionHealth) {
+        let (name, now) = (&self.region.name, self.health());
+        self.metrics.set_health(name, now);
         if now == before {
             return;
         }
-        match self.refuses() {
+        match self.refusal_reason() {
             Some(why) => info!(region = %name, %why, "another region gets no events"),
-            None if now == Stand::Returning => {
+            None if now == RegionHealth::Returning => {
                 info!(region = %name, "another region answers again");
             }
             None => info!(region = %name, "another region accepts events"),
@@ -199,13 +203,14 @@ impl Link {
 
     /// Hands an event over to the region, and waits until it is on a disk there.
     pub(super) async fn hand_over(&self, event: &Handed) -> Answer {
-        let size = event.body.len().saturating_add(HEAD);
+        let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let begun = self.clock.instant();
-        let places = u32::try_from(size).unwrap_or(u32::MAX);
-        let answer = match self.waiting.try_acquire_many(places) {
+        let permits = u32::try_from(size).unwrap_or(u32::MAX);
+        let answer = match self.waiting.try_acquire_many(permits) {
             Err(_full) => Answer::Silence,
-            Ok(_places) => {
-                let sending = tokio::time::timeout(patience(event.body.len()), self.send(event));
+            Ok(_permits) => {
+                let sending =
+                    tokio::time::timeout(hand_over_timeout(event.body.len()), self.send(event));
                 sending.await.unwrap_or(Answer::Silence)
             }
         };
@@ -222,7 +227,7 @@ impl Link {
                 debug!(region = %self.region.name, event = %event.event_id, "no answer in time");
             }
         }
-        self.metrics.handed_over(&self.region.name, outcome);
+        self.metrics.count_handed_over(&self.region.name, outcome);
         let took = self.clock.instant().saturating_duration_since(begun);
         self.metrics.seconds.observe(took.as_secs_f64());
         answer
@@ -232,45 +237,45 @@ impl Link {
         let mut failed = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
-            let Some(connection) = self.connected(failed).await else {
+            let Some(connection) = self.wait_for_connection(failed).await else {
                 break;
             };
-            let pieces = codec::pieces(event, connection.served);
+            let pieces = codec::split_event(event, connection.served);
             let mut client = connection.client;
             match client.hand_over(stream::iter(pieces)).await {
                 Ok(response) => {
-                    return match codec::outcome(response.into_inner()) {
+                    return match codec::decode_outcome(response.into_inner()) {
                         Ok(outcome) => Answer::Told(outcome),
                         Err(error) => Answer::Failed(error.to_string()),
                     };
                 }
                 Err(status) if is_answer(&status) => {
-                    return Answer::Failed(codec::shown(status.message()));
+                    return Answer::Failed(codec::printable(status.message()));
                 }
                 Err(status) => {
-                    why = codec::shown(status.message());
+                    why = codec::printable(status.message());
                     failed = Some(connection.number);
-                    self.lose(connection.number);
+                    self.mark_lost(connection.number);
                 }
             }
         }
         Answer::Failed(why)
     }
 
-    /// Returns the present connection to the region, or waits up to [`AGAIN`] for a new one if there is none. The
+    /// Returns the present connection to the region, or waits up to [`RECONNECT_WAIT`] for a new one if there is none. The
     /// connection with the number `lost` doesn't count, because it was interrupted. `None`: no connection was made
     /// in time.
-    async fn connected(&self, lost: Option<u64>) -> Option<Connection> {
+    async fn wait_for_connection(&self, lost: Option<u64>) -> Option<Connection> {
         let mut connections = self.connection.subscribe();
         let next = connections.wait_for(|connection| {
             let number = connection.as_ref().map(|connection| connection.number);
             number.is_some() && number != lost
         });
-        let next = tokio::time::timeout(AGAIN, next).await;
+        let next = tokio::time::timeout(RECONNECT_WAIT, next).await;
         next.ok()?.ok()?.clone()
     }
 
-    fn lose(&self, number: u64) {
+    fn mark_lost(&self, number: u64) {
         self.connection.send_if_modified(|connection| {
             let is_it = connection
                 .as_ref()
@@ -285,15 +290,15 @@ impl Link {
 }
 
 /// Describes why a region gave no answer, for the operator of this one.
-fn cause(error: &AnyError) -> String {
+fn describe_failure(error: &AnyError) -> String {
     let text = if error.is::<Elapsed>() {
-        format!("nothing came within {SILENT:?}")
+        format!("nothing came within {PROBE_TIMEOUT:?}")
     } else if let Some(status) = error.downcast_ref::<Status>() {
         status.message().to_owned()
     } else {
         super::explained(&**error)
     };
-    codec::shown(&text)
+    codec::printable(&text)
 }
 
 /// Returns whether an error is an answer of the region's gateway, and not a broken connection.

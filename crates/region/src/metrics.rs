@@ -3,7 +3,7 @@
 
 use prometheus::{Histogram, IntCounterVec, IntGaugeVec, Opts, Registry};
 
-use super::{codec::Outcome, health::Stand};
+use super::{codec::Outcome, health::RegionHealth};
 use ops::metrics::{Registrar, STEP_BUCKETS};
 
 #[derive(Clone, Debug)]
@@ -52,24 +52,24 @@ impl Metrics {
         })
     }
 
-    pub(super) fn stands(&self, region: &str, stand: Stand) {
-        let up = i64::from(stand == Stand::Takes);
+    pub(super) fn set_health(&self, region: &str, health: RegionHealth) {
+        let up = i64::from(health == RegionHealth::Takes);
         self.up.with_label_values(&[region]).set(up);
     }
 
     /// Removes the metric of a region that isn't in the regions file any more.
-    pub(super) fn gone(&self, region: &str) {
+    pub(super) fn remove_region(&self, region: &str) {
         // This fails if the region was never asked, and so has no series.
         self.up.remove_label_values(&[region]).ok();
     }
 
     /// Counts an event that was handed over to another region; `outcome` is `None` if no answer came.
-    pub(super) fn handed_over(&self, region: &str, outcome: Option<&Outcome>) {
+    pub(super) fn count_handed_over(&self, region: &str, outcome: Option<&Outcome>) {
         let outcome = outcome.map_or("no_answer", label);
         self.handed_over.with_label_values(&[region, outcome]).inc();
     }
 
-    pub(super) fn taken(&self, region: &str, outcome: &Outcome) {
+    pub(super) fn count_taken(&self, region: &str, outcome: &Outcome) {
         self.taken
             .with_label_values(&[region, label(outcome)])
             .inc();

@@ -6,7 +6,7 @@ use super::Standing;
 
 /// Time for which cores or the API server may be away before new events go to other regions. A rolling update, and
 /// a restart of the API server, are over by then; meanwhile events wait in the journal.
-const PATIENCE: Duration = Duration::from_secs(30);
+const OUTAGE_GRACE: Duration = Duration::from_secs(30);
 
 /// State of a region, as one of its gateways sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,16 +30,16 @@ pub struct Own {
 }
 
 impl Own {
-    /// Returns whether this region takes events, and if not, why. `seen` has what that depends on: whether the
+    /// Returns whether this region takes events, and if not, why. `state` has what that depends on: whether the
     /// region is drained, whether this gateway's journal has room and is read by cores, and whether the API server
     /// answers.
-    pub fn standing(&mut self, now: Instant, seen: Seen) -> Standing {
-        let cores = away(&mut self.cores, now, seen.cores);
-        let api = away(&mut self.api, now, seen.api);
-        let long = |what: &str| format!("{what} for {} s", PATIENCE.as_secs());
-        let refuses = if seen.drained {
+    pub fn standing(&mut self, now: Instant, state: Seen) -> Standing {
+        let cores = is_away_too_long(&mut self.cores, now, state.cores);
+        let api = is_away_too_long(&mut self.api, now, state.api);
+        let long = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
+        let refuses = if state.drained {
             Some("it is drained".to_owned())
-        } else if let Some(why) = seen.full {
+        } else if let Some(why) = state.full {
             Some(why)
         } else if api {
             Some(long("its API has been away"))
@@ -49,20 +49,20 @@ impl Own {
         Standing {
             // The journal and the connections to cores and API are this gateway's own; other gateways of the
             // region may still take events.
-            alone: refuses.is_some() && !seen.drained,
+            alone: refuses.is_some() && !state.drained,
             refuses,
         }
     }
 }
 
 /// Returns whether the cores or the API server have been away for too long. `since` keeps when that began.
-fn away(since: &mut Option<Instant>, now: Instant, is_there: bool) -> bool {
+fn is_away_too_long(since: &mut Option<Instant>, now: Instant, is_there: bool) -> bool {
     if is_there {
         *since = None;
         return false;
     }
     let since = *since.get_or_insert(now);
-    now.saturating_duration_since(since) >= PATIENCE
+    now.saturating_duration_since(since) >= OUTAGE_GRACE
 }
 
 #[cfg(test)]
@@ -78,10 +78,10 @@ mod tests {
     };
 
     #[test]
-    fn what_comes_back_soon_is_no_reason() {
+    fn short_outage_is_ignored() {
         let start = SystemClock.instant();
         let mut own = Own::default();
-        let mut at = |second, seen| own.standing(start + Duration::from_secs(second), seen);
+        let mut at = |second, state| own.standing(start + Duration::from_secs(second), state);
         let no_cores = || Seen {
             cores: false,
             ..WELL
@@ -101,16 +101,16 @@ mod tests {
     }
 
     #[test]
-    fn another_gateway_may_have_room_and_none_takes_events_of_a_drained_region() {
+    fn full_journal_is_local_but_drain_is_not() {
         let full = Seen {
             full: Some("it is full".to_owned()),
             ..WELL
         };
         let mut own = Own::default();
         let now = SystemClock.instant();
-        let standing = own.standing(now, full.clone());
-        assert_eq!(standing.refuses.as_deref(), Some("it is full"));
-        assert!(standing.alone);
+        let availability = own.standing(now, full.clone());
+        assert_eq!(availability.refuses.as_deref(), Some("it is full"));
+        assert!(availability.alone);
         let drained = own.standing(
             now,
             Seen {

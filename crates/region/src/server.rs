@@ -19,11 +19,11 @@ use super::{
 use peer::PeerIdentity;
 
 /// Maximum number of bytes of events that may be on their way from other regions into the journal.
-const TAKING: usize = 64 * 1_024 * 1_024;
+const MAX_INCOMING_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Maximum time for an event of another region to arrive completely. The gateway that sends it stops waiting for an
 /// answer before this time is over.
-const COMING: Duration = Duration::from_secs(40);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug)]
 struct Served {
@@ -34,7 +34,7 @@ struct Served {
 }
 
 /// Event that another region has handed over.
-struct Come {
+struct ReceivedEvent {
     event: Handed,
     /// Whether the other region's gateway that sent the event has given up waiting for an answer.
     given_up: bool,
@@ -48,7 +48,7 @@ pub(super) fn routes(regions: Arc<Regions>, taker: Arc<dyn Taker>) -> Routes {
         since: regions.ports.clock.instant(),
         regions,
         taker,
-        room: Arc::new(Semaphore::new(TAKING)),
+        room: Arc::new(Semaphore::new(MAX_INCOMING_BYTES)),
     };
     let service = pb::region_server::RegionServer::new(served)
         .max_decoding_message_size(codec::MESSAGE)
@@ -62,17 +62,20 @@ impl Served {
     fn caller<T>(&self, request: &Request<T>) -> Result<Arc<str>, Status> {
         let peer = request.extensions().get::<PeerIdentity>();
         let region = peer.and_then(|peer| peer.region.clone());
-        let region = region.filter(|region| self.regions.knows(region));
+        let region = region.filter(|region| self.regions.is_linked(region));
         region.ok_or_else(|| Status::permission_denied("this region doesn't know yours"))
     }
 
     /// Returns how long this gateway's port for other regions has been open.
-    fn served(&self) -> Duration {
+    fn uptime(&self) -> Duration {
         let now = self.regions.ports.clock.instant();
         now.saturating_duration_since(self.since)
     }
 
-    async fn read(&self, mut pieces: Streaming<pb::Piece>) -> Result<Come, Status> {
+    async fn receive_event(
+        &self,
+        mut pieces: Streaming<pb::Piece>,
+    ) -> Result<ReceivedEvent, Status> {
         let first = pieces.message().await?;
         let (Some(head), body) = first
             .map(|piece| (piece.head, piece.body))
@@ -80,18 +83,18 @@ impl Served {
         else {
             return Err(malformed(Malformed("an event begins with its head")));
         };
-        let length = codec::length(&head).map_err(malformed)?;
-        let places = u32::try_from(length).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).try_acquire_many_owned(places);
+        let length = codec::body_length(&head).map_err(malformed)?;
+        let permits = u32::try_from(length).unwrap_or(u32::MAX);
+        let room = Arc::clone(&self.room).try_acquire_many_owned(permits);
         let room =
             room.map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
-        let body = rest(body, length, &mut pieces).await?;
-        let age = |told| self.served().saturating_sub(Duration::from_millis(told));
-        Ok(Come {
+        let body = receive_body(body, length, &mut pieces).await?;
+        let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
+        Ok(ReceivedEvent {
             given_up: head
                 .served
-                .is_some_and(|told| is_given_up(age(told), length)),
-            event: codec::event(head, body).map_err(malformed)?,
+                .is_some_and(|uptime| is_given_up(age(uptime), length)),
+            event: codec::decode_event(head, body).map_err(malformed)?,
             _room: room,
         })
     }
@@ -99,7 +102,7 @@ impl Served {
 
 /// Reads the rest of an event's body from another region, and returns the whole body. `first` is the part that has
 /// come already.
-async fn rest(
+async fn receive_body(
     first: Bytes,
     length: usize,
     pieces: &mut Streaming<pb::Piece>,
@@ -134,17 +137,17 @@ impl pb::region_server::Region for Served {
     ) -> Result<Response<pb::StandResponse>, Status> {
         self.caller(&request)?;
         // A gateway that ends says so first: it concerns this gateway alone, and another one may take events.
-        let mut standing = self.taker.standing();
-        if standing.refuses.is_none() {
-            let region = self.regions.standing.load_full();
+        let mut availability = self.taker.standing();
+        if availability.refuses.is_none() {
+            let region = self.regions.availability.load_full();
             if region.refuses.is_some() {
-                standing = region.as_ref().clone();
+                availability = region.as_ref().clone();
             }
         }
         Ok(Response::new(pb::StandResponse {
-            refuses: standing.refuses,
-            alone: standing.alone,
-            served: u64::try_from(self.served().as_millis()).unwrap_or(u64::MAX),
+            refuses: availability.refuses,
+            alone: availability.alone,
+            served: u64::try_from(self.uptime().as_millis()).unwrap_or(u64::MAX),
         }))
     }
 
@@ -153,16 +156,17 @@ impl pb::region_server::Region for Served {
         request: Request<Streaming<pb::Piece>>,
     ) -> Result<Response<pb::HandOverResponse>, Status> {
         let region = self.caller(&request)?;
-        let reading = tokio::time::timeout(COMING, self.read(request.into_inner()));
+        let reading =
+            tokio::time::timeout(RECEIVE_TIMEOUT, self.receive_event(request.into_inner()));
         let read = reading.await;
-        let come =
+        let received =
             read.map_err(|_late| Status::deadline_exceeded("the event came too slowly"))??;
-        let outcome = if come.given_up {
+        let outcome = if received.given_up {
             Outcome::Refused("it came after it was given up".to_owned())
         } else {
-            self.taker.take(come.event).await
+            self.taker.take(received.event).await
         };
-        self.regions.metrics.taken(&region, &outcome);
-        Ok(Response::new(codec::from_outcome(outcome)))
+        self.regions.metrics.count_taken(&region, &outcome);
+        Ok(Response::new(codec::encode_outcome(outcome)))
     }
 }

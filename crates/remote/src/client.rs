@@ -18,7 +18,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Status, transport::Channel};
 use tracing::{info, warn};
 
-use self::{backoff::Backoff, link::Link, table::Table};
+use self::{backoff::Backoff, link::RemoteSubscription, table::Table};
 use super::{ANSWER, MESSAGE, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
@@ -33,7 +33,7 @@ type Client = pb::journal_client::JournalClient<Channel>;
 
 /// Maximum time in which a gateway must send its first message, or answer a core's request. A slow disk needs far
 /// less, and a dead gateway is still noticed soon.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
@@ -41,7 +41,7 @@ pub enum ConnectError {
     #[error("ask the gateway for its log: {0}")]
     Refused(#[source] Status),
     /// The gateway accepted the call but sent nothing in time.
-    #[error("ask the gateway for its log: no answer within {} s", PATIENCE.as_secs())]
+    #[error("ask the gateway for its log: no answer within {} s", CALL_TIMEOUT.as_secs())]
     Silent,
 }
 
@@ -81,22 +81,22 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         .max_encoding_message_size(MESSAGE);
     let mut watching = client.clone();
     let first = async {
-        let mut standings = watching.watch(pb::WatchRequest {}).await?.into_inner();
+        let mut updates = watching.watch(pb::WatchRequest {}).await?.into_inner();
         let mut table = Table::default();
         let mut gateway = None;
         let log = loop {
-            let standing = standings.message().await?;
-            let standing = standing.ok_or_else(|| Status::unavailable("nothing was told"))?;
-            let log = LogId(standing.log);
-            gateway = gateway.or_else(|| codec::pod(&standing.gateway));
-            if table.take(standing).map_err(malformed)? {
+            let update = updates.message().await?;
+            let update = update.ok_or_else(|| Status::unavailable("nothing was told"))?;
+            let log = LogId(update.log);
+            gateway = gateway.or_else(|| codec::pod(&update.gateway));
+            if table.apply(update).map_err(malformed)? {
                 break log;
             }
         };
-        Ok((log, gateway, table, standings))
+        Ok((log, gateway, table, updates))
     };
-    let first = tokio::time::timeout(PATIENCE, first).await;
-    let (log, gateway, table, standings) = first
+    let first = tokio::time::timeout(CALL_TIMEOUT, first).await;
+    let (log, gateway, table, updates) = first
         .map_err(|_elapsed| ConnectError::Silent)?
         .map_err(ConnectError::Refused)?;
     let stop = tasks.token().child_token();
@@ -114,7 +114,8 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
     let watching = Arc::clone(&shared);
     tasks.spawn("journal source", async move {
         let stop = watching.stop.clone();
-        stop.run_until_cancelled(watching.follow(standings)).await;
+        stop.run_until_cancelled(watching.watch_states(updates))
+            .await;
     });
     Ok(Arc::new(Remote {
         shared,
@@ -143,17 +144,17 @@ fn unreachable(status: &Status) -> SubscriptionError {
 impl Shared {
     /// Receives the event counts and states of the gateway's Ingestors, and connects again after each break. Ends
     /// when the gateway has restarted with another journal, for example on a new disk.
-    async fn follow(&self, first: tonic::Streaming<pb::Standing>) {
-        let mut standings = Some(first);
+    async fn watch_states(&self, first: tonic::Streaming<pb::Standing>) {
+        let mut updates = Some(first);
         let mut backoff = Backoff::default();
         loop {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
-            let ended = match standings.take() {
-                Some(standings) => self.listen(standings, None).await,
+            let ended = match updates.take() {
+                Some(updates) => self.receive_states(updates, None).await,
                 None => match self.watch_again().await {
-                    Ok(standings) => {
+                    Ok(updates) => {
                         backoff = Backoff::default();
-                        self.listen(standings, Some(Table::default())).await
+                        self.receive_states(updates, Some(Table::default())).await
                     }
                     Err(status) => status,
                 },
@@ -170,7 +171,7 @@ impl Shared {
 
     async fn watch_again(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
         let mut client = self.client.clone();
-        let watching = tokio::time::timeout(PATIENCE, client.watch(pb::WatchRequest {})).await;
+        let watching = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
         let watching = watching.map_err(|_elapsed| Status::deadline_exceeded("no answer"))??;
         Ok(watching.into_inner())
     }
@@ -178,25 +179,25 @@ impl Shared {
     /// Stores the event counts and states of Ingestors that the gateway sends, until the stream ends; returns why
     /// it ended. After a reconnect, they are first collected in the empty table `snapshot`. It replaces the old
     /// table when it has all Ingestors.
-    async fn listen(
+    async fn receive_states(
         &self,
-        mut standings: tonic::Streaming<pb::Standing>,
+        mut updates: tonic::Streaming<pb::Standing>,
         mut snapshot: Option<Table>,
     ) -> Status {
         loop {
-            let standing = match standings.message().await {
-                Ok(Some(standing)) => standing,
+            let update = match updates.message().await {
+                Ok(Some(update)) => update,
                 Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
-            if LogId(standing.log) != self.log {
-                self.succeeded_by(LogId(standing.log));
+            if LogId(update.log) != self.log {
+                self.record_successor(LogId(update.log));
                 return Status::unavailable("the gateway has another log");
             }
-            let changes_facts = snapshot.is_some() || Table::tells_facts(&standing);
+            let changes_facts = snapshot.is_some() || Table::changes_facts(&update);
             let taken = match &mut snapshot {
-                Some(table) => table.take(standing),
-                None => self.table.lock().take(standing),
+                Some(table) => table.apply(update),
+                None => self.table.lock().apply(update),
             };
             match taken {
                 Err(error) => return malformed(error),
@@ -216,14 +217,14 @@ impl Shared {
     }
 
     /// Ends the connection, because the gateway has restarted with another journal, `log`.
-    fn succeeded_by(&self, log: LogId) {
+    fn record_successor(&self, log: LogId) {
         if log != self.log && self.successor.set(log).is_ok() {
             warn!(log = %self.log, now = %log, "a gateway came back with another log");
             self.stop.cancel();
         }
     }
 
-    fn is_over(&self) -> Result<(), SubscriptionError> {
+    fn ensure_running(&self) -> Result<(), SubscriptionError> {
         if self.stop.is_cancelled() {
             return Err(stopped());
         }
@@ -260,9 +261,10 @@ impl Queues for Remote {
         holder: Holder,
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
         async move {
-            self.shared.is_over()?;
+            self.shared.ensure_running()?;
             let link =
-                Link::open(Arc::clone(&self.shared), Arc::clone(&self.ended), holder).await?;
+                RemoteSubscription::open(Arc::clone(&self.shared), Arc::clone(&self.ended), holder)
+                    .await?;
             Ok(link as Arc<dyn Subscription>)
         }
         .boxed()
@@ -271,9 +273,9 @@ impl Queues for Remote {
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
         let mut client = self.shared.client.clone();
         async move {
-            self.shared.is_over()?;
+            self.shared.ensure_running()?;
             let asking = client.highest_epoch(pb::HighestEpochRequest {});
-            let answer = tokio::time::timeout(PATIENCE, asking).await;
+            let answer = tokio::time::timeout(CALL_TIMEOUT, asking).await;
             let answer = answer.map_err(|_elapsed| {
                 SubscriptionError::Unreachable("no answer in time".to_owned())
             })?;
@@ -344,7 +346,10 @@ impl Standing for Remote {
         let mut client = self.shared.client.clone();
         async move {
             let asking = client.in_force(pb::InForceRequest { ingestor });
-            let answer = tokio::time::timeout(PATIENCE, asking).await.ok()?.ok()?;
+            let answer = tokio::time::timeout(CALL_TIMEOUT, asking)
+                .await
+                .ok()?
+                .ok()?;
             let text = codec::shared(answer.into_inner().text?);
             Some(SpecText {
                 digest: SpecDigest::of(&text),
@@ -366,10 +371,10 @@ impl Intake for Remote {
             let left_out = u64::try_from(all - batch.events.len()).unwrap_or(u64::MAX);
             let unreachable = |why: String| NotTaken::Unreachable(why);
             self.shared
-                .is_over()
+                .ensure_running()
                 .map_err(|error| unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
-            let answer = tokio::time::timeout(PATIENCE, client.append(messages)).await;
+            let answer = tokio::time::timeout(CALL_TIMEOUT, client.append(messages)).await;
             let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
             match answer {
                 Ok(response) => codec::outcome(response.into_inner()).map(|taken| Taken {
@@ -395,7 +400,7 @@ impl Intake for Remote {
         async move {
             let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
             // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
-            drop(tokio::time::timeout(PATIENCE, reporting).await);
+            drop(tokio::time::timeout(CALL_TIMEOUT, reporting).await);
         }
         .boxed()
     }
@@ -405,10 +410,10 @@ impl Intake for Remote {
         async move {
             let unreachable = |why: String| NotSent::Unreachable(why);
             self.shared
-                .is_over()
+                .ensure_running()
                 .map_err(|error| unreachable(error.to_string()))?;
             let sending = client.send(codec::from_sending(sending));
-            let answer = tokio::time::timeout(PATIENCE, sending).await;
+            let answer = tokio::time::timeout(CALL_TIMEOUT, sending).await;
             let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
             match answer {
                 Ok(response) => codec::sent(response.into_inner()),

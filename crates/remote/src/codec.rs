@@ -20,7 +20,7 @@ pub use sending::{from_sending, from_sent, sending, sent};
 pub use standing::{facts, from_facts, from_tally, tally};
 
 /// The longest UID of an Ingestor, in bytes. A UUID has 36; other UIDs may be longer.
-const UID: usize = 256;
+const MAX_UID: usize = 256;
 
 /// Error of a message between a core and a gateway that breaks a rule of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,7 +30,7 @@ pub struct Malformed(pub &'static str);
 // === names and numbers ===
 
 pub fn ingestor(text: String) -> Result<IngestorUid, Malformed> {
-    if text.is_empty() || text.len() > UID {
+    if text.is_empty() || text.len() > MAX_UID {
         return Err(Malformed("an Ingestor's UID has 1 to 256 bytes"));
     }
     Ok(IngestorUid(text.into()))

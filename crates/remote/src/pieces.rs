@@ -8,7 +8,7 @@ use base::IngestorUid;
 use journal::{Ended, Fetched};
 
 /// Splits the events that a core has asked for into messages, and marks the last message.
-pub(super) fn records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
+pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
     let mut pieces = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);
     for record in fetched.records {
@@ -16,7 +16,7 @@ pub(super) fn records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
         size += head.encoded_len();
         batch.push(head);
         if size >= PIECE {
-            pieces.push(batch_of(call, std::mem::take(&mut batch)));
+            pieces.push(records_message(call, std::mem::take(&mut batch)));
             size = 0;
         }
         while !rest.is_empty() {
@@ -30,7 +30,7 @@ pub(super) fn records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
         }
     }
     if !batch.is_empty() || pieces.is_empty() {
-        pieces.push(batch_of(call, batch));
+        pieces.push(records_message(call, batch));
     }
     match pieces.last_mut() {
         Some(pb::tell::What::Records(records)) => {
@@ -42,7 +42,7 @@ pub(super) fn records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
     pieces
 }
 
-const fn batch_of(call: u64, records: Vec<pb::Record>) -> pb::tell::What {
+const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What {
     pb::tell::What::Records(pb::Records {
         call,
         records,
@@ -52,15 +52,15 @@ const fn batch_of(call: u64, records: Vec<pb::Record>) -> pb::tell::What {
 }
 
 /// Cuts outcomes of events into lists that each fit into a message.
-pub(super) fn ends(ends: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
-    cut(ends.into_iter().map(codec::from_ended), |end| {
+pub(super) fn split_ends(ends: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
+    split_by_size(ends.into_iter().map(codec::from_ended), |end| {
         end.encoded_len()
     })
 }
 
 /// Cuts UIDs of Ingestors into lists that each fit into a message.
-pub(super) fn names(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
-    cut(
+pub(super) fn split_uids(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
+    split_by_size(
         uids.into_iter().map(|uid| uid.0.as_ref().to_owned()),
         String::len,
     )
@@ -68,7 +68,10 @@ pub(super) fn names(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
 
 /// Cuts elements into lists of at most [`PIECE`] bytes; an element that is larger gets
 /// a list of its own.
-pub(super) fn cut<T>(all: impl Iterator<Item = T>, size: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+pub(super) fn split_by_size<T>(
+    all: impl Iterator<Item = T>,
+    size: impl Fn(&T) -> usize,
+) -> Vec<Vec<T>> {
     // The bytes of an element's tag and length in the encoded message.
     const OVERHEAD: usize = 8;
     let mut lists = Vec::new();

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tracing::{info, warn};
 
-use self::roster::{Found, Roster, Step};
+use self::roster::{ResolvedAddresses, Roster, Step};
 use super::client::{self, Remote};
 use base::{LogId, tasks::Tasks};
 use journal::Source;
@@ -31,14 +31,14 @@ use peer::{Credentials, Expected, Role};
 pub const EVERY: Duration = Duration::from_secs(2);
 
 /// How long the lookup of a gateway's name may take before it counts as failed.
-const LOOKUP: Duration = Duration::from_millis(1_500);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// How long to wait before trying again to reach a gateway. It is short because the gRPC channel to the gateway
 /// waits between its own attempts to connect, too, up to a second.
-const AGAIN: Duration = Duration::from_millis(100);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of reports about reachable or lost journals that wait until the core handles them.
-const CHANGES: usize = 64;
+const CHANGE_QUEUE_LENGTH: usize = 64;
 
 /// Report that a gateway's journal can be reached, or that it is gone.
 #[derive(Clone, Debug)]
@@ -91,14 +91,14 @@ pub fn follow(
     network: Arc<dyn Network>,
     tasks: &Tasks,
 ) -> mpsc::Receiver<Change> {
-    let (changes, taken) = mpsc::channel(CHANGES);
+    let (changes, taken) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let resolver = Resolver {
         entries,
         network,
         tasks: tasks.clone(),
         changes,
-        found: Found::default(),
+        addresses: ResolvedAddresses::default(),
         roster: Roster::default(),
         failing: BTreeSet::new(),
         gateways: BTreeMap::new(),
@@ -129,7 +129,7 @@ struct Resolver {
     network: Arc<dyn Network>,
     tasks: Tasks,
     changes: mpsc::Sender<Change>,
-    found: Found,
+    addresses: ResolvedAddresses,
     roster: Roster,
     /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
     failing: BTreeSet<String>,
@@ -145,18 +145,18 @@ impl Resolver {
         loop {
             tokio::select! {
                 () = changes.closed() => return,
-                _ = ticks.tick() => self.look().await,
+                _ = ticks.tick() => self.resolve_addresses().await,
                 Some((address, outcome)) = self.pending.next() => {
-                    self.came(address, outcome).await;
+                    self.handle_outcome(address, outcome).await;
                 }
             }
         }
     }
 
-    async fn look(&mut self) {
+    async fn resolve_addresses(&mut self) {
         let network = &self.network;
         let lookups = self.entries.iter().map(|entry| async move {
-            let looked = tokio::time::timeout(LOOKUP, network.look_up(entry)).await;
+            let looked = tokio::time::timeout(LOOKUP_TIMEOUT, network.look_up(entry)).await;
             looked.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
         });
         let looked = join_all(lookups).await;
@@ -175,34 +175,34 @@ impl Resolver {
             }
         });
         let answers = answers.collect();
-        let diff = self.found.look(answers);
+        let diff = self.addresses.update(answers);
         for address in diff.left {
             info!(%address, "a gateway's address is gone");
             if let Some(gateway) = self.gateways.remove(&address) {
                 gateway.left.cancel();
             }
-            let steps = self.roster.gone(address);
-            self.take(steps).await;
+            let steps = self.roster.remove_address(address);
+            self.publish(steps).await;
         }
         for address in diff.appeared {
             info!(%address, "a gateway's address appeared");
             let left = CancellationToken::new();
             let source = None;
             self.gateways.insert(address, Gateway { left, source });
-            self.reach(address);
+            self.start_connecting(address);
         }
         let gateways = &self.gateways;
-        let steps = self.roster.prefer(|address| {
+        let steps = self.roster.prefer_reachable(|address| {
             let gateway = gateways.get(&address);
             let source = gateway.and_then(|gateway| gateway.source.as_ref());
             source.is_some_and(|source| *source.reached().borrow())
         });
-        self.take(steps).await;
+        self.publish(steps).await;
     }
 
     /// Tries to connect to an address until a gateway answers there, or until the lookups don't return the address
     /// any more.
-    fn reach(&mut self, address: SocketAddr) {
+    fn start_connecting(&mut self, address: SocketAddr) {
         let Some(gateway) = self.gateways.get(&address) else {
             return;
         };
@@ -210,17 +210,17 @@ impl Resolver {
         let channel = self.network.channel(address);
         let tasks = self.tasks.clone();
         let reaching = async move {
-            let mut told = false;
+            let mut is_logged = false;
             loop {
                 match client::connect(channel.clone(), &tasks).await {
                     Ok(source) => return source,
-                    Err(error) if !told => {
-                        told = true;
+                    Err(error) if !is_logged => {
+                        is_logged = true;
                         warn!(%address, %error, "a gateway can't be reached; it is tried again");
                     }
                     Err(_again) => {}
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RECONNECT_DELAY).await;
             }
         };
         let reached = async move {
@@ -232,7 +232,7 @@ impl Resolver {
         self.pending.push(reached.boxed());
     }
 
-    async fn came(&mut self, address: SocketAddr, outcome: Outcome) {
+    async fn handle_outcome(&mut self, address: SocketAddr, outcome: Outcome) {
         let Some(gateway) = self.gateways.get_mut(&address) else {
             return;
         };
@@ -251,19 +251,19 @@ impl Resolver {
                     }
                 };
                 self.pending.push(watching.boxed());
-                let step = self.roster.met(address, log);
-                self.take(step.into_iter().collect()).await;
+                let step = self.roster.add_address(address, log);
+                self.publish(step.into_iter().collect()).await;
             }
             Outcome::Succeeded => {
                 gateway.source = None;
-                let steps = self.roster.gone(address);
-                self.take(steps).await;
-                self.reach(address);
+                let steps = self.roster.remove_address(address);
+                self.publish(steps).await;
+                self.start_connecting(address);
             }
         }
     }
 
-    async fn take(&mut self, steps: Vec<Step>) {
+    async fn publish(&mut self, steps: Vec<Step>) {
         for step in steps {
             let change = match step {
                 Step::Detach(log) => Change::Detached(log),

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
-use self::{out::Out, sessions::Sessions, state_feed::StateFeed};
+use self::{out::Outbox, sessions::Sessions, state_feed::StateFeed};
 use super::{
     ANSWER, MESSAGE, codec,
     limit::{SourceLimit, Unlimited},
@@ -32,11 +32,11 @@ use peer::PeerIdentity;
 
 /// Maximum number of messages to a core that wait to be sent on one connection. With the usual maximum of 256 KiB
 /// each, these are 4 MiB.
-const WAITING: usize = 16;
+const SEND_QUEUE_LENGTH: usize = 16;
 
 /// Maximum number of cores that can watch the states of a gateway's Ingestors at the same time. A fleet has at most
 /// 25 cores; the rest is room for connections that broke without the gateway noticing yet.
-const WATCHERS: usize = 256;
+const MAX_WATCHERS: usize = 256;
 
 pub type Service = pb::journal_server::JournalServer<Served>;
 
@@ -94,8 +94,8 @@ pub fn service_within(
             map,
             limit,
             sessions: Sessions::default(),
-            watchers: Arc::new(tokio::sync::Semaphore::new(WATCHERS)),
-            batches: tokio::sync::Semaphore::new(append::BATCHES),
+            watchers: Arc::new(tokio::sync::Semaphore::new(MAX_WATCHERS)),
+            batches: tokio::sync::Semaphore::new(append::MAX_BATCHES),
             metrics,
             tasks: tasks.clone(),
         }),
@@ -106,17 +106,17 @@ pub fn service_within(
 }
 
 /// Returns the identity that a core's certificate proved.
-fn peer<T>(request: &Request<T>) -> Result<PeerIdentity, Status> {
+fn peer_identity<T>(request: &Request<T>) -> Result<PeerIdentity, Status> {
     let peer = request.extensions().get::<PeerIdentity>().cloned();
     peer.ok_or_else(|| Status::unauthenticated("the journal is served over mutual TLS alone"))
 }
 
 /// Returns the gRPC status with which the whole connection to a core ends if the journal fails.
-fn status(error: &SubscriptionError) -> Status {
+fn to_status(error: &SubscriptionError) -> Status {
     Status::unavailable(error.to_string())
 }
 
-fn outgoing<T: Send + 'static>(
+fn into_stream<T: Send + 'static>(
     messages: mpsc::Receiver<Result<T, Status>>,
 ) -> BoxStream<'static, Result<T, Status>> {
     stream::unfold(messages, |mut messages| async {
@@ -135,15 +135,15 @@ impl pb::journal_server::Journal for Served {
         &self,
         request: Request<Streaming<pb::Ask>>,
     ) -> Result<Response<Self::FollowStream>, Status> {
-        let peer = peer(&request)?;
+        let peer = peer_identity(&request)?;
         let asks = request.into_inner();
-        let (tells, messages) = mpsc::channel(WAITING);
+        let (sender, messages) = mpsc::channel(SEND_QUEUE_LENGTH);
         let shared = Arc::clone(&self.shared);
         let stop = self.shared.tasks.token();
         self.shared
             .tasks
             .spawn_contained("journal subscription", async move {
-                let out = Out::new(tells);
+                let out = Outbox::new(sender);
                 let ended = tokio::select! {
                     () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
                     () = out.closed() => Ok(()),
@@ -154,42 +154,42 @@ impl pb::journal_server::Journal for Served {
                     out.end(status);
                 }
             });
-        Ok(Response::new(outgoing(messages)))
+        Ok(Response::new(into_stream(messages)))
     }
 
     async fn watch(
         &self,
         request: Request<pb::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        peer(&request)?;
+        peer_identity(&request)?;
         let permit = Arc::clone(&self.shared.watchers).try_acquire_owned();
         let permit = permit.map_err(|_full| Status::resource_exhausted("too many watch"))?;
-        let (standings, messages) = mpsc::channel(1);
+        let (sender, messages) = mpsc::channel(1);
         let shared = Arc::clone(&self.shared);
         let stop = self.shared.tasks.token();
         self.shared
             .tasks
             .spawn_contained("journal watch", async move {
                 let _permit = permit;
-                let out = Out::new(standings);
+                let out = Outbox::new(sender);
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = out.closed() => {}
-                    ended = shared.state_feed.tell(&out) => {
+                    ended = shared.state_feed.send_updates(&out) => {
                         if let Err(status) = ended {
                             out.end(status);
                         }
                     }
                 }
             });
-        Ok(Response::new(outgoing(messages)))
+        Ok(Response::new(into_stream(messages)))
     }
 
     async fn in_force(
         &self,
         request: Request<pb::InForceRequest>,
     ) -> Result<Response<pb::InForceResponse>, Status> {
-        let peer = peer(&request)?;
+        let peer = peer_identity(&request)?;
         let ingestor = codec::ingestor(request.into_inner().ingestor);
         let ingestor = ingestor.map_err(|error| self.shared.malformed(&peer, error))?;
         let spec = self.shared.source.spec_in_force(&ingestor).await;
@@ -201,9 +201,9 @@ impl pb::journal_server::Journal for Served {
         &self,
         request: Request<pb::HighestEpochRequest>,
     ) -> Result<Response<pb::HighestEpochResponse>, Status> {
-        peer(&request)?;
+        peer_identity(&request)?;
         let epoch = self.shared.source.highest_epoch().await;
-        let epoch = epoch.map_err(|error| status(&error))?.0;
+        let epoch = epoch.map_err(|error| to_status(&error))?.0;
         Ok(Response::new(pb::HighestEpochResponse { epoch }))
     }
 
@@ -211,7 +211,7 @@ impl pb::journal_server::Journal for Served {
         &self,
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<pb::AppendResponse>, Status> {
-        let peer = peer(&request)?;
+        let peer = peer_identity(&request)?;
         let taken = append::run(&self.shared, &peer, request.into_inner()).await?;
         Ok(Response::new(taken))
     }
@@ -220,7 +220,7 @@ impl pb::journal_server::Journal for Served {
         &self,
         request: Request<pb::ReportStoredRequest>,
     ) -> Result<Response<pb::ReportStoredResponse>, Status> {
-        peer(&request)?;
+        peer_identity(&request)?;
         let pb::ReportStoredRequest { count, limit } = request.into_inner();
         let stored = StoredObservations { count, limit };
         self.shared.source.report_stored(stored).await;
@@ -231,13 +231,13 @@ impl pb::journal_server::Journal for Served {
         &self,
         request: Request<pb::SendRequest>,
     ) -> Result<Response<pb::SendResponse>, Status> {
-        let peer = peer(&request)?;
+        let peer = peer_identity(&request)?;
         let sending = codec::sending(request.into_inner());
         let sending = sending.map_err(|error| self.shared.malformed(&peer, error))?;
-        self.shared.is_of(&peer, &sending.holder)?;
+        self.shared.check_holder(&peer, &sending.holder)?;
         let bucket = Bucket::of(&sending.destination);
-        let named = self.shared.map.bucket(bucket);
-        let sent = match view::refusal(named, &sending.holder, bucket, sending.epoch) {
+        let owner = self.shared.map.bucket(bucket);
+        let sent = match view::refusal(owner, &sending.holder, bucket, sending.epoch) {
             Some(fenced) => Err(fenced.into()),
             None => self.shared.source.send(sending).await,
         };
@@ -249,7 +249,7 @@ impl pb::journal_server::Journal for Served {
 
 impl Shared {
     /// Returns an error if a core gives the name of another Pod than its certificate does.
-    fn is_of(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
+    fn check_holder(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
         let pod = holder.0.split('#').next().unwrap_or_default();
         match &peer.pod {
             Some(of_certificate) if **of_certificate != *pod => {

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_map_that_knows_the_claim_and_names_another_refuses() {
+    fn only_newer_map_with_other_owner_refuses() {
         let (me, other) = (Holder("core-0#2".into()), Holder("core-1#1".into()));
         let named = |version, holder: &Holder| {
             Some(Named {

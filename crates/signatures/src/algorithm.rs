@@ -50,7 +50,7 @@ impl Algorithm {
     /// Returns the algorithm for a token's `alg`, compared byte by byte. `Ed25519` is the newer name of `EdDSA`
     /// with this curve (RFC 9864).
     #[must_use]
-    pub fn of_jose(name: &str) -> Option<Self> {
+    pub fn from_jose(name: &str) -> Option<Self> {
         if name == "Ed25519" {
             return Some(Self::EdDsa);
         }
@@ -86,7 +86,7 @@ impl Algorithm {
     }
 
     /// Returns the algorithm in the type of the crate `jsonwebtoken`, which doesn't know the name `Ed25519`.
-    pub(crate) const fn token(self) -> jsonwebtoken::Algorithm {
+    pub(crate) const fn to_jsonwebtoken(self) -> jsonwebtoken::Algorithm {
         match self {
             Self::Hs256 => jsonwebtoken::Algorithm::HS256,
             Self::Rs256 => jsonwebtoken::Algorithm::RS256,
@@ -102,7 +102,7 @@ impl Algorithm {
     }
 
     /// Returns the verification algorithm of the crate `aws-lc-rs`, or `None` for HMAC.
-    pub(crate) fn public(self) -> Option<&'static dyn VerificationAlgorithm> {
+    pub(crate) fn to_aws_lc(self) -> Option<&'static dyn VerificationAlgorithm> {
         Some(match self {
             Self::Hs256 => return None,
             Self::Rs256 => &RSA_PKCS1_2048_8192_SHA256,

@@ -12,7 +12,7 @@ use x509_parser::{
 
 use crate::{
     keys::Unreadable,
-    known::{self, Known},
+    known::{self, VerifiedCache},
 };
 use base::with_names;
 
@@ -54,11 +54,11 @@ with_names! {
 pub struct Judge {
     authorities: Vec<TrustAnchor<'static>>,
     names: Names,
-    known: Known<Valid>,
+    known: VerifiedCache<Validity>,
 }
 
 /// Period in which a certificate chain is valid, in Unix seconds.
-struct Valid {
+struct Validity {
     from: i64,
     to: i64,
 }
@@ -111,7 +111,7 @@ impl Judge {
         Self {
             authorities,
             names,
-            known: Known::default(),
+            known: VerifiedCache::default(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Judge {
     /// # Errors
     /// The certificates are refused. The error is the reason.
     pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), Refused> {
-        let name = known::name(chain.iter().map(AsRef::as_ref));
+        let name = known::cache_key(chain.iter().map(AsRef::as_ref));
         let valid = if let Some(known) = self.known.get(&name) {
             known
         } else {
@@ -142,7 +142,7 @@ impl Judge {
         }
     }
 
-    fn read(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<Valid, Refused> {
+    fn read(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<Validity, Refused> {
         let (own, between) = chain.split_first().ok_or(Refused::Missing)?;
         if between.len() >= LONGEST_CHAIN {
             return Err(Refused::Malformed);
@@ -158,14 +158,14 @@ impl Judge {
             None,
             None,
         )
-        .map_err(|error| refused(&error))?;
+        .map_err(|error| to_rejection(&error))?;
         let (_, certificate) =
             X509Certificate::from_der(own).map_err(|_broken| Refused::Malformed)?;
         if !self.names.fit(&certificate) {
             return Err(Refused::OtherName);
         }
         // An authority between may end before the client's own certificate.
-        let mut valid = Valid {
+        let mut valid = Validity {
             from: i64::MIN,
             to: i64::MAX,
         };
@@ -192,7 +192,7 @@ impl Names {
             } else if let GeneralName::URI(uri) = name {
                 self.uris.iter().any(|one| one == uri)
             } else if let GeneralName::RFC822Name(name) = name {
-                self.emails.iter().any(|one| is_mail(one, name))
+                self.emails.iter().any(|one| is_same_mail(one, name))
             } else {
                 false
             }
@@ -201,7 +201,7 @@ impl Names {
 }
 
 /// Converts an error of the certificate library to the reason why the client certificate is refused.
-const fn refused(error: &webpki::Error) -> Refused {
+const fn to_rejection(error: &webpki::Error) -> Refused {
     use webpki::Error;
     if matches!(
         error,
@@ -216,7 +216,7 @@ const fn refused(error: &webpki::Error) -> Refused {
 }
 
 /// Returns whether two email addresses are equal. Only the host is compared without case (RFC 5280, 7.5).
-fn is_mail(one: &str, other: &str) -> bool {
+fn is_same_mail(one: &str, other: &str) -> bool {
     match (one.rsplit_once('@'), other.rsplit_once('@')) {
         (Some((one, host)), Some((other, of))) => one == other && host.eq_ignore_ascii_case(of),
         _ => false,
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_needs_its_authority_its_time_and_its_name() {
+    fn certificate_needs_authority_validity_and_name() {
         let (pem, ours) = authority("ours");
         let (other_pem, theirs) = authority("theirs");
         let judged = |pem: &str, names: Names, certificate: &CertificateDer<'_>, at| {
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_authority_says_why() {
+    fn unusable_authority_is_explained() {
         for text in [
             "",
             "hello",

@@ -49,12 +49,12 @@ pub(crate) enum Member {
 
 /// Parses a header whose value is a dictionary, such as `a=1, b=2` (RFC 9651). If a key occurs twice, the last
 /// value counts.
-pub(crate) fn dictionary(text: &str) -> Option<Vec<(String, Member)>> {
+pub(crate) fn parse_dictionary(text: &str) -> Option<Vec<(String, Member)>> {
     let mut reader = Reader(text.trim_matches([' ', '\t']).as_bytes());
     let mut members: Vec<(String, Member)> = Vec::new();
     while !reader.0.is_empty() {
         let key = reader.key()?;
-        let member = if reader.takes(b'=') {
+        let member = if reader.eat(b'=') {
             reader.member()?
         } else {
             let parameters = reader.parameters()?;
@@ -72,7 +72,7 @@ pub(crate) fn dictionary(text: &str) -> Option<Vec<(String, Member)>> {
 }
 
 /// Parses a header whose value is a list, such as `a, b` (RFC 9651).
-pub(crate) fn list(text: &str) -> Option<Vec<Member>> {
+pub(crate) fn parse_list(text: &str) -> Option<Vec<Member>> {
     let mut reader = Reader(text.trim_matches([' ', '\t']).as_bytes());
     let mut members = Vec::new();
     while !reader.0.is_empty() {
@@ -88,7 +88,7 @@ pub(crate) fn list(text: &str) -> Option<Vec<Member>> {
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {
-    fn takes(&mut self, byte: u8) -> bool {
+    fn eat(&mut self, byte: u8) -> bool {
         match self.0.split_first() {
             Some((first, rest)) if *first == byte => {
                 self.0 = rest;
@@ -99,28 +99,28 @@ impl Reader<'_> {
     }
 
     /// Reads bytes from the rest of the header until one doesn't satisfy `fits`, and returns them as text.
-    fn run(&mut self, fits: impl Fn(u8) -> bool) -> String {
+    fn take_while(&mut self, fits: impl Fn(u8) -> bool) -> String {
         let end = self.0.iter().position(|byte| !fits(*byte));
         let (run, rest) = self.0.split_at(end.unwrap_or(self.0.len()));
         self.0 = rest;
         run.iter().copied().map(char::from).collect()
     }
 
-    fn spaces(&mut self) {
-        while self.takes(b' ') {}
+    fn skip_spaces(&mut self) {
+        while self.eat(b' ') {}
     }
 
     /// Reads the separator of two entries in a header: a comma, after which another entry must follow.
     fn comma(&mut self) -> Option<()> {
         let blank = |byte| byte == b' ' || byte == b'\t';
-        self.run(blank);
+        self.take_while(blank);
         if self.0.is_empty() {
             return Some(());
         }
-        if !self.takes(b',') {
+        if !self.eat(b',') {
             return None;
         }
-        self.run(blank);
+        self.take_while(blank);
         (!self.0.is_empty()).then_some(())
     }
 
@@ -129,17 +129,19 @@ impl Reader<'_> {
         if !self.0.first().copied().is_some_and(begins) {
             return None;
         }
-        Some(self.run(|byte| begins(byte) || byte.is_ascii_digit() || b"_-.".contains(&byte)))
+        Some(
+            self.take_while(|byte| begins(byte) || byte.is_ascii_digit() || b"_-.".contains(&byte)),
+        )
     }
 
     fn member(&mut self) -> Option<Member> {
-        if !self.takes(b'(') {
+        if !self.eat(b'(') {
             return self.item().map(Member::Item);
         }
         let mut items = Vec::new();
         loop {
-            self.spaces();
-            if self.takes(b')') {
+            self.skip_spaces();
+            if self.eat(b')') {
                 return Some(Member::Inner(items, self.parameters()?));
             }
             if items.len() == MOST {
@@ -160,10 +162,10 @@ impl Reader<'_> {
 
     fn parameters(&mut self) -> Option<Parameters> {
         let mut parameters: Parameters = Vec::new();
-        while self.takes(b';') {
-            self.spaces();
+        while self.eat(b';') {
+            self.skip_spaces();
             let key = self.key()?;
-            let value = if self.takes(b'=') {
+            let value = if self.eat(b'=') {
                 self.bare()?
             } else {
                 Bare::Boolean(true)
@@ -181,23 +183,23 @@ impl Reader<'_> {
         match self.0.first()? {
             b'"' => self.text(),
             b':' => {
-                self.takes(b':');
-                let text = self.run(|byte| byte != b':');
-                let ends = self.takes(b':');
+                self.eat(b':');
+                let text = self.take_while(|byte| byte != b':');
+                let ends = self.eat(b':');
                 let bytes = LENIENT.decode(text).ok();
                 bytes.filter(|_| ends).map(Bare::Bytes)
             }
             b'?' => {
-                self.takes(b'?');
-                if self.takes(b'1') {
+                self.eat(b'?');
+                if self.eat(b'1') {
                     Some(Bare::Boolean(true))
                 } else {
-                    self.takes(b'0').then_some(Bare::Boolean(false))
+                    self.eat(b'0').then_some(Bare::Boolean(false))
                 }
             }
             b'-' | b'0'..=b'9' => self.number(),
             byte if byte.is_ascii_alphabetic() || *byte == b'*' => {
-                Some(Bare::Token(self.run(|byte| {
+                Some(Bare::Token(self.take_while(|byte| {
                     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~:/".contains(&byte)
                 })))
             }
@@ -206,21 +208,21 @@ impl Reader<'_> {
     }
 
     fn text(&mut self) -> Option<Bare> {
-        self.takes(b'"');
+        self.eat(b'"');
         let mut text = String::new();
         loop {
             text.push_str(
-                &self.run(|byte| (b' '..=b'~').contains(&byte) && !b"\\\"".contains(&byte)),
+                &self.take_while(|byte| (b' '..=b'~').contains(&byte) && !b"\\\"".contains(&byte)),
             );
-            if self.takes(b'"') {
+            if self.eat(b'"') {
                 return Some(Bare::Text(text));
             }
-            if !self.takes(b'\\') {
+            if !self.eat(b'\\') {
                 return None;
             }
-            if self.takes(b'"') {
+            if self.eat(b'"') {
                 text.push('"');
-            } else if self.takes(b'\\') {
+            } else if self.eat(b'\\') {
                 text.push('\\');
             } else {
                 return None;
@@ -229,14 +231,14 @@ impl Reader<'_> {
     }
 
     fn number(&mut self) -> Option<Bare> {
-        let sign = if self.takes(b'-') { "-" } else { "" };
-        let whole = self.run(|byte| byte.is_ascii_digit());
-        if !self.takes(b'.') {
+        let sign = if self.eat(b'-') { "-" } else { "" };
+        let whole = self.take_while(|byte| byte.is_ascii_digit());
+        if !self.eat(b'.') {
             let fits = (1..=15).contains(&whole.len());
             let number = format!("{sign}{whole}").parse().ok();
             return number.filter(|_| fits).map(Bare::Integer);
         }
-        let fraction = self.run(|byte| byte.is_ascii_digit());
+        let fraction = self.take_while(|byte| byte.is_ascii_digit());
         if !(1..=12).contains(&whole.len()) || !(1..=3).contains(&fraction.len()) {
             return None;
         }
@@ -264,7 +266,7 @@ impl fmt::Display for Bare {
 }
 
 /// Writes the parameters that follow a value in a structured header, such as `;created=1700000000`.
-fn with(f: &mut fmt::Formatter<'_>, parameters: &Parameters) -> fmt::Result {
+fn write_parameters(f: &mut fmt::Formatter<'_>, parameters: &Parameters) -> fmt::Result {
     for (key, value) in parameters {
         write!(f, ";{key}")?;
         if *value != Bare::Boolean(true) {
@@ -277,7 +279,7 @@ fn with(f: &mut fmt::Formatter<'_>, parameters: &Parameters) -> fmt::Result {
 impl fmt::Display for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.value)?;
-        with(f, &self.parameters)
+        write_parameters(f, &self.parameters)
     }
 }
 
@@ -292,7 +294,7 @@ impl fmt::Display for Member {
                     write!(f, "{space}{item}")?;
                 }
                 f.write_str(")")?;
-                with(f, parameters)
+                write_parameters(f, parameters)
             }
         }
     }
@@ -317,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_get_their_canonical_form() {
+    fn headers_are_canonicalized() {
         for (text, canonical) in [
             ("a=1", Some("a=1")),
             (
@@ -340,21 +342,21 @@ mod tests {
             ("a=ü", None),
             ("(((", None),
         ] {
-            let read = dictionary(text).map(|members| dictionary_text(&members));
+            let read = parse_dictionary(text).map(|members| dictionary_text(&members));
             assert_eq!(read.as_deref(), canonical, "{text}");
         }
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(text in "[a-z=;,()\"?:*0-9 .-]{0,60}") {
-            if let Some(members) = dictionary(&text) {
+        fn written_header_parses_back(text in "[a-z=;,()\"?:*0-9 .-]{0,60}") {
+            if let Some(members) = parse_dictionary(&text) {
                 let written = dictionary_text(&members);
-                prop_assert_eq!(dictionary(&written), Some(members), "{}", written);
+                prop_assert_eq!(parse_dictionary(&written), Some(members), "{}", written);
             }
-            if let Some(members) = list(&text) {
+            if let Some(members) = parse_list(&text) {
                 for member in members {
-                    prop_assert_eq!(list(&member.to_string()), Some(vec![member]));
+                    prop_assert_eq!(parse_list(&member.to_string()), Some(vec![member]));
                 }
             }
         }

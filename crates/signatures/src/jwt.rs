@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use crate::{
     algorithm::Algorithm,
     keys::{Key, Pinned},
-    known::{self, Known},
+    known::{self, VerifiedCache},
 };
 use base::with_names;
 
@@ -91,7 +91,7 @@ with_names! {
 pub struct Judge {
     rules: Rules,
     keys: Vec<Pinned>,
-    known: Known<Token>,
+    known: VerifiedCache<Token>,
 }
 
 #[derive(Deserialize)]
@@ -111,7 +111,7 @@ impl Judge {
         Self {
             keys: keys.collect(),
             rules,
-            known: Known::default(),
+            known: VerifiedCache::default(),
         }
     }
 
@@ -129,11 +129,11 @@ impl Judge {
         if token.len() > LONGEST {
             return Err(Refused::Malformed);
         }
-        let name = known::name([token.as_bytes()]);
+        let name = known::cache_key([token.as_bytes()]);
         let token = if let Some(known) = self.known.get(&name) {
             known
         } else {
-            let read = Arc::new(self.read(token)?);
+            let read = Arc::new(self.check_static(token)?);
             self.known.put(name, &read);
             read
         };
@@ -148,7 +148,7 @@ impl Judge {
     }
 
     /// Makes all checks of a token that don't depend on the time.
-    fn read(&self, token: &str) -> Result<Token, Refused> {
+    fn check_static(&self, token: &str) -> Result<Token, Refused> {
         let mut parts = token.split('.');
         let (Some(header), Some(claims), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
@@ -158,10 +158,10 @@ impl Judge {
         let signed = token
             .get(..header.len() + 1 + claims.len())
             .unwrap_or_default();
-        let header: Header = part(header)?;
+        let header: Header = decode_part(header)?;
         self.check_header(&header)?;
         self.check_signature(&header, signed.as_bytes(), signature)?;
-        self.check_claims(&part(claims)?)
+        self.check_claims(&decode_part(claims)?)
     }
 
     fn check_header(&self, header: &Header) -> Result<(), Refused> {
@@ -188,11 +188,11 @@ impl Judge {
         signed: &[u8],
         signature: &str,
     ) -> Result<(), Refused> {
-        let algorithm = Algorithm::of_jose(&header.alg);
+        let algorithm = Algorithm::from_jose(&header.alg);
         let algorithm = algorithm.filter(|one| self.rules.algorithms.contains(one));
         let algorithm = algorithm.ok_or(Refused::BadAlgorithm)?;
         let id = header.kid.as_deref();
-        let mut meant = self.keys.iter().filter(|key| key.answers_to(id)).peekable();
+        let mut meant = self.keys.iter().filter(|key| key.matches_id(id)).peekable();
         if meant.peek().is_none() {
             return Err(Refused::UnknownKey);
         }
@@ -202,7 +202,7 @@ impl Judge {
         }
         let valid = fitting
             .take(MOST_TRIED)
-            .any(|key| key.signs_token(signed, signature));
+            .any(|key| key.verifies_token(signed, signature));
         valid.then_some(()).ok_or(Refused::BadSignature)
     }
 
@@ -212,12 +212,17 @@ impl Judge {
             return Err(Refused::WrongIssuer);
         }
         let audiences = claims.get("aud").unwrap_or(&Value::Null);
-        if !self.rules.audiences.iter().any(|one| has(audiences, one)) {
+        if !self
+            .rules
+            .audiences
+            .iter()
+            .any(|one| claim_has(audiences, one))
+        {
             return Err(Refused::WrongAudience);
         }
         for (name, values) in &self.rules.claims {
             let given = claims.get(name).ok_or(Refused::BadClaim)?;
-            if !values.iter().any(|value| has(given, value)) {
+            if !values.iter().any(|value| claim_has(given, value)) {
                 return Err(Refused::BadClaim);
             }
         }
@@ -232,8 +237,8 @@ impl Judge {
         Ok(Token {
             id,
             tenant,
-            expires: time(claims.get("exp"))?.ok_or(Refused::BadClaim)?,
-            begins: time(claims.get("nbf"))?,
+            expires: time_claim(claims.get("exp"))?.ok_or(Refused::BadClaim)?,
+            begins: time_claim(claims.get("nbf"))?,
         })
     }
 }
@@ -244,7 +249,7 @@ fn is_id(text: &str) -> bool {
 }
 
 /// Decodes and parses the JSON in one part of a token: its header or its claims.
-fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Refused> {
+fn decode_part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Refused> {
     let json = URL_SAFE_NO_PAD.decode(text).ok();
     json.and_then(|json| serde_json::from_slice(&json).ok())
         .ok_or(Refused::Malformed)
@@ -252,12 +257,12 @@ fn part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Refused> {
 
 /// Returns whether a token's claim is this value, or a list that contains it. Numbers and booleans are compared as
 /// they are written.
-fn has(claim: &Value, value: &str) -> bool {
+fn claim_has(claim: &Value, value: &str) -> bool {
     match claim {
         Value::String(text) => text == value,
         Value::Array(items) => items
             .iter()
-            .any(|item| !item.is_array() && has(item, value)),
+            .any(|item| !item.is_array() && claim_has(item, value)),
         Value::Bool(claim) => claim.to_string() == value,
         Value::Number(claim) => claim.to_string() == value,
         Value::Null | Value::Object(_) => false,
@@ -266,7 +271,7 @@ fn has(claim: &Value, value: &str) -> bool {
 
 /// Reads a token's claim that is a time in Unix seconds, which may have a fraction. Returns `None` if the claim is
 /// absent.
-fn time(claim: Option<&Value>) -> Result<Option<i64>, Refused> {
+fn time_claim(claim: Option<&Value>) -> Result<Option<i64>, Refused> {
     let Some(claim) = claim else {
         return Ok(None);
     };

@@ -151,10 +151,10 @@ fn unreadable<T>(why: impl Into<String>) -> Result<T, Unreadable> {
 pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
     let trimmed = text.trim_ascii();
     if trimmed.starts_with(b"{") {
-        return json(trimmed, name, source);
+        return read_json(trimmed, name, source);
     }
     if trimmed.starts_with(b"-----BEGIN") {
-        return pem(trimmed, name);
+        return read_pem(trimmed, name);
     }
     if source == Source::Public {
         return unreadable("it is neither a JWKS nor a public key in PEM");
@@ -169,7 +169,7 @@ pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>,
     Ok(vec![Key::shared(secret, name.map(Box::from))?])
 }
 
-fn json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
+fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
     let Ok(probe) = serde_json::from_slice::<Probe>(text) else {
         return unreadable("it begins like a JWKS and is no JSON");
     };
@@ -187,7 +187,7 @@ fn json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unr
     let mut keys = Vec::new();
     let mut why = "it has no keys".to_owned();
     for jwk in all {
-        match Key::of_jwk(&jwk, name, source) {
+        match Key::from_jwk(&jwk, name, source) {
             Ok(key) => keys.push(key),
             // Sets hold keys for encryption, or of kinds that are unknown here, beside the others.
             Err(error) => why = error.0,
@@ -199,7 +199,7 @@ fn json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unr
     Ok(keys)
 }
 
-fn pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
+fn read_pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
     let mut keys = Vec::new();
     for block in Pem::iter_from_buffer(text).take(MOST_KEYS) {
         let Ok(block) = block else {
@@ -207,12 +207,12 @@ fn pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
         };
         let id = name.map(Box::from);
         match block.label.as_str() {
-            "PUBLIC KEY" => keys.push(Key::of_spki(&block.contents, id)?),
+            "PUBLIC KEY" => keys.push(Key::from_spki(&block.contents, id)?),
             "CERTIFICATE" => {
                 let Ok((_, certificate)) = X509Certificate::from_der(&block.contents) else {
                     return unreadable("a certificate can't be read");
                 };
-                keys.push(Key::of_spki(certificate.public_key().raw, id)?);
+                keys.push(Key::from_spki(certificate.public_key().raw, id)?);
             }
             label if label.contains("PRIVATE") => {
                 return unreadable("it holds a private key; the public one belongs here");
@@ -256,7 +256,7 @@ impl Key {
         })
     }
 
-    fn of_jwk(jwk: &Jwk, name: Option<&str>, source: Source) -> Result<Self, Unreadable> {
+    fn from_jwk(jwk: &Jwk, name: Option<&str>, source: Source) -> Result<Self, Unreadable> {
         let signs = jwk.usage.as_deref().is_none_or(|usage| usage == "sig");
         let verifies = |ops: &Vec<String>| ops.iter().any(|op| op == "verify");
         if !signs || jwk.key_ops.as_ref().is_some_and(|ops| !verifies(ops)) {
@@ -267,15 +267,15 @@ impl Key {
         }
         let declared = match jwk.alg.as_deref() {
             None => None,
-            Some(name) => match Algorithm::of_jose(name) {
+            Some(name) => match Algorithm::from_jose(name) {
                 Some(algorithm) => Some(algorithm),
                 None => return unreadable("its keys are for algorithms that are unknown here"),
             },
         };
         let (kind, material) = match (jwk.kty.as_deref().unwrap_or_default(), jwk.crv.as_deref()) {
             ("RSA", _) => (Kind::Rsa, rsa(jwk)?),
-            ("EC", Some("P-256")) => (Kind::P256, point(jwk, 32)?),
-            ("EC", Some("P-384")) => (Kind::P384, point(jwk, 48)?),
+            ("EC", Some("P-256")) => (Kind::P256, ec_point(jwk, 32)?),
+            ("EC", Some("P-384")) => (Kind::P384, ec_point(jwk, 48)?),
             ("OKP", Some("Ed25519")) => {
                 let x = bytes(jwk.x.as_ref(), "x")?;
                 if x.len() != 32 {
@@ -310,7 +310,7 @@ impl Key {
     ///
     /// # Errors
     /// The key is too weak, can't be read, or is of an unknown kind.
-    pub fn of_spki(der: &[u8], id: Option<Box<str>>) -> Result<Self, Unreadable> {
+    pub fn from_spki(der: &[u8], id: Option<Box<str>>) -> Result<Self, Unreadable> {
         let Ok((_, info)) = SubjectPublicKeyInfo::from_der(der) else {
             return unreadable("a public key can't be read");
         };
@@ -345,7 +345,7 @@ impl Key {
             Some(declared) => allowed.find(|one| *one == declared)?,
             None => allowed.find(|one| one.kind() == self.kind)?,
         };
-        let parsed = match (&self.material, algorithm.public()) {
+        let parsed = match (&self.material, algorithm.to_aws_lc()) {
             (Material::Shared(secret), None) => {
                 Parsed::Shared(hmac::Key::new(hmac::HMAC_SHA256, secret))
             }
@@ -400,7 +400,7 @@ fn rsa(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
 }
 
 /// Returns the public key in a JWK as an uncompressed point on an elliptic curve.
-fn point(jwk: &Jwk, size: usize) -> Result<Vec<u8>, Unreadable> {
+fn ec_point(jwk: &Jwk, size: usize) -> Result<Vec<u8>, Unreadable> {
     let (x, y) = (bytes(jwk.x.as_ref(), "x")?, bytes(jwk.y.as_ref(), "y")?);
     if x.len() != size || y.len() != size {
         return unreadable("a key's `x` or `y` has another length than its curve");
@@ -422,7 +422,7 @@ impl Pinned {
     /// Returns whether this key may verify a token or signature with the key id `id`: one of the two has no id, or
     /// both have the same.
     #[must_use]
-    pub fn answers_to(&self, id: Option<&str>) -> bool {
+    pub fn matches_id(&self, id: Option<&str>) -> bool {
         match (&self.id, id) {
             (Some(own), Some(named)) => **own == *named,
             _ => true,
@@ -431,8 +431,8 @@ impl Pinned {
 
     /// Verifies a token's signature, which is written in base64url.
     #[must_use]
-    pub(crate) fn signs_token(&self, signed: &[u8], signature: &str) -> bool {
-        let algorithm = self.algorithm.token();
+    pub(crate) fn verifies_token(&self, signed: &[u8], signature: &str) -> bool {
+        let algorithm = self.algorithm.to_jsonwebtoken();
         jsonwebtoken::crypto::verify(signature, signed, &self.token, algorithm).unwrap_or(false)
     }
 

@@ -12,14 +12,14 @@ const HALF: usize = 1_024;
 
 /// A cache of verified tokens and certificate chains, in two halves. When the young half is full, it replaces the
 /// old one, whose entries are dropped unless they were used again.
-pub(crate) struct Known<T>(Mutex<[Half<T>; 2]>);
+pub(crate) struct VerifiedCache<T>(Mutex<[Half<T>; 2]>);
 
-type Half<T> = HashMap<Name, Arc<T>>;
+type Half<T> = HashMap<CacheKey, Arc<T>>;
 
 /// SHA-256 of a token or a certificate chain. The cache doesn't keep the originals.
-pub(crate) type Name = [u8; 32];
+pub(crate) type CacheKey = [u8; 32];
 
-pub(crate) fn name<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Name {
+pub(crate) fn cache_key<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> CacheKey {
     let mut context = Context::new(&SHA256);
     for part in parts {
         context.update(part);
@@ -27,20 +27,20 @@ pub(crate) fn name<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Name {
     context.finish().as_ref().try_into().unwrap_or_default()
 }
 
-impl<T> Default for Known<T> {
+impl<T> Default for VerifiedCache<T> {
     fn default() -> Self {
         Self(Mutex::new([HashMap::new(), HashMap::new()]))
     }
 }
 
-impl<T> fmt::Debug for Known<T> {
+impl<T> fmt::Debug for VerifiedCache<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Known")
     }
 }
 
-impl<T> Known<T> {
-    pub(crate) fn get(&self, name: &Name) -> Option<Arc<T>> {
+impl<T> VerifiedCache<T> {
+    pub(crate) fn get(&self, name: &CacheKey) -> Option<Arc<T>> {
         let [young, old] = &mut *self.0.lock();
         if let Some(known) = young.get(name) {
             return Some(Arc::clone(known));
@@ -50,13 +50,13 @@ impl<T> Known<T> {
         Some(known)
     }
 
-    pub(crate) fn put(&self, name: Name, valid: &Arc<T>) {
+    pub(crate) fn put(&self, name: CacheKey, valid: &Arc<T>) {
         let [young, old] = &mut *self.0.lock();
         add(young, old, name, Arc::clone(valid));
     }
 }
 
-fn add<T>(young: &mut Half<T>, old: &mut Half<T>, name: Name, valid: Arc<T>) {
+fn add<T>(young: &mut Half<T>, old: &mut Half<T>, name: CacheKey, valid: Arc<T>) {
     if young.len() >= HALF {
         *old = std::mem::take(young);
     }
@@ -68,8 +68,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_use_stays_and_the_rest_is_bounded() {
-        let known = Known::default();
+    fn cache_is_bounded_and_keeps_used_entries() {
+        let known = VerifiedCache::default();
         let valid = Arc::new(());
         let name = |n: usize| {
             let mut name = [0; 32];

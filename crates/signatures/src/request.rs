@@ -12,11 +12,11 @@ use http::{HeaderMap, HeaderName};
 pub use self::digest::content_digest;
 use self::{
     base::{Covered, component},
-    digest::fits,
+    digest::matches_body,
 };
 use crate::{
     algorithm::Algorithm,
-    fields::{Bare, Item, Member, Parameters, dictionary},
+    fields::{Bare, Item, Member, Parameters, parse_dictionary},
     keys::{Key, Pinned},
 };
 use ::base::with_names;
@@ -122,7 +122,7 @@ impl Judge {
             let mut values = request.headers.get_all(name).iter();
             let value = values.next().ok_or(Refused::Missing)?;
             let text = value.to_str().map_err(|_binary| Refused::Malformed)?;
-            let read = dictionary(text).filter(|_| values.next().is_none());
+            let read = parse_dictionary(text).filter(|_| values.next().is_none());
             read.ok_or(Refused::Malformed)
         };
         let (inputs, signatures) = (field(&SIGNATURE_INPUT)?, field(&SIGNATURE)?);
@@ -131,7 +131,7 @@ impl Judge {
             let input = inputs.iter().find(|(name, _)| name == label);
             let verdict = match (input, signature) {
                 (Some((_, Member::Inner(items, parameters))), Member::Item(signature)) => {
-                    self.one(request, (items, parameters), &signature.value, now)
+                    self.verify_one(request, (items, parameters), &signature.value, now)
                 }
                 _ => Err(Refused::Malformed),
             };
@@ -145,7 +145,7 @@ impl Judge {
         Err(why.unwrap_or(Refused::Missing))
     }
 
-    fn one(
+    fn verify_one(
         &self,
         request: &Request<'_>,
         (items, parameters): (&[Item], &Parameters),
@@ -167,19 +167,19 @@ impl Judge {
         {
             return Err(Refused::NotCovered);
         }
-        let covered = Covered::of(items).ok_or(Refused::Malformed)?;
+        let covered = Covered::from_items(items).ok_or(Refused::Malformed)?;
         let mut wanted = self.rules.components.iter();
         if !covered.has(CONTENT_DIGEST.as_str())
-            || !wanted.all(|name| covered.suffices(name, request.target))
+            || !wanted.all(|name| covered.covers(name, request.target))
         {
             return Err(Refused::NotCovered);
         }
         // The digest is looked at before the signature: it costs less, and both must hold.
-        if !fits(request.headers, request.body) {
+        if !matches_body(request.headers, request.body) {
             return Err(Refused::BadDigest);
         }
-        let keys = self.meant(parameters)?;
-        let base = base(request, items, parameters).ok_or(Refused::BadSignature)?;
+        let keys = self.matching_keys(parameters)?;
+        let base = signature_base(request, items, parameters).ok_or(Refused::BadSignature)?;
         if !keys
             .iter()
             .any(|key| key.verify(base.as_bytes(), signature))
@@ -205,14 +205,14 @@ impl Judge {
     }
 
     /// Returns the keys that fit the parameters `keyid` and `alg` of a signature.
-    fn meant(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, Refused> {
+    fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, Refused> {
         let text = |name: &str| match value(parameters, name) {
             Some(Bare::Text(text)) => Ok(Some(text.as_str())),
             None => Ok(None),
             Some(_) => Err(Refused::Malformed),
         };
         let (id, algorithm) = (text("keyid")?, text("alg")?);
-        let keys: Vec<_> = self.keys.iter().filter(|key| key.answers_to(id)).collect();
+        let keys: Vec<_> = self.keys.iter().filter(|key| key.matches_id(id)).collect();
         if keys.is_empty() {
             return Err(Refused::UnknownKey);
         }
@@ -241,7 +241,11 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Returns the text that a request's signature covers, the "signature base" (RFC 9421, 2.5). `None`: the request
 /// lacks one of the signed components.
-fn base(request: &Request<'_>, items: &[Item], parameters: &Parameters) -> Option<String> {
+fn signature_base(
+    request: &Request<'_>,
+    items: &[Item],
+    parameters: &Parameters,
+) -> Option<String> {
     let mut base = String::new();
     for item in items {
         let value = component(request, item)?;
@@ -255,7 +259,7 @@ fn base(request: &Request<'_>, items: &[Item], parameters: &Parameters) -> Optio
 
 /// Parameters of a new signature for a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Saying<'a> {
+pub struct SignatureParameters<'a> {
     pub created: i64,
     /// The id by which the receiver finds the key. `None`: the receiver tries its keys.
     pub key: Option<&'a str>,
@@ -270,7 +274,7 @@ pub struct Saying<'a> {
 pub fn prepare(
     request: &Request<'_>,
     components: &[&str],
-    saying: &Saying<'_>,
+    saying: &SignatureParameters<'_>,
 ) -> Option<(String, String)> {
     let item = |name: &&str| Item {
         value: Bare::Text((*name).to_owned()),
@@ -284,7 +288,7 @@ pub fn prepare(
         text("alg", saying.algorithm.http()?),
     ];
     parameters.extend(saying.key.map(|key| text("keyid", key)));
-    let base = base(request, &items, &parameters)?;
+    let base = signature_base(request, &items, &parameters)?;
     let input = Member::Inner(items, parameters);
     Some((format!("sig1={input}"), base))
 }

@@ -151,7 +151,7 @@ mod tests {
     use crate::keys::{Source, read};
 
     #[test]
-    fn what_is_signed_is_verified() {
+    fn signed_message_verifies() {
         let pairs = [
             &PKCS_ECDSA_P256_SHA256,
             &PKCS_ECDSA_P384_SHA384,

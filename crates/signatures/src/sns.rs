@@ -138,7 +138,7 @@ impl Topic {
 
     /// Returns path and query of a URL if it points to the SNS host in the topic's region by https, without a port
     /// or a user.
-    fn at_home<'a>(&self, url: &'a str) -> Option<&'a str> {
+    fn path_at_topic_host<'a>(&self, url: &'a str) -> Option<&'a str> {
         let rest = url.strip_prefix("https://")?.strip_prefix(&*self.host)?;
         let plain = |byte: u8| byte.is_ascii_graphic() && !b"\\#\"<>^`{|}".contains(&byte);
         let right = rest.starts_with('/') && url.len() <= LONGEST_URL && rest.bytes().all(plain);
@@ -147,7 +147,7 @@ impl Topic {
 
     /// Returns whether this URL is one at which SNS publishes its certificates.
     fn is_certificate(&self, url: &str) -> bool {
-        let name = self.at_home(url);
+        let name = self.path_at_topic_host(url);
         let name = name.and_then(|path| path.strip_prefix("/SimpleNotificationService-"));
         let name = name.and_then(|name| name.strip_suffix(".pem"));
         name.is_some_and(|name| {
@@ -197,7 +197,7 @@ impl Message {
         let (from, to) = certificate.valid;
         let signature = STANDARD.decode(&self.signature);
         let signature = signature.map_err(|_broken| Refused::Malformed)?;
-        let signed = self.signed().ok_or(Refused::Malformed)?;
+        let signed = self.signed_text().ok_or(Refused::Malformed)?;
         if !(from..=to).contains(&now) || key.verify_sig(signed.as_bytes(), &signature).is_err() {
             return Err(Refused::BadSignature);
         }
@@ -209,7 +209,7 @@ impl Message {
     }
 
     /// Returns the text of the message that SNS signs: names and values of the fields, ordered by name.
-    fn signed(&self) -> Option<String> {
+    fn signed_text(&self) -> Option<String> {
         let mut fields = vec![("Message", &self.message), ("MessageId", &self.message_id)];
         if self.kind == Kind::Notification {
             fields.extend(self.subject.as_ref().map(|subject| ("Subject", subject)));
@@ -240,7 +240,7 @@ impl Message {
     pub fn confirmation(&self, topics: &[Topic]) -> Option<&str> {
         let topic = topics.iter().find(|topic| topic.arn == self.topic_arn)?;
         let url = self.subscribe_url.as_deref()?;
-        let query = topic.at_home(url)?.strip_prefix("/?")?;
+        let query = topic.path_at_topic_host(url)?.strip_prefix("/?")?;
         let confirms = query
             .split('&')
             .any(|pair| pair == "Action=ConfirmSubscription");

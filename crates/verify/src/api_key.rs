@@ -3,10 +3,10 @@
 use super::{
     Accepted, MIN_SECRET, Refused, Rejected, Unusable,
     hashed::{self, Hashes},
-    header_name,
+    header_name, optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, fields},
-    text, value,
+    secret_text,
 };
 use api::ingestor::{ApiKeyAuth, Auth, SecretRef};
 
@@ -59,20 +59,20 @@ impl Scheme for ApiKey {
     }
 
     fn unfit(_: &ApiKeyAuth, value: &[u8]) -> Option<String> {
-        hashed::unfit(value)
+        hashed::why_unusable(value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let key = value(request, &self.header).ok_or(Rejected::MissingSignature)?;
-        let is_ours = |key: &[u8]| !key.is_empty() && self.hashes.contain(key);
-        if !is_ours(key) && !self.bare(key).is_some_and(is_ours) {
+        let key = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
+        let is_ours = |key: &[u8]| !key.is_empty() && self.hashes.contains(key);
+        if !is_ours(key) && !self.without_auth_scheme(key).is_some_and(is_ours) {
             return Err(Rejected::BadSignature.into());
         }
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
     fn sign(config: &ApiKeyAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        let key = text(secret)?;
+        let key = secret_text(secret)?;
         // A token without a word before it is a bearer token.
         let is_bare = config.header.eq_ignore_ascii_case("authorization") && !key.contains(' ');
         let key = if is_bare {
@@ -87,7 +87,7 @@ impl Scheme for ApiKey {
 impl ApiKey {
     /// Returns the key that follows a word such as `Bearer` in the `Authorization` header. The Secret may hold the
     /// key with or without that word.
-    fn bare<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
+    fn without_auth_scheme<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
         let blank = value.iter().position(|byte| *byte == b' ')?;
         let behind = value.get(blank..)?.trim_ascii();
         (self.header == "authorization").then_some(behind)

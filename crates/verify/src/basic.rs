@@ -13,9 +13,10 @@ use zeroize::Zeroizing;
 use super::{
     Accepted, BASE64, Refused, Rejected, SecretBytes, Unusable,
     hashed::{self, Hash},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, fields},
-    text_of, value,
+    trimmed_secret,
 };
 
 const HEADER: &str = "authorization";
@@ -58,9 +59,9 @@ impl Scheme for Basic {
 
     fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let users = material.secrets.iter().filter_map(|secret| {
-            let (user, password) = halves(secret)?;
-            let password = Hash::stored(password).filter(|_| !password.is_empty())?;
-            Some((Hash::of(user), password))
+            let (user, password) = split_credentials(secret)?;
+            let password = Hash::from_secret_value(password).filter(|_| !password.is_empty())?;
+            Some((Hash::digest(user), password))
         });
         Ok(Self(users.collect()))
     }
@@ -70,19 +71,19 @@ impl Scheme for Basic {
     }
 
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
-        match halves(value) {
+        match split_credentials(value) {
             None => Some("it has no colon".to_owned()),
             Some((_, b"")) => Some("the password is empty".to_owned()),
-            Some((_, password)) => hashed::unfit(password),
+            Some((_, password)) => hashed::why_unusable(password),
         }
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let header = value(request, HEADER).ok_or(Rejected::MissingSignature)?;
-        let other = || Rejected::BadSignature.since("Authorization has no user and password");
-        let given = credentials(header).ok_or_else(other)?;
-        let (user, password) = halves(&given).ok_or_else(other)?;
-        let (user, password) = (Hash::of(user), Hash::of(password));
+        let header = optional_header(request, HEADER).ok_or(Rejected::MissingSignature)?;
+        let other = || Rejected::BadSignature.because("Authorization has no user and password");
+        let given = decode_credentials(header).ok_or_else(other)?;
+        let (user, password) = split_credentials(&given).ok_or_else(other)?;
+        let (user, password) = (Hash::digest(user), Hash::digest(password));
         // Every user is compared, so that the time doesn't tell which one matched.
         let matches = self.0.iter().fold(Choice::from(0), |any, (known, hash)| {
             any | (known.ct_eq(&user) & hash.ct_eq(&password))
@@ -94,7 +95,7 @@ impl Scheme for Basic {
     }
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        halves(secret).ok_or("the secret of basic is `user:password`")?;
+        split_credentials(secret).ok_or("the secret of basic is `user:password`")?;
         let credentials = Zeroizing::new(BASE64_STANDARD.encode(secret));
         fields(&[
             (HEADER, &format!("Basic {}", *credentials)),
@@ -106,14 +107,14 @@ impl Scheme for Basic {
 /// Returns `user:password` from a Secret that has the keys of the type `kubernetes.io/basic-auth`.
 #[must_use]
 pub fn of_keys(values: &BTreeMap<String, SecretBytes>) -> Option<SecretBytes> {
-    let user = text_of(values.get("username")?);
-    let password = text_of(values.get("password")?);
+    let user = trimmed_secret(values.get("username")?);
+    let password = trimmed_secret(values.get("password")?);
     Some(Arc::new([user, b":", password].concat().into()))
 }
 
 /// Decodes user and password from an `Authorization` header of the form `Basic <base64>`. The case of `Basic`
 /// doesn't matter.
-fn credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+fn decode_credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (scheme, rest) = header.split_at_checked(6)?;
     let encoded = scheme.eq_ignore_ascii_case(b"basic ").then_some(rest)?;
     let credentials = BASE64.decode(encoded.trim_ascii()).ok()?;
@@ -121,7 +122,7 @@ fn credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
 }
 
 /// Splits `user:password` into user and password. Only the password may contain a colon.
-fn halves(credentials: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_credentials(credentials: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = credentials.iter().position(|byte| *byte == b':')?;
     Some((credentials.get(..colon)?, credentials.get(colon + 1..)?))
 }

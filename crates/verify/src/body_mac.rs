@@ -9,9 +9,9 @@ use http::HeaderMap;
 use super::{
     Accepted, MIN_SECRET, Refused, Rejected, Unusable,
     mac::{Keys, mac},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, fields},
-    value,
     written::Written,
 };
 
@@ -84,9 +84,9 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let header = value(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
+        let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
-        if !self.keys.signed(&[request.body], &signatures) {
+        if !self.keys.verifies(&[request.body], &signatures) {
             return Err(Rejected::BadSignature.into());
         }
         let delivery = P::delivery(request.headers);

@@ -8,9 +8,10 @@ use api::ingestor::{Auth, SecretAuth, SecretRef};
 use super::{
     Accepted, Refused, Rejected, Unusable,
     hashed::{self, Hashes},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Header, JSON, Material, Provider, Scheme, SecretFormat, Signed, fields},
-    text, value,
+    secret_text,
 };
 
 const TOKEN: &str = "x-gitlab-token";
@@ -56,12 +57,12 @@ impl Scheme for GitlabToken {
     }
 
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
-        hashed::unfit(value)
+        hashed::why_unusable(value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let token = value(request, TOKEN).ok_or(Rejected::MissingSignature)?;
-        if token.is_empty() || !self.0.contain(token) {
+        let token = optional_header(request, TOKEN).ok_or(Rejected::MissingSignature)?;
+        if token.is_empty() || !self.0.contains(token) {
             return Err(Rejected::BadSignature.into());
         }
         // "Resend Request" sends what GitLab's log has, without the e-mail addresses that were in it.
@@ -71,6 +72,6 @@ impl Scheme for GitlabToken {
     }
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        fields(&[(TOKEN, text(secret)?), (DELIVERY, outgoing.id)])
+        fields(&[(TOKEN, secret_text(secret)?), (DELIVERY, outgoing.id)])
     }
 }

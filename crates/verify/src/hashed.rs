@@ -8,33 +8,35 @@ use std::fmt;
 use sha2::{Digest as _, Sha256};
 use subtle::{Choice, ConstantTimeEq};
 
-use super::lower_hex;
+use super::decode_lower_hex;
 
 /// The SHA-256 of a key, a user or a password.
 pub(super) struct Hash([u8; 32]);
 
 impl Hash {
-    pub(super) fn of(text: &[u8]) -> Self {
+    pub(super) fn digest(text: &[u8]) -> Self {
         Self(Sha256::digest(text).into())
     }
 
     /// Returns the hash for a value of a Secret: the value's own hash, or the one that it gives as `sha256:` and
     /// hexadecimal digits of either case. Returns `None` if the digits are invalid.
-    pub(super) fn stored(value: &[u8]) -> Option<Self> {
+    pub(super) fn from_secret_value(value: &[u8]) -> Option<Self> {
         let Some(hex) = value.strip_prefix(b"sha256:") else {
-            return Some(Self::of(value));
+            return Some(Self::digest(value));
         };
         let mut hash = [0; 32];
-        lower_hex(&hex.to_ascii_lowercase(), &mut hash)?;
+        decode_lower_hex(&hex.to_ascii_lowercase(), &mut hash)?;
         Some(Self(hash))
     }
 }
 
 /// Explains why a value of a Secret can't be used. A value that begins with `sha256:` must be the hash of a key or
 /// password. `None`: the value can be used.
-pub(super) fn unfit(value: &[u8]) -> Option<String> {
+pub(super) fn why_unusable(value: &[u8]) -> Option<String> {
     let why = "what follows `sha256:` isn't 64 hexadecimal digits";
-    Hash::stored(value).is_none().then(|| why.to_owned())
+    Hash::from_secret_value(value)
+        .is_none()
+        .then(|| why.to_owned())
 }
 
 impl ConstantTimeEq for Hash {
@@ -54,7 +56,9 @@ impl fmt::Debug for Hashes {
 
 impl Hashes {
     pub(super) fn new(secrets: &[&[u8]]) -> Self {
-        let hashes = secrets.iter().filter_map(|secret| Hash::stored(secret));
+        let hashes = secrets
+            .iter()
+            .filter_map(|secret| Hash::from_secret_value(secret));
         Self(hashes.collect())
     }
 
@@ -64,8 +68,8 @@ impl Hashes {
 
     /// Returns whether one of the hashes is the hash of `text`. It compares all of them, so that the time doesn't
     /// reveal which one matched.
-    pub(super) fn contain(&self, text: &[u8]) -> bool {
-        let given = Hash::of(text);
+    pub(super) fn contains(&self, text: &[u8]) -> bool {
+        let given = Hash::digest(text);
         let hashes = self.0.iter();
         bool::from(hashes.fold(Choice::from(0), |any, hash| any | hash.ct_eq(&given)))
     }

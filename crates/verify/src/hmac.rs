@@ -12,14 +12,14 @@ use base64::{
 };
 
 use super::{
-    Accepted, MIN_SECRET, Misconfigured, Refused, Rejected, TOLERANCE, Unusable, delivery_id,
-    fresh, header_name, list, lower_hex,
+    Accepted, MIN_SECRET, Misconfigured, Refused, Rejected, TOLERANCE, Unusable, check_fresh,
+    decode_lower_hex, delivery_id, header_name, list,
     mac::{Keys, mac},
-    moment, needed,
+    optional_header, parse_time,
     request::{Outgoing, Request},
+    required_header,
     scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
     sign::hex,
-    value,
 };
 
 /// Text before the signed time if it shares a header with the signature, as in Stripe's scheme.
@@ -32,8 +32,8 @@ pub struct Hmac {
     header: String,
     prefix: String,
     encoding: HmacEncoding,
-    template: Vec<Part>,
-    time: Option<Time>,
+    template: Vec<TemplatePart>,
+    time: Option<TimeHeader>,
     id: Option<String>,
     /// Scheme and host of the URL to which senders send requests, because the signature may cover it.
     base: String,
@@ -43,21 +43,21 @@ pub struct Hmac {
 
 /// Header that has the signed time of a request.
 #[derive(Debug)]
-struct Time {
+struct TimeHeader {
     header: String,
     /// Text before the signed time in its header. Empty if the header has only the time.
     prefix: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum TemplatePart {
     Text(String),
-    Known(Known),
+    Known(Placeholder),
 }
 
 /// Placeholder in the template of the signed text, such as `{body}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Known {
+enum Placeholder {
     Body,
     Timestamp,
     Id,
@@ -67,7 +67,7 @@ enum Known {
 }
 
 /// Values of one request for the placeholders in the template of the signed text.
-struct Values<'a> {
+struct PlaceholderValues<'a> {
     body: &'a [u8],
     time: &'a [u8],
     id: &'a str,
@@ -119,12 +119,12 @@ impl Scheme for Hmac {
     }
 
     fn new(config: &HmacAuth, material: &Material<'_>) -> Result<Self, Unusable> {
-        let template = checked(config)?;
+        let template = checked_template(config)?;
         let header = header_name("hmac.header", &config.header)?;
         let base = config.public_url.as_deref();
         let id = config.id_header.as_deref();
         Ok(Self {
-            time: time(config, &header)?,
+            time: time_header(config, &header)?,
             header,
             prefix: config.prefix.clone().unwrap_or_default(),
             encoding: config.encoding,
@@ -146,7 +146,7 @@ impl Scheme for Hmac {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let (_, id) = self.signer(request)?;
+        let (_, id) = self.find_signer(request)?;
         let accepted = Accepted::new(Self::ABOUT.name);
         Ok(match id {
             Some(id) => accepted.signed(id),
@@ -156,18 +156,18 @@ impl Scheme for Hmac {
 
     /// Returns the HMAC of a provider's challenge. Zoom sends one before it sends events.
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
-        let (key, _) = self.signer(request).ok()?;
+        let (key, _) = self.find_signer(request).ok()?;
         let tag = self.keys.respond(key, challenge.as_bytes())?;
         Some(hex(tag.as_ref()))
     }
 
     fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        let template = checked(config).map_err(|wrong| wrong.to_string())?;
-        let in_one = time(config, &config.header.to_ascii_lowercase());
+        let template = checked_template(config).map_err(|wrong| wrong.to_string())?;
+        let in_one = time_header(config, &config.header.to_ascii_lowercase());
         let in_one = in_one.map_err(|wrong| wrong.to_string())?;
         let stamp = outgoing.now.to_string();
         let own = outgoing.base();
-        let values = Values {
+        let values = PlaceholderValues {
             body: outgoing.body,
             time: stamp.as_bytes(),
             id: outgoing.id,
@@ -179,7 +179,7 @@ impl Scheme for Hmac {
                 .unwrap_or(&own)
                 .trim_end_matches('/'),
         };
-        let signature = mac(config.algorithm, secret, &values.pieces(&template));
+        let signature = mac(config.algorithm, secret, &values.signed_parts(&template));
         let signature = match config.encoding {
             HmacEncoding::Hex => hex(&signature),
             HmacEncoding::Base64 => BASE64_STANDARD.encode(signature),
@@ -208,19 +208,19 @@ impl Scheme for Hmac {
 
 impl Hmac {
     /// Returns the index of the key that signed the request, and the id that the signature covers.
-    fn signer<'a>(&self, request: &Request<'a>) -> Result<(usize, Option<&'a str>), Refused> {
-        let header = value(request, &self.header).ok_or(Rejected::MissingSignature)?;
+    fn find_signer<'a>(&self, request: &Request<'a>) -> Result<(usize, Option<&'a str>), Refused> {
+        let header = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
         let time = self
             .time
             .as_ref()
-            .map(|time| time.of(request))
+            .map(|time| time.value_of(request))
             .transpose()?;
         if let Some(time) = time {
-            fresh(moment(time)?, request.now, self.tolerance)?;
+            check_fresh(parse_time(time)?, request.now, self.tolerance)?;
         }
         let id = self.id.as_ref().map(|name| delivery_id(request, name));
         let id = id.transpose()?;
-        let values = Values {
+        let values = PlaceholderValues {
             body: request.body,
             time: time.unwrap_or_default(),
             id: id.unwrap_or_default(),
@@ -229,7 +229,7 @@ impl Hmac {
             base: &self.base,
         };
         let signatures = list::signatures(header, self.prefix.as_bytes())?;
-        let expected = self.keys.tags(&values.pieces(&self.template));
+        let expected = self.keys.tags(&values.signed_parts(&self.template));
         let signatures = signatures.into_iter();
         let key = signatures
             .filter_map(|text| decode(self.encoding, text))
@@ -238,31 +238,31 @@ impl Hmac {
     }
 }
 
-impl Time {
-    fn of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Refused> {
-        let header = needed(request, &self.header)?;
+impl TimeHeader {
+    fn value_of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Refused> {
+        let header = required_header(request, &self.header)?;
         if self.prefix.is_empty() {
             return Ok(header);
         }
-        list::single(header, self.prefix.as_bytes())
+        list::single_value(header, self.prefix.as_bytes())
     }
 }
 
-impl<'a> Values<'a> {
-    fn pieces<'b>(&'b self, template: &'b [Part]) -> Vec<&'b [u8]>
+impl<'a> PlaceholderValues<'a> {
+    fn signed_parts<'b>(&'b self, template: &'b [TemplatePart]) -> Vec<&'b [u8]>
     where
         'a: 'b,
     {
         let mut pieces = Vec::with_capacity(template.len() + 1);
         for part in template {
             match part {
-                Part::Text(text) => pieces.push(text.as_bytes()),
-                Part::Known(Known::Body) => pieces.push(self.body),
-                Part::Known(Known::Timestamp) => pieces.push(self.time),
-                Part::Known(Known::Id) => pieces.push(self.id.as_bytes()),
-                Part::Known(Known::Method) => pieces.push(self.method.as_bytes()),
-                Part::Known(Known::Path) => pieces.push(self.target.as_bytes()),
-                Part::Known(Known::Url) => {
+                TemplatePart::Text(text) => pieces.push(text.as_bytes()),
+                TemplatePart::Known(Placeholder::Body) => pieces.push(self.body),
+                TemplatePart::Known(Placeholder::Timestamp) => pieces.push(self.time),
+                TemplatePart::Known(Placeholder::Id) => pieces.push(self.id.as_bytes()),
+                TemplatePart::Known(Placeholder::Method) => pieces.push(self.method.as_bytes()),
+                TemplatePart::Known(Placeholder::Path) => pieces.push(self.target.as_bytes()),
+                TemplatePart::Known(Placeholder::Url) => {
                     pieces.extend([self.base.as_bytes(), self.target.as_bytes()]);
                 }
             }
@@ -279,7 +279,7 @@ fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
     match encoding {
         HmacEncoding::Hex => {
             let mut bytes = vec![0; text.len() / 2];
-            lower_hex(text, &mut bytes)?;
+            decode_lower_hex(text, &mut bytes)?;
             Some(bytes)
         }
         HmacEncoding::Base64 => BASE64_STANDARD.decode(text).ok(),
@@ -292,14 +292,14 @@ fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns the header that has the signed time of a request, as configured. `signature` is the name of the
 /// signature's header.
-fn time(config: &HmacAuth, signature: &str) -> Result<Option<Time>, Unusable> {
+fn time_header(config: &HmacAuth, signature: &str) -> Result<Option<TimeHeader>, Unusable> {
     let Some(name) = config.timestamp_header.as_deref() else {
         return Ok(None);
     };
     let header = header_name("hmac.timestampHeader", name)?;
     let shared = if header == signature { TIME_PREFIX } else { "" };
     let prefix = config.timestamp_prefix.as_deref().unwrap_or(shared);
-    Ok(Some(Time {
+    Ok(Some(TimeHeader {
         header,
         prefix: prefix.to_owned(),
     }))
@@ -307,20 +307,20 @@ fn time(config: &HmacAuth, signature: &str) -> Result<Option<Time>, Unusable> {
 
 /// Returns the template of the signed text, after checking that the fields of the `auth` entry don't contradict
 /// each other.
-fn checked(config: &HmacAuth) -> Result<Vec<Part>, Unusable> {
+fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
     let wrong = |field, why: &str| Err(Unusable::configuration(field, why));
     if config.algorithm == HmacAlgorithm::Sha1 && !config.allow_sha1 {
         return wrong("hmac.algorithm", "sha1 needs allowSha1: true");
     }
-    let template = parts(config.template.as_deref().unwrap_or("{body}"))?;
-    let names = |known| template.contains(&Part::Known(known));
-    if names(Known::Timestamp) != config.timestamp_header.is_some() {
+    let template = parse_template(config.template.as_deref().unwrap_or("{body}"))?;
+    let names = |known| template.contains(&TemplatePart::Known(known));
+    if names(Placeholder::Timestamp) != config.timestamp_header.is_some() {
         return wrong(
             "hmac",
             "timestampHeader and {timestamp} in the template go together: a time that is not signed proves nothing",
         );
     }
-    if names(Known::Id) != config.id_header.is_some() {
+    if names(Placeholder::Id) != config.id_header.is_some() {
         return wrong(
             "hmac",
             "idHeader and {id} in the template go together: idempotency.header names an id that is not signed",
@@ -354,7 +354,7 @@ fn checked(config: &HmacAuth) -> Result<Vec<Part>, Unusable> {
 }
 
 /// Splits the template of the signed text at its placeholders in braces. `{body}` must be one of them.
-fn parts(template: &str) -> Result<Vec<Part>, Misconfigured> {
+fn parse_template(template: &str) -> Result<Vec<TemplatePart>, Misconfigured> {
     let wrong = |why: String| Misconfigured {
         field: "hmac.template",
         why,
@@ -363,16 +363,16 @@ fn parts(template: &str) -> Result<Vec<Part>, Misconfigured> {
     let mut rest = template;
     while let Some((text, after)) = rest.split_once('{') {
         if !text.is_empty() {
-            parts.push(Part::Text(text.to_owned()));
+            parts.push(TemplatePart::Text(text.to_owned()));
         }
         let (name, behind) = after.split_once('}').unwrap_or((after, ""));
-        parts.push(Part::Known(match name {
-            "body" => Known::Body,
-            "timestamp" => Known::Timestamp,
-            "id" => Known::Id,
-            "method" => Known::Method,
-            "path" => Known::Path,
-            "url" => Known::Url,
+        parts.push(TemplatePart::Known(match name {
+            "body" => Placeholder::Body,
+            "timestamp" => Placeholder::Timestamp,
+            "id" => Placeholder::Id,
+            "method" => Placeholder::Method,
+            "path" => Placeholder::Path,
+            "url" => Placeholder::Url,
             other => {
                 return Err(wrong(format!(
                     "{{{other}}} is unknown; known are {{body}}, {{timestamp}}, {{id}}, {{method}}, {{path}} and {{url}}"
@@ -382,9 +382,9 @@ fn parts(template: &str) -> Result<Vec<Part>, Misconfigured> {
         rest = behind;
     }
     if !rest.is_empty() {
-        parts.push(Part::Text(rest.to_owned()));
+        parts.push(TemplatePart::Text(rest.to_owned()));
     }
-    if !parts.contains(&Part::Known(Known::Body)) {
+    if !parts.contains(&TemplatePart::Known(Placeholder::Body)) {
         return Err(wrong("{body} must be signed".to_owned()));
     }
     Ok(parts)

@@ -7,15 +7,15 @@ use api::ingestor::{Auth, HttpAlgorithm, HttpSignatureAuth, SecretRef};
 use http::{HeaderMap, HeaderValue};
 use signatures::{
     Algorithm, Signer,
-    request::{self, CONTENT_DIGEST, Judge, Rules, Saying},
+    request::{self, CONTENT_DIGEST, Judge, Rules, SignatureParameters},
 };
 
 use super::{
     Accepted, Refused, Rejected, Unusable,
-    keys::{self, Live},
+    keys::{self, Refreshable},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Header, Material, Scheme, SecretFormat, Signed, Source, fields},
-    value,
 };
 
 const SIGNATURE: &str = "signature";
@@ -37,7 +37,7 @@ const ALGORITHMS: [HttpAlgorithm; 6] = [
 #[derive(Debug)]
 pub struct HttpSignature {
     rules: Rules,
-    judge: Live<Judge>,
+    judge: Refreshable<Judge>,
     /// Scheme and host of the URL that senders use.
     public: (String, String),
     /// Whether a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
@@ -75,7 +75,7 @@ impl Scheme for HttpSignature {
     }
 
     fn elsewhere(config: &HttpSignatureAuth) -> Option<Source<'_>> {
-        keys::elsewhere(&config.keys)
+        keys::external_source(&config.keys)
     }
 
     fn tolerance(config: &HttpSignatureAuth) -> u32 {
@@ -83,14 +83,14 @@ impl Scheme for HttpSignature {
     }
 
     fn new(config: &HttpSignatureAuth, material: &Material<'_>) -> Result<Self, Unusable> {
-        keys::check("httpSignature.keys", &config.keys)?;
+        keys::check_source("httpSignature.keys", &config.keys)?;
         let url = material.place.public_url;
         let (scheme, authority) = url.split_once("://").unwrap_or(("https", url));
         let authority = authority.split('/').next().unwrap_or_default();
         let rules = rules(config);
-        let judge = Judge::new(rules.clone(), &keys::read(material));
+        let judge = Judge::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
-            judge: Live::new(&config.keys, material, judge),
+            judge: Refreshable::new(&config.keys, material, judge),
             rules,
             any_host: material.place.any_host || authority.is_empty(),
             public: (scheme.to_owned(), authority.to_owned()),
@@ -102,7 +102,7 @@ impl Scheme for HttpSignature {
     }
 
     fn unfit(config: &HttpSignatureAuth, value: &[u8]) -> Option<String> {
-        keys::unfit(&config.keys, &rules(config).algorithms, value)
+        keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
@@ -118,7 +118,7 @@ impl Scheme for HttpSignature {
         let judge = self.judge.get();
         let mut verdict = judge.judge(&asked, request.now);
         // Where the URL is known, a request for another host was meant for another endpoint.
-        let host = value(request, "host").filter(|_| self.any_host);
+        let host = optional_header(request, "host").filter(|_| self.any_host);
         let host = host.and_then(|host| std::str::from_utf8(host).ok());
         if verdict == Err(request::Refused::BadSignature)
             && let Some(host) = host.filter(|host| host != authority)
@@ -129,7 +129,7 @@ impl Scheme for HttpSignature {
             };
             verdict = judge.judge(&asked, request.now);
         }
-        let signed = verdict.map_err(|why| refused(why, request, self.rules.tolerance))?;
+        let signed = verdict.map_err(|why| rejection(why, request, self.rules.tolerance))?;
         Ok(Accepted::new(Self::ABOUT.name).signed(signed.id))
     }
 
@@ -160,13 +160,13 @@ impl Scheme for HttpSignature {
         };
         let mut components: Vec<&str> = config.components.iter().map(String::as_str).collect();
         components.push(DIGEST);
-        let saying = Saying {
+        let parameters = SignatureParameters {
             created: outgoing.now,
             key: None,
             algorithm,
             nonce: outgoing.id,
         };
-        let (input, text) = request::prepare(&asked, &components, &saying)
+        let (input, text) = request::prepare(&asked, &components, &parameters)
             .ok_or("components: only what begins with `@` can be signed here")?;
         let signature = signer.sign(algorithm, text.as_bytes());
         let signature = request::signature(signature.ok_or("the key can't sign")?);
@@ -200,23 +200,25 @@ const fn algorithm(named: HttpAlgorithm) -> Algorithm {
     }
 }
 
-/// Returns the time at which a request was signed: the parameter `created` of the first signature that has one.
-fn created(request: &Request<'_>) -> Option<i64> {
-    let input = std::str::from_utf8(value(request, INPUT)?).ok()?;
+/// Returns the time at which a request was signed: the parameter `created_at` of the first signature that has one.
+fn created_at(request: &Request<'_>) -> Option<i64> {
+    let input = std::str::from_utf8(optional_header(request, INPUT)?).ok()?;
     let (_, behind) = input.split_once(";created=")?;
     behind.split([';', ',']).next()?.trim().parse().ok()
 }
 
-fn refused(why: request::Refused, request: &Request<'_>, tolerance: u32) -> Refused {
+fn rejection(why: request::Refused, request: &Request<'_>, tolerance: u32) -> Refused {
     use request::Refused as Why;
-    let bad = |detail: &'static str| Rejected::BadSignature.since(detail);
+    let bad = |detail: &'static str| Rejected::BadSignature.because(detail);
     match why {
         Why::Missing => Rejected::MissingSignature.into(),
-        Why::Malformed => Rejected::Malformed.since("Signature or Signature-Input can't be read"),
-        Why::Stale => match created(request).map(|at| request.now.saturating_sub(at)) {
+        Why::Malformed => Rejected::Malformed.because("Signature or Signature-Input can't be read"),
+        Why::Stale => match created_at(request).map(|at| request.now.saturating_sub(at)) {
             Some(age) if age.unsigned_abs() > tolerance.into() => Refused::stale(age, tolerance),
-            Some(age) => Rejected::Stale.since("the signature has expired").aged(age),
-            None => Rejected::Stale.since("the signature has no `created`"),
+            Some(age) => Rejected::Stale
+                .because("the signature has expired")
+                .with_age(age),
+            None => Rejected::Stale.because("the signature has no `created`"),
         },
         Why::UnknownKey => Rejected::UnknownKey.into(),
         Why::NotCovered => bad(

@@ -14,10 +14,10 @@ use signatures::{
 
 use super::{
     Accepted, Refused, Rejected, Unusable, header_name,
-    keys::{self, Live},
+    keys::{self, Refreshable},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, Source, fields},
-    value,
 };
 
 const AUTHORIZATION: &str = "authorization";
@@ -37,7 +37,7 @@ pub struct Jwt {
     /// Number of seconds for which the gateway recognizes a repeated delivery. `None`: unknown.
     remembered: Option<u64>,
     rules: Rules,
-    judge: Live<Judge>,
+    judge: Refreshable<Judge>,
 }
 
 impl Scheme for Jwt {
@@ -66,7 +66,7 @@ impl Scheme for Jwt {
     }
 
     fn elsewhere(config: &JwtAuth) -> Option<Source<'_>> {
-        keys::elsewhere(&config.keys)
+        keys::external_source(&config.keys)
     }
 
     fn headers(config: &JwtAuth) -> Vec<Header> {
@@ -81,7 +81,7 @@ impl Scheme for Jwt {
     fn new(config: &JwtAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let header = config.header.as_deref();
         let header = header.map(|name| header_name("jwt.header", name));
-        keys::check("jwt.keys", &config.keys)?;
+        keys::check_source("jwt.keys", &config.keys)?;
         let shared = config.algorithms.contains(&JwtAlgorithm::Hs256);
         if shared && (config.algorithms.len() > 1 || config.keys.secret_ref.is_none()) {
             let why = "HS256 needs keys.secretRef, and no other algorithm beside it: whoever verifies with a shared secret could sign with it, too";
@@ -92,12 +92,12 @@ impl Scheme for Jwt {
             return Err(Unusable::configuration("jwt.audiences", why));
         }
         let rules = rules(config);
-        let judge = Judge::new(rules.clone(), &keys::read(material));
+        let judge = Judge::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
             header: header.transpose()?,
             namespace: material.place.namespace.to_owned(),
             remembered: material.place.remembered,
-            judge: Live::new(&config.keys, material, judge),
+            judge: Refreshable::new(&config.keys, material, judge),
             rules,
         })
     }
@@ -107,19 +107,19 @@ impl Scheme for Jwt {
     }
 
     fn unfit(config: &JwtAuth, value: &[u8]) -> Option<String> {
-        keys::unfit(&config.keys, &rules(config).algorithms, value)
+        keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
         let token = self.token(request).ok_or(Rejected::MissingSignature)?;
         let token = std::str::from_utf8(token);
-        let token = token.map_err(|_binary| refused(jwt::Refused::Malformed))?;
+        let token = token.map_err(|_binary| rejection(jwt::Refused::Malformed))?;
         let verdict = self.judge.get().judge(token, request.now);
         let token = verdict.map_err(|why| {
             if matches!(why, jwt::Refused::Expired | jwt::Refused::NotYetValid) {
-                late(why, token, request.now)
+                expiry_rejection(why, token, request.now)
             } else {
-                refused(why)
+                rejection(why)
             }
         })?;
         // Only who has a valid token learns that its tenant is another.
@@ -152,7 +152,7 @@ impl Scheme for Jwt {
 
     fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let signer = Signer::read(secret).map_err(|error| error.to_string())?;
-        let token = signer.token(None, &claims(config, outgoing));
+        let token = signer.token(None, &new_claims(config, outgoing));
         let token = token.ok_or("the key can't sign")?;
         match &config.header {
             Some(name) => fields(&[(name, &token)]),
@@ -168,7 +168,7 @@ impl Jwt {
         let good = expires_in.saturating_add(self.rules.skew.into());
         let good = u64::try_from(good).unwrap_or_default();
         match self.remembered {
-            Some(remembered) if good >= remembered => Err(Rejected::BadSignature.since(format!(
+            Some(remembered) if good >= remembered => Err(Rejected::BadSignature.because(format!(
                 "the token is good for {good} s, and events are remembered for {remembered} s: `singleUse` needs a token that expires earlier, or a longer `idempotency.window`"
             ))),
             Some(_) | None => Ok(()),
@@ -177,13 +177,13 @@ impl Jwt {
 
     fn token<'a>(&self, request: &Request<'a>) -> Option<&'a [u8]> {
         let Some(header) = &self.header else {
-            let text = value(request, AUTHORIZATION)?;
+            let text = optional_header(request, AUTHORIZATION)?;
             let (scheme, token) = text.split_at_checked(7)?;
             return scheme
                 .eq_ignore_ascii_case(b"bearer ")
                 .then(|| token.trim_ascii());
         };
-        value(request, header)
+        optional_header(request, header)
     }
 }
 
@@ -218,7 +218,7 @@ const fn algorithm(named: JwtAlgorithm) -> Algorithm {
     }
 }
 
-fn refused(why: jwt::Refused) -> Refused {
+fn rejection(why: jwt::Refused) -> Refused {
     use jwt::Refused as Why;
     let (why, detail) = match why {
         Why::Malformed => (Rejected::Malformed, "what came is no JSON Web Token"),
@@ -250,12 +250,12 @@ fn refused(why: jwt::Refused) -> Refused {
             "the token is for none of the endpoint's `audiences`",
         ),
     };
-    why.since(detail)
+    why.because(detail)
 }
 
 /// Creates the refusal of a token that has expired or isn't valid yet. It says how many seconds ago the token
 /// expired, or in how many it becomes valid, by the token's own claims `exp` and `nbf`.
-fn late(why: jwt::Refused, token: &str, now: i64) -> Refused {
+fn expiry_rejection(why: jwt::Refused, token: &str, now: i64) -> Refused {
     let claim = if why == jwt::Refused::Expired {
         "exp"
     } else {
@@ -266,7 +266,7 @@ fn late(why: jwt::Refused, token: &str, now: i64) -> Refused {
     let claims: Option<Value> = claims.and_then(|text| serde_json::from_slice(&text).ok());
     let at = claims.and_then(|claims| claims.get(claim)?.as_i64());
     let Some(age) = at.map(|at| now.saturating_sub(at)) else {
-        return refused(why);
+        return rejection(why);
     };
     let seconds = age.unsigned_abs();
     let detail = if age < 0 {
@@ -274,11 +274,11 @@ fn late(why: jwt::Refused, token: &str, now: i64) -> Refused {
     } else {
         format!("the token expired {seconds} s ago")
     };
-    Rejected::Stale.since(detail).aged(age)
+    Rejected::Stale.because(detail).with_age(age)
 }
 
 /// Returns the claims for a new token that the endpoint accepts, for `zen-fabric send`.
-fn claims(config: &JwtAuth, outgoing: &Outgoing<'_>) -> Value {
+fn new_claims(config: &JwtAuth, outgoing: &Outgoing<'_>) -> Value {
     let mut claims = Map::new();
     let wanted = config.claims.iter();
     claims.extend(wanted.filter_map(|claim| {

@@ -17,13 +17,13 @@ use super::{
 };
 
 /// Returns the `ConfigMap` or the URL that holds the keys of an `auth` entry. `None`: a Secret holds them.
-pub(super) fn elsewhere(source: &KeySource) -> Option<Source<'_>> {
+pub(super) fn external_source(source: &KeySource) -> Option<Source<'_>> {
     let config_map = source.config_map_ref.as_ref().map(Source::ConfigMap);
     config_map.or_else(|| source.url.as_deref().map(Source::Url))
 }
 
 /// Checks that an `auth` entry names exactly one source of keys: an `https://` URL, a `ConfigMap` or a Secret.
-pub(super) fn check(field: &'static str, source: &KeySource) -> Result<(), Unusable> {
+pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<(), Unusable> {
     let set = [
         source.url.is_some(),
         source.config_map_ref.is_some(),
@@ -48,7 +48,11 @@ pub(super) fn check(field: &'static str, source: &KeySource) -> Result<(), Unusa
 
 /// Explains why a value from a Secret, `ConfigMap` or URL has no key for one of the `allowed` algorithms. `None`:
 /// it has one.
-pub(super) fn unfit(source: &KeySource, allowed: &[Algorithm], value: &[u8]) -> Option<String> {
+pub(super) fn why_unusable(
+    source: &KeySource,
+    allowed: &[Algorithm],
+    value: &[u8],
+) -> Option<String> {
     let trust = if source.secret_ref.is_some() {
         Trust::Secret
     } else {
@@ -65,7 +69,7 @@ pub(super) fn unfit(source: &KeySource, allowed: &[Algorithm], value: &[u8]) -> 
 
 /// Returns the cryptographic keys in the values of a Secret or `ConfigMap`, or in the response of a URL. Values
 /// without a readable key are left out. A key without an id gets the name of its value as id.
-pub(super) fn read(material: &Material<'_>) -> Vec<Key> {
+pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
     let source = if material.public {
         Trust::Public
     } else {
@@ -81,29 +85,29 @@ pub(super) fn read(material: &Material<'_>) -> Vec<Key> {
 
 /// Verifier of signatures whose keys may come from a URL. If a request is signed with a newer key, the verifier is
 /// replaced by one with the URL's present keys.
-pub(super) struct Live<J> {
+pub(super) struct Refreshable<J> {
     url: Option<String>,
-    now: RwLock<Now<J>>,
+    now: RwLock<CurrentKeys<J>>,
 }
 
-struct Now<J> {
+struct CurrentKeys<J> {
     judge: Arc<J>,
     /// Response of the URL from which the present keys were read.
     text: Vec<u8>,
 }
 
-impl<J: fmt::Debug> fmt::Debug for Live<J> {
+impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.get())
     }
 }
 
-impl<J> Live<J> {
+impl<J> Refreshable<J> {
     pub(super) fn new(source: &KeySource, material: &Material<'_>, judge: J) -> Self {
         let text = material.secrets.first().filter(|_| source.url.is_some());
         Self {
             url: source.url.clone(),
-            now: RwLock::new(Now {
+            now: RwLock::new(CurrentKeys {
                 judge: Arc::new(judge),
                 text: text.map_or_else(Vec::new, |text| text.to_vec()),
             }),
@@ -123,14 +127,14 @@ impl<J> Live<J> {
     /// Replaces the verifier by one with the keys in `text`, which the URL has returned. Returns false if the text
     /// is already in use, or has no keys.
     pub(super) fn learn(&self, text: &[u8], make: impl FnOnce(&[Key]) -> J) -> bool {
-        let same = |now: &Now<J>| now.text == text;
+        let same = |now: &CurrentKeys<J>| now.text == text;
         if same(&self.now.read().unwrap_or_else(PoisonError::into_inner)) {
             return false;
         }
         let Ok(keys) = keys::read(text, None, Trust::Public) else {
             return false;
         };
-        let newer = Now {
+        let newer = CurrentKeys {
             judge: Arc::new(make(&keys)),
             text: text.to_vec(),
         };

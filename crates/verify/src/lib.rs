@@ -48,10 +48,10 @@ use http::{HeaderMap, HeaderName};
 use secrecy::SecretSlice;
 
 use self::read::{
-    delivery_id, fresh, header_name, lower_hex, member, moment, needed, text, text_of_time,
-    timestamp, value,
+    check_fresh, decode_lower_hex, delivery_id, header_name, id_from_json, optional_header,
+    parse_time, parse_unix_seconds, required_header, secret_text, time_text,
 };
-use self::{refused::titled, repeated::Repeated};
+use self::{refused::title_case, repeated::SecretFinder};
 pub use self::{
     refused::{Refused, Rejected},
     request::{Message, Outgoing, Request},
@@ -158,7 +158,7 @@ pub struct Verifier {
     /// of such requests.
     unsigned: String,
     /// Finds the secrets of this `auth` entry in texts that a sender wrote, because such texts must not be stored.
-    repeated: Repeated,
+    repeated: SecretFinder,
     /// Whether all secrets of this `auth` entry are binary data. That is a likely mistake, since most secrets are
     /// text.
     is_binary: bool,
@@ -201,7 +201,11 @@ impl Verifier {
         let descriptor = Descriptor::find(auth).ok_or_else(one)?;
         let about = &descriptor.about;
         let shortest = about.secret.map_or(0, |secret| secret.shortest);
-        let texts = || values.iter().map(|(name, value)| (*name, text_of(value)));
+        let texts = || {
+            values
+                .iter()
+                .map(|(name, value)| (*name, trimmed_secret(value)))
+        };
         let (names, usable): (Vec<&str>, Vec<&[u8]>) = texts()
             .filter(|(_, secret)| !secret.is_empty() && secret.len() >= shortest)
             .filter(|(_, secret)| !is_placeholder(secret))
@@ -239,7 +243,7 @@ impl Verifier {
         }
         let headers: Vec<_> = descriptor.headers(auth).collect();
         let unsigned = Refused::from(Rejected::MissingSignature);
-        let unsigned = unsigned.told(about, &headers).detail;
+        let unsigned = unsigned.or_explained(about, &headers).detail;
         let secrets: &[&[u8]] = if material.public { &[] } else { &usable };
         let is_binary = |secret: &&[u8]| std::str::from_utf8(secret).is_err();
         Ok(Self {
@@ -247,7 +251,7 @@ impl Verifier {
             about,
             headers,
             unsigned: unsigned.into_owned(),
-            repeated: Repeated::of(secrets),
+            repeated: SecretFinder::new(secrets),
             is_binary: !secrets.is_empty() && secrets.iter().all(is_binary),
         })
     }
@@ -342,14 +346,14 @@ impl Verifier {
     /// The request is refused. The error has the reason and an explanation.
     pub fn judge<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Refused> {
         let verdict = self.scheme.verify(&message.into());
-        verdict.map_err(|refused| self.told(refused))
+        verdict.map_err(|refused| self.explain_rejection(refused))
     }
 
-    fn told(&self, refused: Refused) -> Refused {
+    fn explain_rejection(&self, refused: Refused) -> Refused {
         if refused == Refused::from(Rejected::MissingSignature) {
-            return refused.why.since(self.unsigned.clone());
+            return refused.why.because(self.unsigned.clone());
         }
-        let mut told = refused.told(self.about, &self.headers);
+        let mut told = refused.or_explained(self.about, &self.headers);
         if self.is_binary && told.why == Rejected::BadSignature {
             let why = "the Secret holds no text: plain text belongs under `stringData`, and `data` takes base64";
             told.detail = format!("{}; {why}", told.detail).into();
@@ -361,7 +365,7 @@ impl Verifier {
     /// a text must not be stored.
     #[must_use]
     pub fn repeats(&self, text: &[u8]) -> bool {
-        self.repeated.are_in(text)
+        self.repeated.found_in(text)
     }
 
     /// Returns the description of the scheme that this `auth` entry uses.
@@ -435,8 +439,8 @@ pub fn judge<'a>(
     let request = message.into();
     let mut security = security.iter();
     if let Some(name) = security.find(|name| twice(request.headers, name)) {
-        let detail = format!("{} came twice", titled(name.as_str()));
-        return Err(Rejected::Malformed.since(detail));
+        let detail = format!("{} came twice", title_case(name.as_str()));
+        return Err(Rejected::Malformed.because(detail));
     }
     let mut first: Option<(&Verifier, Refused)> = None;
     for verifier in verifiers {
@@ -452,8 +456,8 @@ pub fn judge<'a>(
         }
     }
     Err(first.map_or_else(
-        || Rejected::MissingSignature.since("the endpoint has nothing to verify it by"),
-        |(verifier, refused)| verifier.told(refused),
+        || Rejected::MissingSignature.because("the endpoint has nothing to verify it by"),
+        |(verifier, refused)| verifier.explain_rejection(refused),
     ))
 }
 
@@ -463,7 +467,7 @@ pub fn twice(headers: &HeaderMap, name: &HeaderName) -> bool {
 }
 
 /// Returns the content of a secret without the line end that `kubectl create secret --from-file` may leave.
-fn text_of(secret: &SecretBytes) -> &[u8] {
+fn trimmed_secret(secret: &SecretBytes) -> &[u8] {
     use secrecy::ExposeSecret as _;
     let bytes = secret.expose_secret();
     let text = std::str::from_utf8(bytes).ok();

@@ -9,7 +9,7 @@ pub(super) const MAX_SIGNATURES: usize = 16;
 /// Returns the values in a header that begin with `prefix`, without the prefix and trimmed. Providers separate
 /// values by `,` or `;`, which no signature contains. If `prefix` contains such a character, the whole header is
 /// taken as one value.
-fn behind<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h [u8]> {
+fn values_after<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h [u8]> {
     let divides = |byte: &u8| matches!(byte, b',' | b';');
     let whole = prefix.iter().any(divides);
     let items = header.split(move |byte| !whole && divides(byte));
@@ -18,9 +18,11 @@ fn behind<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h [u8]>
 
 /// Returns the signatures in a header, such as two after `v1=` in `t=…,v1=…,v1=…`. `prefix` precedes each of them.
 pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h [u8]>, Refused> {
-    let found: Vec<_> = behind(header, prefix).take(MAX_SIGNATURES + 1).collect();
+    let found: Vec<_> = values_after(header, prefix)
+        .take(MAX_SIGNATURES + 1)
+        .collect();
     if found.len() > MAX_SIGNATURES {
-        return Err(Rejected::Malformed.since(format!(
+        return Err(Rejected::Malformed.because(format!(
             "its header has more than {MAX_SIGNATURES} signatures"
         )));
     }
@@ -28,13 +30,13 @@ pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h 
 }
 
 /// Returns the value in a header that begins with `prefix`, without the prefix. The header must have exactly one.
-pub(super) fn single<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Refused> {
-    let mut found = behind(header, prefix);
+pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Refused> {
+    let mut found = values_after(header, prefix);
     if let (Some(one), None) = (found.next(), found.next()) {
         return Ok(one);
     }
     let prefix = String::from_utf8_lossy(prefix);
-    Err(Rejected::Malformed.since(format!(
+    Err(Rejected::Malformed.because(format!(
         "the signature's header must have one time, behind `{prefix}`"
     )))
 }

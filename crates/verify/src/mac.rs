@@ -63,11 +63,11 @@ impl Keys {
 
     /// Returns whether one of the signatures is the HMAC of a signed text by one of the keys. `pieces` are the
     /// parts of the text.
-    pub(super) fn signed<S: AsRef<[u8]>>(&self, pieces: &[&[u8]], signatures: &[S]) -> bool {
+    pub(super) fn verifies<S: AsRef<[u8]>>(&self, pieces: &[&[u8]], signatures: &[S]) -> bool {
         self.0.iter().any(|key| {
             let tag = tag(key, pieces);
             let mut signatures = signatures.iter();
-            signatures.any(|signature| same(tag.as_ref(), signature.as_ref()))
+            signatures.any(|signature| constant_time_eq(tag.as_ref(), signature.as_ref()))
         })
     }
 }
@@ -76,14 +76,14 @@ impl Keys {
 pub(super) struct Tags(Vec<Tag>);
 
 impl Tags {
-    pub(super) fn contain(&self, signature: &[u8]) -> bool {
+    pub(super) fn contains(&self, signature: &[u8]) -> bool {
         self.position(signature).is_some()
     }
 
     /// Returns the index of the key whose HMAC equals this signature. `None`: there is none.
     pub(super) fn position(&self, signature: &[u8]) -> Option<usize> {
         let mut tags = self.0.iter();
-        tags.position(|tag| same(tag.as_ref(), signature))
+        tags.position(|tag| constant_time_eq(tag.as_ref(), signature))
     }
 }
 
@@ -132,6 +132,6 @@ fn finish<M: Mac + Clone>(key: &M, pieces: &[&[u8]]) -> Tag {
 }
 
 /// Compares two texts in constant time, so that the time doesn't reveal where they differ.
-pub(super) fn same(one: &[u8], other: &[u8]) -> bool {
+pub(super) fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
     bool::from(one.ct_eq(other))
 }

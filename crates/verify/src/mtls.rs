@@ -79,7 +79,7 @@ impl Scheme for Mtls {
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
         let verdict = self.judge.judge(request.certificates, request.now);
-        verdict.map_err(refused)?;
+        verdict.map_err(rejection)?;
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
@@ -89,20 +89,20 @@ impl Scheme for Mtls {
     }
 }
 
-fn refused(why: certificate::Refused) -> Refused {
+fn rejection(why: certificate::Refused) -> Refused {
     use certificate::Refused as Why;
     match why {
-        Why::Missing => Rejected::MissingSignature.since("the client showed no certificate"),
-        Why::Malformed => Rejected::Malformed.since("the client's certificate can't be read"),
+        Why::Missing => Rejected::MissingSignature.because("the client showed no certificate"),
+        Why::Malformed => Rejected::Malformed.because("the client's certificate can't be read"),
         Why::Stale => {
-            Rejected::Stale.since("the client's certificate has expired, or isn't valid yet")
+            Rejected::Stale.because("the client's certificate has expired, or isn't valid yet")
         }
         Why::Foreign => Rejected::BadSignature
-            .since("no authority of the endpoint has issued the client's certificate"),
-        Why::NotForClients => Rejected::BadSignature.since(
+            .because("no authority of the endpoint has issued the client's certificate"),
+        Why::NotForClients => Rejected::BadSignature.because(
             "the client's certificate was issued for other uses, such as servers only: its extended key usage lacks clientAuth",
         ),
         Why::OtherName => Rejected::BadSignature
-            .since("the certificate has none of the names that the endpoint asks for"),
+            .because("the certificate has none of the names that the endpoint asks for"),
     }
 }

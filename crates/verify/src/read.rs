@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Refused, Rejected, Request, Unusable, refused::titled};
+use super::{Refused, Rejected, Request, Unusable, refused::title_case};
 
 /// Maximum length, in characters, of a delivery's id, which becomes part of the event's id.
 const MAX_ID: usize = 255;
@@ -23,29 +23,29 @@ pub(super) fn header_name(field: &'static str, name: &str) -> Result<String, Unu
 }
 
 /// Returns the value of a request's header, or `None` if it is absent.
-pub(super) fn value<'a>(request: &Request<'a>, name: &str) -> Option<&'a [u8]> {
+pub(super) fn optional_header<'a>(request: &Request<'a>, name: &str) -> Option<&'a [u8]> {
     request.headers.get(name).map(HeaderValue::as_bytes)
 }
 
 /// Returns the value of a header that a signed request needs in addition to its signature, such as the time of
 /// signing.
-pub(super) fn needed<'a>(request: &Request<'a>, name: &str) -> Result<&'a [u8], Refused> {
-    let missing = || Rejected::Malformed.since(format!("it has no header {}", titled(name)));
-    value(request, name).ok_or_else(missing)
+pub(super) fn required_header<'a>(request: &Request<'a>, name: &str) -> Result<&'a [u8], Refused> {
+    let missing = || Rejected::Malformed.because(format!("it has no header {}", title_case(name)));
+    optional_header(request, name).ok_or_else(missing)
 }
 
 /// Parses a Unix time of 1 to 15 decimal digits, without sign, fraction, space or leading zero.
-pub(super) fn timestamp(text: &[u8]) -> Result<i64, Refused> {
+pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Refused> {
     let digits = (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit);
     let digits = digits && (text.len() == 1 || !text.starts_with(b"0"));
     let text = std::str::from_utf8(text).ok().filter(|_| digits);
     text.and_then(|text| text.parse().ok()).ok_or_else(|| {
-        Rejected::Malformed.since("the time that is signed is no Unix time in seconds")
+        Rejected::Malformed.because("the time that is signed is no Unix time in seconds")
     })
 }
 
 /// Checks that a request was signed at most `tolerance` seconds before or after `now`.
-pub(super) fn fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Refused> {
+pub(super) fn check_fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Refused> {
     if at.abs_diff(now) <= u64::from(tolerance) {
         Ok(())
     } else {
@@ -54,7 +54,7 @@ pub(super) fn fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Refused> {
 }
 
 /// Decodes lower-case hexadecimal digits into `out`. There must be exactly two per byte of `out`.
-pub(super) fn lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
+pub(super) fn decode_lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
     let digit = |byte: u8| match byte {
         b'0'..=b'9' => Some(byte - b'0'),
         b'a'..=b'f' => Some(byte - b'a' + 10),
@@ -72,9 +72,9 @@ pub(super) fn lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
 
 /// Parses the time of a signature: Unix seconds, Unix milliseconds (13 digits or more, which in seconds would be
 /// the year 33658), or RFC 3339.
-pub(super) fn moment(text: &[u8]) -> Result<i64, Refused> {
+pub(super) fn parse_time(text: &[u8]) -> Result<i64, Refused> {
     if text.iter().all(u8::is_ascii_digit) {
-        let number = timestamp(text)?;
+        let number = parse_unix_seconds(text)?;
         return Ok(if text.len() >= 13 {
             number / 1_000
         } else {
@@ -85,39 +85,39 @@ pub(super) fn moment(text: &[u8]) -> Result<i64, Refused> {
     let time = text.and_then(|text| text.parse::<Timestamp>().ok());
     time.map(Timestamp::as_second).ok_or_else(|| {
         Rejected::Malformed
-            .since("the time that is signed is neither a Unix time nor one as in RFC 3339")
+            .because("the time that is signed is neither a Unix time nor one as in RFC 3339")
     })
 }
 
 /// Returns the delivery's id from a signed header.
 pub(super) fn delivery_id<'a>(request: &Request<'a>, name: &str) -> Result<&'a str, Refused> {
-    id(needed(request, name)?).ok_or_else(|| {
-        let name = titled(name);
-        Rejected::Malformed.since(format!(
+    valid_id(required_header(request, name)?).ok_or_else(|| {
+        let name = title_case(name);
+        Rejected::Malformed.because(format!(
             "{name} is not 1 to {MAX_ID} visible ASCII characters"
         ))
     })
 }
 
 /// Returns the text if it can be the id of a delivery: 1 to 255 visible ASCII characters.
-fn id(text: &[u8]) -> Option<&str> {
+fn valid_id(text: &[u8]) -> Option<&str> {
     let shaped = (1..=MAX_ID).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
     std::str::from_utf8(text).ok().filter(|_| shaped)
 }
 
-/// Returns the time that a request's signature covers as text. [`timestamp`] has accepted this time before.
-pub(super) fn text_of_time(time: &[u8]) -> &str {
+/// Returns the time that a request's signature covers as text. [`parse_unix_seconds`] has accepted this time before.
+pub(super) fn time_text(time: &[u8]) -> &str {
     std::str::from_utf8(time).unwrap_or_default()
 }
 
 /// Returns a secret as text, for schemes that send the secret itself.
-pub(super) fn text(secret: &[u8]) -> Result<&str, String> {
+pub(super) fn secret_text(secret: &[u8]) -> Result<&str, String> {
     std::str::from_utf8(secret).map_err(|error| format!("the secret is no text: {error}"))
 }
 
 /// Returns the id that a field of a JSON body contains, such as `event_id`. Only the outermost object is searched.
 /// `None`: the body is something else, or the value can't be an id.
-pub(super) fn member<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
+pub(super) fn id_from_json<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     // Most bodies without such a member are forms.
     if !body.trim_ascii_start().starts_with(b"{") {
@@ -126,7 +126,7 @@ pub(super) fn member<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     let mut reader = serde_json::Deserializer::from_slice(body);
     let found = reader.deserialize_map(Member(name)).ok()??;
     let text = found.get().strip_prefix('"')?.strip_suffix('"')?;
-    id(text.as_bytes()).filter(|text| !text.contains('\\'))
+    valid_id(text.as_bytes()).filter(|text| !text.contains('\\'))
 }
 
 /// Finds one field of a JSON object, and skips the others. If there are several of this name, the last one counts,

@@ -53,7 +53,7 @@ impl Rejected {
     }
 
     /// Adds an explanation to the reason for refusing a request. It must not repeat anything of the request.
-    pub(super) fn since(self, detail: impl Into<Cow<'static, str>>) -> Refused {
+    pub(super) fn because(self, detail: impl Into<Cow<'static, str>>) -> Refused {
         Refused {
             why: self,
             detail: detail.into(),
@@ -74,9 +74,9 @@ pub struct Refused {
 }
 
 impl From<Rejected> for Refused {
-    /// Creates a refusal without an explanation. `Refused::told` adds one from the scheme's description.
+    /// Creates a refusal without an explanation. `Refused::or_explained` adds one from the scheme's description.
     fn from(why: Rejected) -> Self {
-        why.since("")
+        why.because("")
     }
 }
 
@@ -91,10 +91,10 @@ impl Refused {
         } else {
             format!("signed {seconds} s ago, {allowed} s are allowed")
         };
-        Rejected::Stale.since(detail).aged(age)
+        Rejected::Stale.because(detail).with_age(age)
     }
 
-    pub(super) fn aged(self, age: i64) -> Self {
+    pub(super) fn with_age(self, age: i64) -> Self {
         Self {
             age: Some(age),
             ..self
@@ -103,18 +103,18 @@ impl Refused {
 
     /// Adds an explanation to a refusal if the scheme gave none. `headers` are the headers on which the scheme's
     /// verification depends.
-    pub(super) fn told(self, about: &About, headers: &[Header]) -> Self {
+    pub(super) fn or_explained(self, about: &About, headers: &[Header]) -> Self {
         if !self.detail.is_empty() {
             return self;
         }
-        let secret = listed(headers.iter().filter(|header| !header.stored));
+        let secret = header_list(headers.iter().filter(|header| !header.stored));
         let detail = match self.why {
             Rejected::MissingSignature if secret.is_empty() => {
                 "nothing came by which it could be verified".to_owned()
             }
             Rejected::MissingSignature => format!("it has no header {secret}"),
             Rejected::Malformed => {
-                let all = listed(headers.iter());
+                let all = header_list(headers.iter());
                 format!("a header is missing beside the signature, or can't be read: {all}")
             }
             Rejected::BadSignature if about.blind.contains(&Bad::Tampered) => {
@@ -140,13 +140,13 @@ impl Refused {
     }
 }
 
-fn listed<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
-    let names: Vec<_> = headers.map(|header| titled(&header.name)).collect();
+fn header_list<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
+    let names: Vec<_> = headers.map(|header| title_case(&header.name)).collect();
     names.join(" or ")
 }
 
 /// Returns a header's name in the usual case, such as `X-Hub-Signature-256`.
-pub(super) fn titled(name: &str) -> String {
+pub(super) fn title_case(name: &str) -> String {
     let mut begins = true;
     let letter = |char: char| {
         let shown = if begins {

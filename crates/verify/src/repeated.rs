@@ -18,7 +18,7 @@ const LONGEST: usize = 512;
 
 /// Finds out whether a request's header or URL repeats one of the endpoint's secrets. Such a text must not be
 /// stored.
-pub(super) struct Repeated {
+pub(super) struct SecretFinder {
     /// Secrets that must not be stored with a request: each as it is, in base64 and in hexadecimal.
     texts: Vec<SecretSlice<u8>>,
     /// Hashes of further secrets that must not be stored with a request; the gateway doesn't know the secrets
@@ -27,16 +27,16 @@ pub(super) struct Repeated {
     shortest: usize,
 }
 
-impl fmt::Debug for Repeated {
+impl fmt::Debug for SecretFinder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} texts", self.texts.len() + self.hashes.len())
     }
 }
 
-impl Repeated {
+impl SecretFinder {
     /// Prepares to look for `secrets` in the headers and URLs of requests. Secrets shorter than [`MIN_SECRET`] are
     /// left out, since many texts would contain them by chance.
-    pub(super) fn of(secrets: &[&[u8]]) -> Self {
+    pub(super) fn new(secrets: &[&[u8]]) -> Self {
         let lengths = MIN_SECRET..=LONGEST;
         let secrets = secrets
             .iter()
@@ -55,7 +55,10 @@ impl Repeated {
         let mut texts: Vec<Vec<u8>> = plain.into_iter().flat_map(forms).collect();
         texts.sort_unstable();
         texts.dedup();
-        let hashes: Vec<_> = hashed.into_iter().filter_map(Hash::stored).collect();
+        let hashes: Vec<_> = hashed
+            .into_iter()
+            .filter_map(Hash::from_secret_value)
+            .collect();
         let lengths = texts.iter().map(Vec::len);
         let lengths = lengths.chain(hashes.iter().map(|_| MIN_SECRET));
         Self {
@@ -67,13 +70,13 @@ impl Repeated {
 
     /// Returns whether a text contains one of the secrets. The duration of the search may reveal something about
     /// the secrets, but it is only done for requests with a valid signature.
-    pub(super) fn are_in(&self, text: &[u8]) -> bool {
+    pub(super) fn found_in(&self, text: &[u8]) -> bool {
         // Most headers are shorter than any secret.
         if text.len() < self.shortest {
             return false;
         }
         let mut texts = self.texts.iter();
-        if texts.any(|secret| has(text, secret.expose_secret())) {
+        if texts.any(|secret| contains(text, secret.expose_secret())) {
             return true;
         }
         if self.hashes.is_empty() {
@@ -82,13 +85,13 @@ impl Repeated {
         // A word such as `Bearer` may stand before it.
         let last = text.rsplit(u8::is_ascii_whitespace).next().unwrap_or(text);
         [text, last].into_iter().any(|part| {
-            let hash = Hash::of(part);
+            let hash = Hash::digest(part);
             self.hashes.iter().any(|known| known.ct_eq(&hash).into())
         })
     }
 }
 
-fn has(text: &[u8], part: &[u8]) -> bool {
+fn contains(text: &[u8], part: &[u8]) -> bool {
     let mut windows = text.windows(part.len());
     windows.any(|window| window.first() == part.first() && window == part)
 }
@@ -98,13 +101,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_found_however_it_is_written() {
+    fn secret_is_found_in_any_encoding() {
         let hash = sign::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
             b"open sesame",
         )));
         let hashed = format!("sha256:{hash}");
         let secrets: [&[u8]; 3] = [b"a-secret?>of the test", b"short", hashed.as_bytes()];
-        let repeated = Repeated::of(&secrets);
+        let repeated = SecretFinder::new(&secrets);
         for (text, found) in [
             ("a-secret?>of the test", true),
             ("Bearer a-secret?>of the test", true),
@@ -118,9 +121,9 @@ mod tests {
             (hashed.as_str(), false),
             ("", false),
         ] {
-            assert_eq!(repeated.are_in(text.as_bytes()), found, "{text}");
+            assert_eq!(repeated.found_in(text.as_bytes()), found, "{text}");
         }
-        assert!(!Repeated::of(&[]).are_in(b"anything that is long enough"));
+        assert!(!SecretFinder::new(&[]).found_in(b"anything that is long enough"));
         assert!(!format!("{repeated:?}").contains("secret"));
     }
 }

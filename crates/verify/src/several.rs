@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use api::ingestor::Auth;
 use signatures::{certificate, keys::Source as Trust};
 
-use super::{Descriptor, SecretBytes, basic, is_placeholder, text_of};
+use super::{Descriptor, SecretBytes, basic, is_placeholder, trimmed_secret};
 
 /// Minimum length, in bytes, of a value that is taken for a key if a Secret has several values. Generated keys are
 /// not shorter. Most ids, such as that of an app, are.
@@ -20,7 +20,7 @@ const LONGEST: usize = 4_096;
 
 /// Result of guessing whether a value of a Secret is a key, by its content.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum KeyGuess {
     Key,
     /// The value of the Secret may be a key, or an id such as that of an app: some people generate their keys as
     /// UUIDs.
@@ -86,49 +86,54 @@ impl Several {
 }
 
 fn keys(auth: &Auth, held: &BTreeMap<String, SecretBytes>) -> Vec<String> {
-    let has_secret = held.keys().any(|name| says_secret(name) == Some(true));
+    let has_secret = held
+        .keys()
+        .any(|name| name_suggests_secret(name) == Some(true));
     let looks = held.iter().map(|(name, value)| {
-        let value = text_of(value);
+        let value = trimmed_secret(value);
         if is_placeholder(value) || is_key_file(auth, name, value) {
-            return (name, Look::Key);
+            return (name, KeyGuess::Key);
         }
-        let look = match says_secret(name) {
-            _ if auth.mtls.is_some() || is_file(value) => Look::Other,
-            Some(false) => Look::Other,
+        let look = match name_suggests_secret(name) {
+            _ if auth.mtls.is_some() || is_file(value) => KeyGuess::Other,
+            Some(false) => KeyGuess::Other,
             // The public half of a pair, such as `api_key` and `api_secret`.
             None if has_secret
-                && words(name).len() > 1
+                && name_words(name).len() > 1
                 && name.to_ascii_lowercase().ends_with("key") =>
             {
-                Look::Other
+                KeyGuess::Other
             }
-            Some(true) if value.len() >= SHORTEST && !is_plain(value) => Look::Key,
-            Some(true) | None => look(auth, value),
+            Some(true) if value.len() >= SHORTEST && !is_ordinary_value(value) => KeyGuess::Key,
+            Some(true) | None => guess(auth, value),
         };
         (name, look)
     });
     let looks: Vec<_> = looks.collect();
     // Beside anything else, an id is only an id.
-    let alike = looks.iter().all(|(_, look)| *look == Look::Unsure);
+    let alike = looks.iter().all(|(_, look)| *look == KeyGuess::Unsure);
     let keys = looks
         .into_iter()
-        .filter(|(_, look)| *look == Look::Key || alike);
+        .filter(|(_, look)| *look == KeyGuess::Key || alike);
     keys.map(|(name, _)| name.clone()).collect()
 }
 
 /// Returns whether the name of a Secret's value says that the value is secret (true) or public (false). `None`: it
 /// says neither.
-fn says_secret(name: &str) -> Option<bool> {
-    words(name).iter().rev().find_map(|word| match &**word {
-        "secret" | "secrets" | "token" | "tokens" | "password" | "passwords" => Some(true),
-        "id" | "sid" | "username" | "name" | "public" | "publishable" | "fingerprint"
-        | "thumbprint" | "digest" | "checksum" => Some(false),
-        _ => None,
-    })
+fn name_suggests_secret(name: &str) -> Option<bool> {
+    name_words(name)
+        .iter()
+        .rev()
+        .find_map(|word| match &**word {
+            "secret" | "secrets" | "token" | "tokens" | "password" | "passwords" => Some(true),
+            "id" | "sid" | "username" | "name" | "public" | "publishable" | "fingerprint"
+            | "thumbprint" | "digest" | "checksum" => Some(false),
+            _ => None,
+        })
 }
 
 /// Splits the name of a Secret's value, such as `client-id`, `CLIENT_ID` or `clientId`, into words in lower case.
-fn words(name: &str) -> Vec<String> {
+fn name_words(name: &str) -> Vec<String> {
     let mut words = String::new();
     let mut lower = false;
     for letter in name.chars() {
@@ -165,30 +170,32 @@ fn is_file(value: &[u8]) -> bool {
 }
 
 /// Returns whether a value of a Secret is a number, a time, an address or a URL, and so no key.
-fn is_plain(value: &[u8]) -> bool {
+fn is_ordinary_value(value: &[u8]) -> bool {
     let url = value.windows(3).any(|part| part == b"://");
     url || value.is_ascii() && !value.iter().any(u8::is_ascii_alphabetic)
 }
 
-fn look(auth: &Auth, value: &[u8]) -> Look {
+fn guess(auth: &Auth, value: &[u8]) -> KeyGuess {
     let Ok(text) = std::str::from_utf8(value) else {
-        return Look::Key;
+        return KeyGuess::Key;
     };
-    if is_plain(value) || is_public_id(text) {
-        return Look::Other;
+    if is_ordinary_value(value) || is_public_id(text) {
+        return KeyGuess::Other;
     }
     if text.len() >= SHORTEST && is_id(text) {
-        return Look::Unsure;
+        return KeyGuess::Unsure;
     }
     if text.len() >= SHORTEST && is_random(text) {
-        return Look::Key;
+        return KeyGuess::Key;
     }
     // People choose passwords. A Secret with nothing but `user:password` is a list of users.
     let password = text.split_once(':').map(|(_, password)| password);
-    if auth.basic.is_some() && password.is_some_and(|password| !is_plain(password.as_bytes())) {
-        return Look::Unsure;
+    if auth.basic.is_some()
+        && password.is_some_and(|password| !is_ordinary_value(password.as_bytes()))
+    {
+        return KeyGuess::Unsure;
     }
-    Look::Other
+    KeyGuess::Other
 }
 
 /// Returns whether a text is a public id that looks random: an account at Twilio, an app at GitHub, a publishable

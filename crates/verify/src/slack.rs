@@ -6,8 +6,9 @@
 use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    Refused, needed,
+    Refused,
     request::Request,
+    required_header,
     scheme::{About, FORM, Header, JSON, Provider, Signed, fields},
     timed_mac::{SignsTime, about},
     written::Written,
@@ -38,7 +39,7 @@ impl SignsTime for Slack {
     }
 
     fn time<'a>(request: &Request<'a>, _signature: &'a [u8]) -> Result<&'a [u8], Refused> {
-        needed(request, TIME)
+        required_header(request, TIME)
     }
 
     fn headers(time: &str, signature: &str) -> Signed {

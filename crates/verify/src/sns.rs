@@ -86,15 +86,15 @@ impl Scheme for Sns {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let message = self.signed(request)?;
+        let message = self.verified_message(request)?;
         if message.kind != Kind::Notification {
-            return Err(Rejected::Malformed.since("it is no notification"));
+            return Err(Rejected::Malformed.because("it is no notification"));
         }
         Ok(Accepted::new(Self::ABOUT.name).signed(message.message_id))
     }
 
     fn wish(&self, request: &Request<'_>) -> Option<Wish> {
-        let message = self.signed(request).ok()?;
+        let message = self.verified_message(request).ok()?;
         match message.kind {
             Kind::Notification => None,
             Kind::SubscriptionConfirmation => {
@@ -136,18 +136,18 @@ impl Scheme for Sns {
 
 impl Sns {
     /// Returns the message in a request's body if Amazon SNS has signed it.
-    fn signed(&self, request: &Request<'_>) -> Result<Message, Refused> {
+    fn verified_message(&self, request: &Request<'_>) -> Result<Message, Refused> {
         let message = Message::read(request.body).map_err(|_other| {
             Rejected::MissingSignature
-                .since("the body is no message of Amazon SNS; raw message delivery must be off")
+                .because("the body is no message of Amazon SNS; raw message delivery must be off")
         })?;
-        let url = message.certificate_url(&self.topics).map_err(refused)?;
+        let url = message.certificate_url(&self.topics).map_err(rejection)?;
         let known = self
             .certificates
             .read()
             .unwrap_or_else(PoisonError::into_inner);
         let certificate = known.get(url).cloned().ok_or_else(|| {
-            Rejected::UnknownKey.since("the certificate that the message names isn't here")
+            Rejected::UnknownKey.because("the certificate that the message names isn't here")
         })?;
         drop(known);
         let verified = message.verify(&certificate, request.now, self.tolerance);
@@ -156,25 +156,25 @@ impl Sns {
             Some(at) if why == sns::Refused::Stale => {
                 Refused::stale(request.now.saturating_sub(at.as_second()), self.tolerance)
             }
-            _ => refused(why),
+            _ => rejection(why),
         })?;
         Ok(message)
     }
 }
 
-fn refused(why: sns::Refused) -> Refused {
+fn rejection(why: sns::Refused) -> Refused {
     use sns::Refused as Why;
     match why {
-        Why::Malformed => Rejected::Malformed.since("the body is no message of Amazon SNS"),
+        Why::Malformed => Rejected::Malformed.because("the body is no message of Amazon SNS"),
         Why::Stale => Rejected::Stale.into(),
         Why::OtherTopic => {
-            Rejected::BadSignature.since("it is of a topic that isn't among `topicArns`")
+            Rejected::BadSignature.because("it is of a topic that isn't among `topicArns`")
         }
         Why::ForeignCertificate => {
-            Rejected::BadSignature.since("the certificate that it names isn't at Amazon SNS")
+            Rejected::BadSignature.because("the certificate that it names isn't at Amazon SNS")
         }
         Why::BadSignature => {
-            Rejected::BadSignature.since("its signature isn't of the certificate that it names")
+            Rejected::BadSignature.because("its signature isn't of the certificate that it names")
         }
     }
 }

@@ -12,13 +12,13 @@ use base64::Engine as _;
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, BASE64, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, delivery_id, fresh,
+    Accepted, BASE64, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, check_fresh, delivery_id,
     list::MAX_SIGNATURES,
     mac::{Keys, mac},
-    needed,
+    optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
+    required_header,
     scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
-    timestamp, value,
 };
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
@@ -130,8 +130,8 @@ impl Scheme for StandardWebhooks {
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
         let signed = Envelope::read(request)?;
-        fresh(timestamp(signed.time)?, request.now, TOLERANCE)?;
-        let expected = self.shared.tags(&signed.pieces(request.body));
+        check_fresh(parse_unix_seconds(signed.time)?, request.now, TOLERANCE)?;
+        let expected = self.shared.tags(&signed.signed_parts(request.body));
         let mut budget = MAX_VERIFICATIONS;
         let valid = signed
             .signatures
@@ -143,7 +143,7 @@ impl Scheme for StandardWebhooks {
                 Some((version, BASE64.decode(rest.get(1..)?).ok()?))
             })
             .any(|(version, signature)| match version {
-                b"v1" => expected.contain(&signature),
+                b"v1" => expected.contains(&signature),
                 b"v1a" => self.verify_public(&signed, request.body, &signature, &mut budget),
                 _ => false,
             });
@@ -166,7 +166,7 @@ impl Scheme for StandardWebhooks {
             time: time.as_bytes(),
             signatures: b"",
         };
-        let pieces = signed.pieces(outgoing.body);
+        let pieces = signed.signed_parts(outgoing.body);
         let signature = if let Some(private) = secret.strip_prefix(b"whsk_") {
             let pair = private_key(private).ok_or(
                 "a private key of standard-webhooks is `whsk_` and 32 or 64 bytes in base64",
@@ -210,7 +210,7 @@ impl StandardWebhooks {
         if self.public.is_empty() || signature.len() != 64 {
             return false;
         }
-        let text = signed.pieces(body).concat();
+        let text = signed.signed_parts(body).concat();
         self.public.iter().any(|key| {
             let within = *budget > 0;
             *budget = budget.saturating_sub(1);
@@ -230,15 +230,15 @@ impl<'a> Envelope<'a> {
         } else {
             (SVIX_ID, SVIX_TIME, SVIX_SIGNATURE)
         };
-        let signatures = value(request, signature).ok_or(Rejected::MissingSignature)?;
+        let signatures = optional_header(request, signature).ok_or(Rejected::MissingSignature)?;
         Ok(Self {
             id: delivery_id(request, id)?,
-            time: needed(request, time)?,
+            time: required_header(request, time)?,
             signatures,
         })
     }
 
-    fn pieces<'b>(&self, body: &'b [u8]) -> [&'b [u8]; 5]
+    fn signed_parts<'b>(&self, body: &'b [u8]) -> [&'b [u8]; 5]
     where
         'a: 'b,
     {

@@ -37,7 +37,7 @@ impl SignsTime for Stripe {
     }
 
     fn time<'a>(_: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Refused> {
-        list::single(signature, b"t=")
+        list::single_value(signature, b"t=")
     }
 
     fn headers(time: &str, signature: &str) -> Signed {

@@ -91,7 +91,11 @@ fn identity(accepted: &Accepted<'_>, headers: &HeaderMap, body: &[u8]) -> Option
 /// Returns how a gateway would treat the request of a test case. Among the cases with the same `group`, the first
 /// request with an id is accepted. A later one with this id is a duplicate if its body is the same, and otherwise a
 /// conflict.
-fn judged(case: &Case, file: &File, seen: &mut HashMap<(String, String), Vec<u8>>) -> &'static str {
+fn case_verdict(
+    case: &Case,
+    file: &File,
+    seen: &mut HashMap<(String, String), Vec<u8>>,
+) -> &'static str {
     let secrets: Vec<_> = case.secrets.iter().map(|text| secret(text)).collect();
     let body = STANDARD.decode(&case.body_b64).unwrap();
     let headers = headers(&case.headers);
@@ -134,21 +138,21 @@ fn judged(case: &Case, file: &File, seen: &mut HashMap<(String, String), Vec<u8>
 }
 
 /// Returns whether the verdict is what the test case expects. Only reasons that a sender can see are compared.
-fn is_expected(case: &Case, judged: &str) -> bool {
+fn is_expected(case: &Case, verdict: &str) -> bool {
     match (case.expect.as_str(), case.reason.as_deref()) {
         // A secret that is empty is none: the endpoint is closed.
-        ("reject", _) if judged == "closed" => case.secrets.iter().all(String::is_empty),
-        ("reject", Some("tenant_mismatch")) => judged == "other_tenant",
+        ("reject", _) if verdict == "closed" => case.secrets.iter().all(String::is_empty),
+        ("reject", Some("tenant_mismatch")) => verdict == "other_tenant",
         ("reject", Some(why @ ("refused_configuration" | "unsupported_version" | "conflict"))) => {
-            judged == why
+            verdict == why
         }
-        ("reject", _) => Rejected::ALL.iter().any(|why| why.label() == judged),
-        (expect, _) => judged == expect,
+        ("reject", _) => Rejected::ALL.iter().any(|why| why.label() == verdict),
+        (expect, _) => verdict == expect,
     }
 }
 
 #[test]
-fn every_case_of_the_providers_sdks_is_judged_as_they_judge_it() {
+fn sdk_vectors_get_the_same_verdict() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/vectors");
     let (mut wrong, mut tried) = (Vec::new(), BTreeSet::new());
     for entry in fs::read_dir(folder).unwrap() {
@@ -159,10 +163,10 @@ fn every_case_of_the_providers_sdks_is_judged_as_they_judge_it() {
         let file: File = serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap();
         let mut seen = HashMap::new();
         for case in &file.cases {
-            let judged = judged(case, &file, &mut seen);
-            if !is_expected(case, judged) {
+            let verdict = case_verdict(case, &file, &mut seen);
+            if !is_expected(case, verdict) {
                 let (expect, reason) = (&case.expect, &case.reason);
-                wrong.push(format!("{}: {expect} {reason:?}: {judged}", case.id));
+                wrong.push(format!("{}: {expect} {reason:?}: {verdict}", case.id));
             }
         }
         tried.insert(file.scheme().to_owned());
@@ -186,7 +190,7 @@ fn hmac(config: &Value) -> Result<Verifier, Unusable> {
 }
 
 #[test]
-fn an_empty_or_short_secret_is_never_valid() {
+fn short_secret_is_invalid() {
     for (secrets, why) in [
         (&[][..], Unfit::Absent),
         (&[""], Unfit::Short(8)),
@@ -202,7 +206,7 @@ fn an_empty_or_short_secret_is_never_valid() {
 }
 
 #[test]
-fn a_placeholder_is_no_secret() {
+fn placeholder_is_no_secret() {
     let unusable = |secrets: &[&str]| github(secrets).unwrap_err().to_string();
     let said = unusable(&["<the webhook's secret>\n"]);
     assert!(said.contains("placeholder"), "{said}");
@@ -221,7 +225,7 @@ fn a_placeholder_is_no_secret() {
 }
 
 #[test]
-fn a_secret_in_another_format_says_which_is_needed() {
+fn wrong_secret_format_is_explained() {
     let private = rcgen::KeyPair::generate().unwrap().serialize_pem();
     for (scheme, text, why) in [
         ("basic", "no-colon-in-here", "no colon"),
@@ -265,7 +269,7 @@ fn a_secret_in_another_format_says_which_is_needed() {
 }
 
 #[test]
-fn a_password_may_be_stored_as_its_hash() {
+fn password_may_be_stored_hashed() {
     // printf %s sesame-open | sha256sum
     let hash = sign::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
         b"sesame-open",
@@ -291,17 +295,17 @@ fn a_password_may_be_stored_as_its_hash() {
 }
 
 #[test]
-fn user_and_password_may_lie_under_keys_of_their_own() {
+fn user_and_password_may_have_separate_keys() {
     let values = [("username", "ali\n"), ("password", "sesame:open")];
     let values = values.map(|(key, value)| (key.to_owned(), secret(value)));
     let values = values.into_iter().collect();
     let joined = basic::of_keys(&values).unwrap();
-    assert_eq!(text_of(&joined), b"ali:sesame:open");
+    assert_eq!(trimmed_secret(&joined), b"ali:sesame:open");
     assert!(basic::of_keys(&[("user".to_owned(), secret("ali"))].into()).is_none());
 }
 
 #[test]
-fn a_key_in_authorization_may_be_stored_without_the_word_before_it() {
+fn api_key_may_omit_auth_scheme() {
     let verdict = |name: &'static str, stored: &str, sent: &str| {
         let config = json!({ "header": name });
         let entry = auth("apiKey", config.as_object().unwrap());
@@ -330,7 +334,7 @@ fn a_key_in_authorization_may_be_stored_without_the_word_before_it() {
 }
 
 #[test]
-fn contradictions_in_the_configuration_are_refused() {
+fn contradictory_configuration_is_refused() {
     for config in [
         json!({ "header": "X-Sig", "algorithm": "sha1" }),
         json!({ "header": "X-Sig", "template": "{timestamp}.{body}" }),
@@ -377,7 +381,7 @@ fn accepts(config: &Value, text: &str, given: &[(&str, &str)], now: i64) -> bool
 }
 
 #[test]
-fn hmac_speaks_the_dialects_of_providers_without_a_scheme() {
+fn hmac_verifies_other_providers() {
     let now = 1_900_000_000;
     let shared = json!({
         "header": "Mux-Signature", "timestampHeader": "Mux-Signature", "prefix": "v1=",
@@ -432,7 +436,7 @@ fn hmac_speaks_the_dialects_of_providers_without_a_scheme() {
 }
 
 #[test]
-fn an_id_is_found_in_a_body_as_json_readers_find_it() {
+fn id_is_read_from_json_body() {
     for (body, id) in [
         (r#"{"id":"evt_1"}"#, Some("evt_1")),
         (
@@ -450,16 +454,16 @@ fn an_id_is_found_in_a_body_as_json_readers_find_it() {
         ("id=evt_1", None),
         ("", None),
     ] {
-        assert_eq!(member(body.as_bytes(), "id"), id, "{body}");
+        assert_eq!(id_from_json(body.as_bytes(), "id"), id, "{body}");
     }
 }
 
 proptest! {
     #[test]
-    fn hexadecimal_is_read_back(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+    fn hex_round_trips(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
         let text = sign::hex(&bytes);
         let mut out = vec![0; bytes.len()];
-        prop_assert_eq!(lower_hex(text.as_bytes(), &mut out), Some(()));
+        prop_assert_eq!(decode_lower_hex(text.as_bytes(), &mut out), Some(()));
         prop_assert_eq!(out, bytes);
     }
 }

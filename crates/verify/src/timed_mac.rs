@@ -8,12 +8,12 @@ use std::{fmt, marker::PhantomData};
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
 use super::{
-    Accepted, Refused, Rejected, TOLERANCE, Unusable, fresh,
+    Accepted, Refused, Rejected, TOLERANCE, Unusable, check_fresh, id_from_json,
     mac::{Keys, mac},
-    member,
+    optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
     scheme::{About, Material, Scheme, SecretFormat, Signed},
-    text_of_time, timestamp, value,
+    time_text,
     written::Written,
 };
 
@@ -95,33 +95,33 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let header = value(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
+        let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let time = P::time(request, header)?;
-        fresh(timestamp(time)?, request.now, TOLERANCE)?;
+        check_fresh(parse_unix_seconds(time)?, request.now, TOLERANCE)?;
         let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
         if !self
             .keys
-            .signed(&pieces::<P>(time, request.body), &signatures)
+            .verifies(&signed_parts::<P>(time, request.body), &signatures)
         {
             return Err(Rejected::BadSignature.into());
         }
         let accepted = Accepted::new(P::ABOUT.name);
-        Ok(match member(request.body, P::ID) {
+        Ok(match id_from_json(request.body, P::ID) {
             // Beside the id stands what changes between attempts, such as Stripe's `pending_webhooks`.
             Some(id) => accepted.signed(id).rewritten(),
-            None => accepted.at(text_of_time(time)),
+            None => accepted.at(time_text(time)),
         })
     }
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let time = outgoing.now.to_string();
-        let pieces = pieces::<P>(time.as_bytes(), outgoing.body);
+        let pieces = signed_parts::<P>(time.as_bytes(), outgoing.body);
         let signature = mac(HmacAlgorithm::Sha256, secret, &pieces);
         P::headers(&time, &P::WRITTEN.write(&signature))
     }
 }
 
-fn pieces<'a, P: SignsTime>(time: &'a [u8], body: &'a [u8]) -> [&'a [u8]; 4] {
+fn signed_parts<'a, P: SignsTime>(time: &'a [u8], body: &'a [u8]) -> [&'a [u8]; 4] {
     let [before, between] = P::SIGNED;
     [before.as_bytes(), time, between.as_bytes(), body]
 }

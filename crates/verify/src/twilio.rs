@@ -18,9 +18,9 @@ use super::{
     Accepted, MIN_SECRET, Refused, Rejected, Unusable,
     hashed::Hash,
     mac::{Keys, mac},
+    optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, FORM, Header, Material, Provider, Scheme, SecretFormat, Signed, fields},
-    value,
 };
 
 const SIGNATURE: &str = "x-twilio-signature";
@@ -71,7 +71,7 @@ impl Scheme for Twilio {
         let base = config.public_url.as_deref();
         let keys = |algorithm| Keys::new(algorithm, material.secrets.iter().copied());
         Ok(Self {
-            bases: bases(base.unwrap_or(material.place.public_url)),
+            bases: base_urls(base.unwrap_or(material.place.public_url)),
             sha1: keys(HmacAlgorithm::Sha1),
             sha256: keys(HmacAlgorithm::Sha256),
         })
@@ -82,31 +82,31 @@ impl Scheme for Twilio {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let header = value(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
+        let header = optional_header(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let signature = BASE64_STANDARD.decode(header).ok();
         let signature = signature.ok_or(Rejected::BadSignature)?;
-        let keys = match value(request, SETTINGS).map(algorithm) {
+        let keys = match optional_header(request, SETTINGS).map(algorithm) {
             None | Some(b"HMAC_SHA1") => &self.sha1,
             Some(b"HMAC_SHA256") => &self.sha256,
             Some(_) => {
                 let why = "its signature is of an algorithm other than HMAC_SHA1 and HMAC_SHA256";
-                return Err(Rejected::BadSignature.since(why));
+                return Err(Rejected::BadSignature.because(why));
             }
         };
         let content_type = request.headers.get(CONTENT_TYPE);
         let content_type = content_type.map_or(&b""[..], |value| value.as_bytes());
         let form = if is_form(content_type) {
             signed_form(request.body)?
-        } else if names_hash(request.target, request.body) {
+        } else if has_body_hash(request.target, request.body) {
             String::new()
         } else {
-            return Err(Rejected::BadSignature.since(
+            return Err(Rejected::BadSignature.because(
                 "the body is no form, and the query has no `bodySHA256` that is its SHA-256",
             ));
         };
         let valid = self.bases.iter().any(|base| {
             let pieces = [base.as_bytes(), request.target.as_bytes(), form.as_bytes()];
-            keys.signed(&pieces, &[&signature])
+            keys.verifies(&pieces, &[&signature])
         });
         if !valid {
             return Err(Rejected::BadSignature.into());
@@ -120,7 +120,7 @@ impl Scheme for Twilio {
         let target = outgoing.target();
         let form = if is_form(outgoing.content_type) {
             signed_form(outgoing.body).map_err(|refused| refused.detail)?
-        } else if names_hash(target, outgoing.body) {
+        } else if has_body_hash(target, outgoing.body) {
             String::new()
         } else {
             return Err(
@@ -151,7 +151,7 @@ fn algorithm(settings: &[u8]) -> &[u8] {
 
 /// Returns the endpoint's URL without its path in two forms: with and without a port. Twilio signs either, and its
 /// own libraries try both.
-fn bases(url: &str) -> Vec<String> {
+fn base_urls(url: &str) -> Vec<String> {
     let url = url.trim_end_matches('/');
     let mut bases = vec![url.to_owned()];
     let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
@@ -173,19 +173,21 @@ fn is_form(content_type: &[u8]) -> bool {
 }
 
 /// Returns whether the query of the request's URL has the body's SHA-256 as `bodySHA256`.
-fn names_hash(target: &str, body: &[u8]) -> bool {
+fn has_body_hash(target: &str, body: &[u8]) -> bool {
     let query = target.split_once('?').map_or("", |(_, query)| query);
     let mut fields = query.split('&');
     let given = fields.find_map(|field| field.strip_prefix("bodySHA256="));
-    let given = given.and_then(|hex| Hash::stored(format!("sha256:{hex}").as_bytes()));
-    given.is_some_and(|hash| bool::from(hash.ct_eq(&Hash::of(body))))
+    let given = given.and_then(|hex| Hash::from_secret_value(format!("sha256:{hex}").as_bytes()));
+    given.is_some_and(|hash| bool::from(hash.ct_eq(&Hash::digest(body))))
 }
 
 /// Returns the fields of a form as Twilio signs them: sorted, each name before its value, without duplicates.
 fn signed_form(body: &[u8]) -> Result<String, Refused> {
     let fields = std::str::from_utf8(body).ok().and_then(body::pairs);
     let fields: BTreeSet<_> = fields
-        .ok_or_else(|| Rejected::Malformed.since("the form is not UTF-8, or has too many fields"))?
+        .ok_or_else(|| {
+            Rejected::Malformed.because("the form is not UTF-8, or has too many fields")
+        })?
         .into_iter()
         .collect();
     Ok(fields
@@ -233,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_is_signed_with_or_without_its_port() {
+    fn url_is_signed_with_or_without_port() {
         for (public_url, signed, accepted) in [
             ("https://a.test:8443", "https://a.test:8443", true),
             ("https://a.test:8443", "https://a.test", true),
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_key_signs_with_the_algorithm_that_the_request_names() {
+    fn request_chooses_the_algorithm() {
         let url = "https://a.test";
         for (settings, accepted) in [
             ("key=webhooks_sharedkey_1,algorithm=HMAC_SHA256", true),

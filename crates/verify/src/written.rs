@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 
-use super::{Refused, Rejected, list, lower_hex, refused::titled, sign::hex};
+use super::{Refused, Rejected, decode_lower_hex, list, refused::title_case, sign::hex};
 
 /// Format in which a provider writes signatures into a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ impl Written {
     pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Refused> {
         let of_hex = |text: &[u8]| {
             let mut signature = [0; 32];
-            lower_hex(text, &mut signature).map(|()| signature)
+            decode_lower_hex(text, &mut signature).map(|()| signature)
         };
         let found: Vec<_> = match self {
             Self::Hex(prefix) => {
@@ -39,8 +39,8 @@ impl Written {
             }
         };
         if found.is_empty() {
-            let (name, form) = (titled(name), self.form());
-            return Err(Rejected::BadSignature.since(format!("{name} has no signature: {form}")));
+            let (name, form) = (title_case(name), self.format_description());
+            return Err(Rejected::BadSignature.because(format!("{name} has no signature: {form}")));
         }
         Ok(found)
     }
@@ -52,7 +52,7 @@ impl Written {
         }
     }
 
-    fn form(self) -> String {
+    fn format_description(self) -> String {
         match self {
             Self::Hex(prefix) | Self::ListOfHex(prefix) => {
                 format!("that would be `{prefix}` and 64 lower-case hexadecimal digits")

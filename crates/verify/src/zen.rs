@@ -9,13 +9,13 @@ use api::ingestor::{Auth, HmacAlgorithm, SecretRef, ZenAuth};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Accepted, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, fresh, lower_hex,
+    Accepted, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, check_fresh, decode_lower_hex,
     mac::{Keys, mac},
-    needed,
+    optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
+    required_header,
     scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
     sign::hex,
-    timestamp, value,
 };
 
 /// Version of the headers that senders sign in the scheme `zen`. No other version exists.
@@ -100,29 +100,29 @@ impl Scheme for Zen {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
-        let header = value(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
-        if value(request, VERSION_HEADER) != Some(VERSION.as_bytes()) {
+        let header = optional_header(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
+        if optional_header(request, VERSION_HEADER) != Some(VERSION.as_bytes()) {
             return Err(
-                Rejected::UnsupportedVersion.since("X-Zen-Contract-Version is not v1alpha1")
+                Rejected::UnsupportedVersion.because("X-Zen-Contract-Version is not v1alpha1")
             );
         }
-        if !value(request, REQUEST_ID).is_some_and(is_uuid) {
+        if !optional_header(request, REQUEST_ID).is_some_and(is_uuid) {
             return Err(Rejected::RequestId.into());
         }
         let envelope = Envelope {
             method: request.method.as_str(),
             target: request.target,
-            tenant: needed(request, TENANT)?,
-            time: needed(request, TIME)?,
-            nonce: nonce(needed(request, NONCE)?).ok_or_else(|| {
+            tenant: required_header(request, TENANT)?,
+            time: required_header(request, TIME)?,
+            nonce: valid_nonce(required_header(request, NONCE)?).ok_or_else(|| {
                 Rejected::Malformed
-                    .since("X-Zen-Nonce is not 16 to 128 letters, digits, `_` and `-`")
+                    .because("X-Zen-Nonce is not 16 to 128 letters, digits, `_` and `-`")
             })?,
         };
-        fresh(timestamp(envelope.time)?, request.now, TOLERANCE)?;
+        check_fresh(parse_unix_seconds(envelope.time)?, request.now, TOLERANCE)?;
         let mut signature = [0; 32];
         let text = header.strip_prefix(b"sha256=").unwrap_or(header);
-        lower_hex(text, &mut signature)
+        decode_lower_hex(text, &mut signature)
             .filter(|()| envelope.signed(&self.keys, request.body, &signature))
             .ok_or(Rejected::BadSignature)?;
         // Only who has the key learns that the tenant is another.
@@ -145,10 +145,10 @@ impl Scheme for Zen {
             target: outgoing.target(),
             tenant: tenant.as_bytes(),
             time: time.as_bytes(),
-            nonce: nonce(outgoing.id.as_bytes())
+            nonce: valid_nonce(outgoing.id.as_bytes())
                 .ok_or("the id of zen is its nonce: 16 to 128 letters, digits, `_` and `-`")?,
         };
-        let signature = envelope.with(outgoing.body, |pieces| {
+        let signature = envelope.with_signed_parts(outgoing.body, |pieces| {
             hex(&mac(HmacAlgorithm::Sha256, secret, pieces))
         });
         fields(&[
@@ -164,11 +164,11 @@ impl Scheme for Zen {
 
 impl Envelope<'_> {
     fn signed(&self, keys: &Keys, body: &[u8], signature: &[u8]) -> bool {
-        self.with(body, |pieces| keys.signed(pieces, &[signature]))
+        self.with_signed_parts(body, |pieces| keys.verifies(pieces, &[signature]))
     }
 
     /// Calls `then` with the signed text of a request, as a list of its parts.
-    fn with<T>(&self, body: &[u8], then: impl FnOnce(&[&[u8]]) -> T) -> T {
+    fn with_signed_parts<T>(&self, body: &[u8], then: impl FnOnce(&[&[u8]]) -> T) -> T {
         let digest = hex(&Sha256::digest(body));
         then(&[
             b"zen-v1\n",
@@ -188,7 +188,7 @@ impl Envelope<'_> {
 }
 
 /// Returns the text if it can be the signed id of a delivery: 16 to 128 characters of `[A-Za-z0-9_-]`.
-fn nonce(text: &[u8]) -> Option<&str> {
+fn valid_nonce(text: &[u8]) -> Option<&str> {
     let known = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
     let shaped = (16..=128).contains(&text.len()) && text.iter().all(known);
     std::str::from_utf8(text).ok().filter(|_| shaped)

@@ -43,7 +43,7 @@ impl Machine<'_> {
     pub(super) fn fold(&mut self, fold: &Fold) -> Outcome {
         let range = self.eval(&fold.range)?;
         let depth = self.locals.len();
-        let mut tally = Tally::new(fold.kind);
+        let mut tally = Accumulator::new(fold.kind);
         let length = match &range {
             Value::List(items) => items.len(),
             Value::Map(map) => map.len(),
@@ -56,11 +56,11 @@ impl Machine<'_> {
             }
         };
         for index in 0..length {
-            let (first, second) = step(&range, index, fold.two);
+            let (first, second) = loop_variables(&range, index, fold.two);
             self.budget.charge(1)?;
             self.locals.push(first.clone());
             self.locals.extend(second.clone());
-            let more = self.turn(fold, &mut tally, &first, second.as_ref());
+            let more = self.run_iteration(fold, &mut tally, &first, second.as_ref());
             self.locals.truncate(depth);
             if !more? {
                 break;
@@ -70,10 +70,10 @@ impl Machine<'_> {
     }
 
     /// Runs one iteration of a macro that loops, such as `filter`, and returns whether the loop continues.
-    fn turn(
+    fn run_iteration(
         &mut self,
         fold: &Fold,
-        tally: &mut Tally,
+        tally: &mut Accumulator,
         first: &Value,
         second: Option<&Value>,
     ) -> Result<bool, Fault> {
@@ -119,7 +119,7 @@ impl Machine<'_> {
 
 /// Returns the loop variables of one iteration. For a list: the element, or index and element. For a map: the key,
 /// or key and value.
-fn step(range: &Value, index: usize, two: bool) -> (Value, Option<Value>) {
+fn loop_variables(range: &Value, index: usize, two: bool) -> (Value, Option<Value>) {
     let position = || Value::Int(i64::try_from(index).unwrap_or(i64::MAX));
     match range {
         Value::List(items) => {
@@ -139,7 +139,7 @@ fn step(range: &Value, index: usize, two: bool) -> (Value, Option<Value>) {
 }
 
 /// Intermediate result of a macro that loops, such as `filter`.
-struct Tally {
+struct Accumulator {
     kind: FoldKind,
     items: Vec<Value>,
     entries: Vec<(Key, Value)>,
@@ -148,7 +148,7 @@ struct Tally {
     failed: Option<Fault>,
 }
 
-impl Tally {
+impl Accumulator {
     const fn new(kind: FoldKind) -> Self {
         Self {
             kind,
@@ -183,7 +183,7 @@ impl Machine<'_> {
         args: &[Node],
         pattern: &Pattern,
     ) -> Outcome {
-        let args = self.all(args)?;
+        let args = self.eval_all(args)?;
         let text = match args.first() {
             Some(Value::String(text)) => text,
             other => {

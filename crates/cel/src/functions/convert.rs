@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Entry, Outcome, arg, arithmetic, global, int as int_arg, length, method, wrong};
+use super::{
+    Entry, Outcome, arg, arithmetic, global, int as int_arg, length, method, wrong_argument,
+};
 use crate::{
     budget::{Budget, Fault},
     times,
@@ -38,7 +40,7 @@ fn size(args: &[Value], budget: &mut Budget) -> Outcome {
         Value::Bytes(bytes) => Ok(length(bytes.len())),
         Value::List(items) => Ok(length(items.len())),
         Value::Map(map) => Ok(length(map.len())),
-        other => wrong("size", "a text, bytes, list or map", other),
+        other => wrong_argument("size", "a text, bytes, list or map", other),
     }
 }
 
@@ -53,7 +55,7 @@ fn string(args: &[Value], budget: &mut Budget) -> Outcome {
         }
         other => match plain(other) {
             Some(text) => Ok(Value::text(&text)),
-            None => wrong("string", "a text, number, bool, time or bytes", other),
+            None => wrong_argument("string", "a text, number, bool, time or bytes", other),
         },
     }
 }
@@ -127,7 +129,7 @@ fn int(args: &[Value], budget: &mut Budget) -> Outcome {
             let parsed = text.parse().map(Value::Int);
             parsed.or_else(|_| Fault::new("int(): the text is no integer of 64 bits"))
         }
-        other => wrong("int", "a number, text or timestamp", other),
+        other => wrong_argument("int", "a number, text or timestamp", other),
     }
 }
 
@@ -154,7 +156,7 @@ fn uint(args: &[Value], budget: &mut Budget) -> Outcome {
             let parsed = text.parse().map(Value::Uint);
             parsed.or_else(|_| Fault::new("uint(): the text is no integer of 64 bits"))
         }
-        other => wrong("uint", "a number or text", other),
+        other => wrong_argument("uint", "a number or text", other),
     }
 }
 
@@ -168,7 +170,7 @@ fn double(args: &[Value], budget: &mut Budget) -> Outcome {
             let parsed = text.parse().map(Value::Double);
             parsed.or_else(|_| Fault::new("double(): the text is no number"))
         }
-        other => wrong("double", "a number or text", other),
+        other => wrong_argument("double", "a number or text", other),
     }
 }
 
@@ -180,7 +182,7 @@ fn bool(args: &[Value], _: &mut Budget) -> Outcome {
             "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(Value::Bool(false)),
             _ => Fault::new("bool(): the text is neither true nor false"),
         },
-        other => wrong("bool", "a bool or text", other),
+        other => wrong_argument("bool", "a bool or text", other),
     }
 }
 
@@ -191,7 +193,7 @@ fn bytes(args: &[Value], budget: &mut Budget) -> Outcome {
             budget.charge_bytes(text.len())?;
             Ok(Value::Bytes(Arc::from(text.as_bytes())))
         }
-        other => wrong("bytes", "a text or bytes", other),
+        other => wrong_argument("bytes", "a text or bytes", other),
     }
 }
 
@@ -200,7 +202,7 @@ fn timestamp(args: &[Value], _: &mut Budget) -> Outcome {
         Value::Timestamp(at) => Some(*at),
         Value::Int(seconds) => Timestamp::from_second(*seconds).ok(),
         Value::String(text) => times::rfc3339(text),
-        other => return wrong("timestamp", "an RFC 3339 text or Unix seconds", other),
+        other => return wrong_argument("timestamp", "an RFC 3339 text or Unix seconds", other),
     };
     match made.filter(|at| arithmetic::storable_time(*at)) {
         Some(at) => Ok(Value::Timestamp(at)),
@@ -216,6 +218,6 @@ fn duration(args: &[Value], _: &mut Budget) -> Outcome {
             Some(span) => Ok(Value::Duration(span)),
             None => Fault::new("duration(): not such as 1h30m, 1.5s or 250ms"),
         },
-        other => wrong("duration", "a text such as 1h30m", other),
+        other => wrong_argument("duration", "a text such as 1h30m", other),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose};
 
-use super::{Entry, Outcome, arg, global, text, wrong};
+use super::{Entry, Outcome, arg, global, text, wrong_argument};
 use crate::{
     budget::{Budget, Fault},
     json,
@@ -17,7 +17,7 @@ pub(super) const TABLE: &[Entry] = &[
             budget.charge_bytes(bytes.len() * 2)?;
             Ok(Value::text(&general_purpose::STANDARD.encode(bytes)))
         }
-        other => wrong("base64.encode", "bytes", other),
+        other => wrong_argument("base64.encode", "bytes", other),
     }),
     global("base64.decode", 1, 1, |args, budget| {
         let encoded = text("base64.decode", args, 0)?;
@@ -35,17 +35,17 @@ pub(super) const TABLE: &[Entry] = &[
 fn decode(args: &[Value], budget: &mut Budget) -> Outcome {
     match arg(args, 0) {
         Value::String(text) => {
-            if let Some(value) = budget.decoded(text) {
+            if let Some(value) = budget.cached_json(text) {
                 return Ok(value.clone());
             }
             let value = json::decode(text, budget)?;
-            budget.remember(text, &value);
+            budget.cache_json(text, &value);
             Ok(value)
         }
         Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
             Ok(text) => json::decode(text, budget),
             Err(_not_utf8) => Fault::new("json.decode(): the bytes are not UTF-8"),
         },
-        other => wrong("json.decode", "a JSON text", other),
+        other => wrong_argument("json.decode", "a JSON text", other),
     }
 }

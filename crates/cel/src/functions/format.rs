@@ -67,13 +67,13 @@ fn write(
     use std::fmt::Write as _;
     let written = match (verb, value) {
         ('s', value) => {
-            display(value, budget, made)?;
+            append_text(value, budget, made)?;
             Ok(())
         }
         ('d', Value::Int(int)) => write!(made, "{int}"),
         ('d', Value::Uint(uint)) => write!(made, "{uint}"),
         ('f' | 'e' | 'd', Value::Double(double)) if !double.is_finite() => {
-            display(value, budget, made)?;
+            append_text(value, budget, made)?;
             Ok(())
         }
         ('f' | 'e', number @ (Value::Int(_) | Value::Uint(_) | Value::Double(_))) => {
@@ -134,7 +134,7 @@ fn hex(verb: char, bytes: &[u8], budget: &mut Budget, made: &mut String) -> std:
 
 /// Appends a CEL value to `made`, as text. Every element of a list or map costs work from the budget, since a short
 /// expression can build a list that contains the same long value many times.
-fn display(value: &Value, budget: &mut Budget, made: &mut String) -> Result<(), Fault> {
+fn append_text(value: &Value, budget: &mut Budget, made: &mut String) -> Result<(), Fault> {
     budget.charge(1 + value.weight())?;
     if let Some(text) = convert::plain(value) {
         made.push_str(&text);
@@ -147,14 +147,14 @@ fn display(value: &Value, budget: &mut Budget, made: &mut String) -> Result<(), 
         Value::Optional(None) => made.push_str("optional.none()"),
         Value::Optional(Some(inner)) => {
             made.push_str("optional.of(");
-            display(inner, budget, made)?;
+            append_text(inner, budget, made)?;
             made.push(')');
         }
         Value::List(items) => {
             made.push('[');
             for (index, item) in items.iter().enumerate() {
                 made.push_str(if index > 0 { ", " } else { "" });
-                display(item, budget, made)?;
+                append_text(item, budget, made)?;
             }
             made.push(']');
         }
@@ -170,7 +170,7 @@ fn display(value: &Value, budget: &mut Budget, made: &mut String) -> Result<(), 
                 budget.charge_bytes(key.len())?;
                 made.push_str(&key);
                 made.push_str(": ");
-                display(item, budget, made)?;
+                append_text(item, budget, made)?;
             }
             made.push('}');
         }

@@ -1,6 +1,6 @@
 //! CEL's functions for lists and sets.
 
-use super::{Entry, Outcome, arg, global, int, length, list, method, optional, wrong};
+use super::{Entry, Outcome, arg, global, int, length, list, method, optional, wrong_argument};
 use crate::{
     budget::{Budget, Fault},
     eval::{Compared, contains, equal, order},
@@ -30,11 +30,11 @@ pub(super) const TABLE: &[Entry] = &[
     }),
     global("lists.range", 1, 1, range),
     global("sets.contains", 2, 2, |args, budget| {
-        within("sets.contains", args, 1, 0, budget).map(Value::Bool)
+        contains_all("sets.contains", args, 1, 0, budget).map(Value::Bool)
     }),
     global("sets.equivalent", 2, 2, |args, budget| {
-        let both = within("sets.equivalent", args, 0, 1, budget)?
-            && within("sets.equivalent", args, 1, 0, budget)?;
+        let both = contains_all("sets.equivalent", args, 0, 1, budget)?
+            && contains_all("sets.equivalent", args, 1, 0, budget)?;
         Ok(Value::Bool(both))
     }),
     global("sets.intersects", 2, 2, |args, budget| {
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[Entry] = &[
 ];
 
 /// Returns whether every element of the argument `part` is in the argument `whole`.
-fn within(
+fn contains_all(
     function: &str,
     args: &[Value],
     part: usize,
@@ -97,7 +97,7 @@ fn sum(args: &[Value], budget: &mut Budget) -> Outcome {
         first,
         Value::Int(_) | Value::Uint(_) | Value::Double(_) | Value::Duration(_)
     ) {
-        return wrong("sum", "a list of numbers or durations", first);
+        return wrong_argument("sum", "a list of numbers or durations", first);
     }
     let mut total = first.clone();
     for item in rest {

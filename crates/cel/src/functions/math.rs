@@ -1,6 +1,6 @@
 //! CEL's functions `math.*`.
 
-use super::{Entry, Outcome, arg, global, wrong};
+use super::{Entry, Outcome, arg, global, wrong_argument};
 use crate::{
     budget::{Budget, Fault},
     value::{Value, compare_numbers},
@@ -48,7 +48,7 @@ pub(super) const TABLE: &[Entry] = &[
     global("math.bitNot", 1, 1, |args, _| match arg(args, 0) {
         Value::Int(int) => Ok(Value::Int(!int)),
         Value::Uint(uint) => Ok(Value::Uint(!uint)),
-        other => wrong("math.bitNot", "an integer", other),
+        other => wrong_argument("math.bitNot", "an integer", other),
     }),
     global("math.bitShiftLeft", 2, 2, |args, _| {
         shifted("math.bitShiftLeft", args, u64::checked_shl)
@@ -61,7 +61,7 @@ pub(super) const TABLE: &[Entry] = &[
 fn double(function: &str, args: &[Value]) -> Result<f64, Fault> {
     match arg(args, 0) {
         Value::Double(double) => Ok(*double),
-        other => wrong(function, "a double", other),
+        other => wrong_argument(function, "a double", other),
     }
 }
 
@@ -84,11 +84,11 @@ fn extreme(function: &str, args: &[Value], budget: &mut Budget, largest: bool) -
         return Fault::new(format!("{function}() of an empty list"));
     };
     if !matches!(chosen, Value::Int(_) | Value::Uint(_) | Value::Double(_)) {
-        return wrong(function, "numbers", chosen);
+        return wrong_argument(function, "numbers", chosen);
     }
     for item in rest {
         let Some(order) = compare_numbers(item, chosen) else {
-            return wrong(function, "numbers", item);
+            return wrong_argument(function, "numbers", item);
         };
         if (largest && order.is_gt()) || (!largest && order.is_lt()) {
             chosen = item;
@@ -105,7 +105,7 @@ fn abs(args: &[Value], _: &mut Budget) -> Outcome {
         },
         Value::Uint(uint) => Ok(Value::Uint(*uint)),
         Value::Double(double) => Ok(Value::Double(double.abs())),
-        other => wrong("math.abs", "a number", other),
+        other => wrong_argument("math.abs", "a number", other),
     }
 }
 
@@ -115,7 +115,7 @@ fn sign(args: &[Value], _: &mut Budget) -> Outcome {
         Value::Uint(uint) => Ok(Value::Uint(u64::from(*uint > 0))),
         Value::Double(double) if *double == 0.0 => Ok(Value::Double(0.0)),
         Value::Double(double) => Ok(Value::Double(double.signum())),
-        other => wrong("math.sign", "a number", other),
+        other => wrong_argument("math.sign", "a number", other),
     }
 }
 
@@ -125,7 +125,7 @@ fn bits(function: &str, args: &[Value], combine: fn(u64, u64) -> u64) -> Outcome
             combine(a.cast_unsigned(), b.cast_unsigned()).cast_signed(),
         )),
         (Value::Uint(a), Value::Uint(b)) => Ok(Value::Uint(combine(*a, *b))),
-        (other, _) => wrong(function, "two integers of one type", other),
+        (other, _) => wrong_argument(function, "two integers of one type", other),
     }
 }
 
@@ -136,7 +136,7 @@ fn shifted(function: &str, args: &[Value], shift: fn(u64, u32) -> Option<u64>) -
             return Fault::new(format!("{function}() by a negative number"));
         }
         Value::Int(by) => u32::try_from(*by).unwrap_or(u32::MAX),
-        other => return wrong(function, "an int to shift by", other),
+        other => return wrong_argument(function, "an int to shift by", other),
     };
     match arg(args, 0) {
         Value::Int(int) => {
@@ -144,6 +144,6 @@ fn shifted(function: &str, args: &[Value], shift: fn(u64, u32) -> Option<u64>) -
             Ok(Value::Int(bits.cast_signed()))
         }
         Value::Uint(uint) => Ok(Value::Uint(shift(*uint, by).unwrap_or_default())),
-        other => wrong(function, "an integer", other),
+        other => wrong_argument(function, "an integer", other),
     }
 }

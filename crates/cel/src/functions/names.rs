@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use super::{Entry, Outcome, arg, global, method, text, wrong};
+use super::{Entry, Outcome, arg, global, method, text, wrong_argument};
 use crate::value::Value;
 
 /// Type of what `format.qualifiedName()` returns.
@@ -21,7 +21,7 @@ pub(super) const TABLE: &[Entry] = &[
 /// Returns an optional list of what is wrong with a text, which is empty if the text has the format.
 fn validate(args: &[Value], _: &mut crate::Budget) -> Outcome {
     let Value::Type(QUALIFIED_NAME) = arg(args, 0) else {
-        return wrong(
+        return wrong_argument(
             "validate",
             "a format, such as format.qualifiedName()",
             arg(args, 0),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Entry, Outcome, arg, global, method, wrong};
+use super::{Entry, Outcome, arg, global, method, wrong_argument};
 use crate::{budget::Fault, value::Value};
 
 pub(super) const TABLE: &[Entry] = &[
@@ -45,7 +45,7 @@ fn some(value: &Value) -> Value {
 fn optional<'a>(function: &str, value: &'a Value) -> Result<&'a Option<Arc<Value>>, Fault> {
     match value {
         Value::Optional(inner) => Ok(inner),
-        other => wrong(function, "an optional value, such as body.?name", other),
+        other => wrong_argument(function, "an optional value, such as body.?name", other),
     }
 }
 

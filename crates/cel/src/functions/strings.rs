@@ -66,7 +66,7 @@ fn contains(args: &[Value], budget: &mut Budget) -> Outcome {
 
 /// Returns the byte at which the character `index` begins. The index after the last character gives the text's
 /// length.
-fn offset(function: &str, text: &str, index: i64) -> Result<usize, Fault> {
+fn byte_offset(function: &str, text: &str, index: i64) -> Result<usize, Fault> {
     let found = usize::try_from(index).ok().and_then(|index| {
         let ends = text.char_indices().map(|(at, _)| at);
         ends.chain([text.len()]).nth(index)
@@ -83,7 +83,7 @@ fn characters(text: &str) -> Value {
 
 fn char_at(args: &[Value], budget: &mut Budget) -> Outcome {
     let text = charged("charAt", args, budget)?;
-    let at = offset("charAt", text, int("charAt", args, 1)?)?;
+    let at = byte_offset("charAt", text, int("charAt", args, 1)?)?;
     let rest = text.get(at..).unwrap_or_default();
     Ok(Value::text(rest.chars().next().map_or("", |c| {
         rest.get(..c.len_utf8()).unwrap_or_default()
@@ -97,7 +97,7 @@ fn index_of(args: &[Value], budget: &mut Budget) -> Outcome {
     let whole = charged("indexOf", args, budget)?;
     let part = text("indexOf", args, 1)?;
     let from = match args.len() {
-        3 => offset("indexOf", whole, int("indexOf", args, 2)?)?,
+        3 => byte_offset("indexOf", whole, int("indexOf", args, 2)?)?,
         _ => 0,
     };
     let behind = whole.get(from..).unwrap_or_default();
@@ -116,7 +116,7 @@ fn last_index_of(args: &[Value], budget: &mut Budget) -> Outcome {
     // A match may begin at the position, and reach behind it.
     let until = match args.len() {
         3 => {
-            let begin = offset("lastIndexOf", whole, int("lastIndexOf", args, 2)?)?;
+            let begin = byte_offset("lastIndexOf", whole, int("lastIndexOf", args, 2)?)?;
             floor_char(whole, begin.saturating_add(part.len()))
         }
         _ => whole.len(),
@@ -195,9 +195,9 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
 
 fn substring(args: &[Value], budget: &mut Budget) -> Outcome {
     let whole = charged("substring", args, budget)?;
-    let begin = offset("substring", whole, int("substring", args, 1)?)?;
+    let begin = byte_offset("substring", whole, int("substring", args, 1)?)?;
     let end = match args.len() {
-        3 => offset("substring", whole, int("substring", args, 2)?)?,
+        3 => byte_offset("substring", whole, int("substring", args, 2)?)?,
         _ => whole.len(),
     };
     match whole.get(begin..end) {

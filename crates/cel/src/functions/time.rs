@@ -6,7 +6,7 @@ use jiff::{
     tz::{Offset, TimeZone},
 };
 
-use super::{Entry, Outcome, arg, method, text, wrong};
+use super::{Entry, Outcome, arg, method, text, wrong_argument};
 use crate::{budget::Fault, value::Value};
 
 pub(super) const TABLE: &[Entry] = &[
@@ -63,7 +63,7 @@ fn span(function: &str, args: &[Value], read: fn(&jiff::SignedDuration) -> i64) 
 fn part(function: &str, args: &[Value], read: fn(&Zoned) -> i64) -> Outcome {
     let at = match arg(args, 0) {
         Value::Timestamp(at) => *at,
-        other => return wrong(function, "a timestamp", other),
+        other => return wrong_argument(function, "a timestamp", other),
     };
     let zone = match args.len() {
         2 => offset(text(function, args, 1)?)?,

@@ -14,7 +14,7 @@
 
 use std::borrow::Cow;
 
-use super::{Limits, Make};
+use super::{JsonSink, Limits};
 use crate::value::Value;
 
 /// Character that replaces half a surrogate pair in a JSON string (`\ud83d` alone).
@@ -43,7 +43,7 @@ enum Word {
 }
 
 /// An error in a JSON text, with its position.
-pub(super) struct Wrong {
+pub(super) struct JsonError {
     what: &'static str,
     line: usize,
     column: usize,
@@ -52,7 +52,7 @@ pub(super) struct Wrong {
     pub(super) later: bool,
 }
 
-impl std::fmt::Display for Wrong {
+impl std::fmt::Display for JsonError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -74,7 +74,11 @@ struct Reader<'t, 'l, M> {
 }
 
 /// Reads a JSON document, and accepts some common mistakes of senders.
-pub(super) fn read<M: Make>(text: &str, limits: &mut Limits, build: M) -> Result<M::Out, Wrong> {
+pub(super) fn read<M: JsonSink>(
+    text: &str,
+    limits: &mut Limits,
+    build: M,
+) -> Result<M::Out, JsonError> {
     let whole = *limits;
     let mut reader = Reader {
         text,
@@ -87,7 +91,7 @@ pub(super) fn read<M: Make>(text: &str, limits: &mut Limits, build: M) -> Result
         if reader.is_at_end() {
             return Ok(value);
         }
-        reader.space();
+        reader.skip_space();
         if !(text.trim_start().starts_with('{') && reader.rest().starts_with('{')) {
             return Err("trailing characters");
         }
@@ -99,7 +103,7 @@ pub(super) fn read<M: Make>(text: &str, limits: &mut Limits, build: M) -> Result
     });
     read.map_err(|what| {
         let before = text.get(..reader.at).unwrap_or(text);
-        Wrong {
+        JsonError {
             what,
             line: before.matches('\n').count() + 1,
             column: before.len() - before.rfind('\n').map_or(0, |newline| newline + 1) + 1,
@@ -112,7 +116,7 @@ const fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
 }
 
-impl<'t, M: Make> Reader<'t, '_, M> {
+impl<'t, M: JsonSink> Reader<'t, '_, M> {
     fn rest(&self) -> &'t str {
         self.text.get(self.at..).unwrap_or_default()
     }
@@ -128,11 +132,11 @@ impl<'t, M: Make> Reader<'t, '_, M> {
         self.limits.value()?;
         self.limits.enter()?;
         let mut list = M::List::default();
-        self.space();
+        self.skip_space();
         while self.rest().starts_with('{') {
             let item = self.value()?;
             self.build.push(&mut list, item);
-            self.space();
+            self.skip_space();
         }
         if !self.is_at_end() {
             return Err("trailing characters");
@@ -143,7 +147,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
 
     /// Reads the character behind an item of a JSON list or object. Returns true for the closing `mark`, and false
     /// for a comma before another item.
-    fn ends(&mut self, mark: char, missing: &'static str) -> Read<bool> {
+    fn read_separator(&mut self, mark: char, missing: &'static str) -> Read<bool> {
         if !self.eat(',') {
             return self.expect(mark, missing).map(|()| true);
         }
@@ -152,7 +156,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
         Ok(ends)
     }
 
-    fn space(&mut self) {
+    fn skip_space(&mut self) {
         let rest = self.rest();
         let spaces = rest.bytes().position(|byte| !is_space(byte));
         self.at += spaces.unwrap_or(rest.len());
@@ -161,7 +165,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
     /// Skips white space in the JSON text, and then the character `mark` if it follows. Returns whether `mark`
     /// followed.
     fn eat(&mut self, mark: char) -> bool {
-        self.space();
+        self.skip_space();
         let there = self.rest().starts_with(mark);
         self.at += usize::from(there);
         there
@@ -208,7 +212,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
             loop {
                 let item = self.value()?;
                 self.build.push(&mut list, item);
-                if self.ends(']', "expected `,` or `]`")? {
+                if self.read_separator(']', "expected `,` or `]`")? {
                     break;
                 }
             }
@@ -222,7 +226,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
         let mut map = M::Map::default();
         if !self.eat('}') {
             loop {
-                self.space();
+                self.skip_space();
                 if !self.rest().starts_with('"') {
                     return Err("expected a name in quotes");
                 }
@@ -230,7 +234,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
                 self.expect(':', "expected `:`")?;
                 let item = self.value()?;
                 self.build.insert(&mut map, &name, item);
-                if self.ends('}', "expected `,` or `}`")? {
+                if self.read_separator('}', "expected `,` or `}`")? {
                     break;
                 }
             }
@@ -254,13 +258,13 @@ impl<'t, M: Make> Reader<'t, '_, M> {
             if behind.starts_with('"') {
                 return Ok(made);
             }
-            let escaped = self.escaped()?;
+            let escaped = self.read_escape()?;
             made.to_mut().push(escaped);
         }
     }
 
     /// Reads an escape in a JSON string, behind its backslash, and returns the character that it stands for.
-    fn escaped(&mut self) -> Read<char> {
+    fn read_escape(&mut self) -> Read<char> {
         let letter = self.rest().chars().next().unwrap_or_default();
         let char = match letter {
             '"' | '\\' | '/' => letter,
@@ -269,7 +273,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
             'n' => '\n',
             'r' => '\r',
             't' => '\t',
-            'u' => return self.unit(),
+            'u' => return self.read_code_unit(),
             _ => return Err("invalid escape"),
         };
         self.at += 1;
@@ -278,7 +282,7 @@ impl<'t, M: Make> Reader<'t, '_, M> {
 
     /// Reads a `\u` escape of a JSON string: `u` and four hexadecimal digits, or two such escapes that stand for
     /// one character.
-    fn unit(&mut self) -> Read<char> {
+    fn read_code_unit(&mut self) -> Read<char> {
         let digits = |text: &str| {
             let digits = text.get(1..5)?;
             let right = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -361,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn what_senders_produce_is_read() {
+    fn common_mistakes_are_read() {
         for (json, read) in [
             (r#"["cut \ud83d"]"#, "cut \u{fffd}"),
             (r#"["\ude00\ud83d!"]"#, "\u{fffd}\u{fffd}!"),
@@ -385,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_is_refused_where_it_is_wrong() {
+    fn errors_name_their_position() {
         for (json, told) in [
             // As a strict reader says it, where nothing was let through before.
             (r#"{"a":}"#, "expected value at line 1 column 6"),
@@ -410,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_that_follow_each_other_are_a_list() {
+    fn concatenated_objects_are_a_list() {
         for text in [
             r#"{"a":1}{"a":2}"#,
             "{\"a\":1,}\n{\"a\":2}\n",
@@ -431,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bounds_hold() {
+    fn limits_hold() {
         let deep = format!("{}NaN{}", "[".repeat(5), "]".repeat(5));
         assert!(from_json(&deep, 5, 100).is_ok());
         assert!(
@@ -450,7 +454,7 @@ mod tests {
         /// only small numbers: one that is too large for a double is refused by a strict reader, and accepted by
         /// this one.
         #[test]
-        fn both_readers_agree(parts in prop::collection::vec(prop::sample::select(vec![
+        fn agrees_with_strict_reader(parts in prop::collection::vec(prop::sample::select(vec![
             "{", "}", "[", "]", ",", ":", "\"a\"", "\"\\u00e9\\n\"", "-0.5e1 ", "12", "true", "null", " ", "\u{fc}",
         ]), 0..12)) {
             let text = parts.concat();

@@ -42,13 +42,13 @@ impl Parser {
         let mut node = self.primary()?;
         loop {
             if self.eat(".") {
-                node = self.behind_dot(node)?;
+                node = self.after_dot(node)?;
             } else if self.eat("[") {
                 let optional = self.eat("?");
                 let key = self.expression()?;
                 self.expect("]")?;
                 let pair = [node, key];
-                let depth = self.node(&pair)?;
+                let depth = self.node_depth(&pair)?;
                 let pair = Box::new(pair);
                 let kind = if optional {
                     Kind::OptIndex(pair)
@@ -62,7 +62,7 @@ impl Parser {
         }
     }
 
-    fn behind_dot(&mut self, of: Node) -> Parsed {
+    fn after_dot(&mut self, of: Node) -> Parsed {
         let optional = self.eat("?");
         let at = self.at();
         let (field, callable) = match self.take() {
@@ -78,7 +78,7 @@ impl Parser {
         if callable && self.eat("(") {
             return self.method(of, &field, at);
         }
-        let depth = self.node([&of])?;
+        let depth = self.node_depth([&of])?;
         let of = Box::new(of);
         let kind = if optional {
             Kind::OptSelect { of, field }
@@ -89,7 +89,7 @@ impl Parser {
     }
 
     fn method(&mut self, of: Node, name: &Arc<str>, at: usize) -> Parsed {
-        if let Some(found) = macros::named(name) {
+        if let Some(found) = macros::from_name(name) {
             return self.macro_call(of, found, name);
         }
         let mut args = vec![of];
@@ -111,7 +111,7 @@ impl Parser {
     }
 
     fn call(&self, style: Style, name: &str, args: Vec<Node>, at: usize) -> Parsed {
-        let depth = self.node(&args)?;
+        let depth = self.node_depth(&args)?;
         let kind =
             functions::resolve(style, name, args).map_err(|message| SyntaxError { at, message })?;
         Ok(Node { depth, kind })
@@ -177,7 +177,7 @@ impl Parser {
             }
         }
         Ok(Node {
-            depth: self.node(elements.iter().map(|element| &element.value))?,
+            depth: self.node_depth(elements.iter().map(|element| &element.value))?,
             kind: Kind::List(elements),
         })
     }
@@ -201,7 +201,7 @@ impl Parser {
         }
         let children = entries.iter().flat_map(|entry| [&entry.key, &entry.value]);
         Ok(Node {
-            depth: self.node(children)?,
+            depth: self.node_depth(children)?,
             kind: Kind::Map(entries),
         })
     }
@@ -241,7 +241,7 @@ impl Parser {
     }
 
     fn variable(&self, name: &str, at: usize) -> Result<Option<Variable>, SyntaxError> {
-        let Some(variable) = Variable::named(name) else {
+        let Some(variable) = Variable::from_name(name) else {
             return Ok(None);
         };
         if self.scope.has(variable) {
@@ -256,12 +256,12 @@ impl Parser {
         let mut name = first.to_owned();
         let mut ahead = 0;
         while let (lexer::Kind::Mark("."), lexer::Kind::Ident(part)) =
-            (self.look(ahead), self.look(ahead + 1))
+            (self.peek_at(ahead), self.peek_at(ahead + 1))
         {
             name = format!("{name}.{part}");
             ahead += 2;
             if functions::exists(Style::Global, &name)
-                && matches!(self.look(ahead), lexer::Kind::Mark("("))
+                && matches!(self.peek_at(ahead), lexer::Kind::Mark("("))
             {
                 self.next += ahead + 1;
                 let mut args = Vec::new();

@@ -42,7 +42,7 @@ fn exercise(text: &str, body: &Value) {
 }
 
 #[test]
-fn deep_texts_are_refused_or_evaluated_but_never_overflow() {
+fn deep_nesting_never_overflows() {
     with_little_stack(|| {
         let repeat = |times: usize, before: &str, middle: &str, after: &str| {
             format!("{}{middle}{}", before.repeat(times), after.repeat(times))
@@ -85,7 +85,7 @@ fn deep_texts_are_refused_or_evaluated_but_never_overflow() {
 }
 
 #[test]
-fn work_is_bounded_whatever_the_expression() {
+fn work_per_expression_is_bounded() {
     let long = "x".repeat(10_000);
     let body = Value::list((0..10_000).map(Value::Int).collect());
     let doubling = format!("[0]{}", ".map(x, [x, x])".repeat(80));
@@ -120,7 +120,7 @@ fn work_is_bounded_whatever_the_expression() {
 }
 
 #[test]
-fn a_small_value_that_is_a_large_text_is_not_written() {
+fn huge_output_is_refused() {
     let text = format!("[0]{}", ".map(x, [x, x])".repeat(80));
     let program = Program::compile(&text, SCOPE).unwrap();
     let value = program
@@ -133,7 +133,7 @@ fn a_small_value_that_is_a_large_text_is_not_written() {
 }
 
 #[test]
-fn the_work_of_an_event_is_bounded_over_all_its_expressions() {
+fn work_per_event_is_bounded() {
     let program = Program::compile("lists.range(900000).size()", SCOPE).unwrap();
     let mut budget = Budget::default();
     let results: Vec<bool> = (0..20)
@@ -143,7 +143,7 @@ fn the_work_of_an_event_is_bounded_over_all_its_expressions() {
 }
 
 #[test]
-fn no_operator_makes_up_for_a_spent_budget() {
+fn no_operator_hides_spent_budget() {
     for text in [
         "lists.range(2000000).size() > 0 || true",
         "!(lists.range(2000000).size() > 0 && false)",
@@ -155,7 +155,7 @@ fn no_operator_makes_up_for_a_spent_budget() {
 }
 
 #[test]
-fn patterns_are_constants_of_bounded_size() {
+fn patterns_are_bounded_constants() {
     for (text, part) in [
         ("'a'.matches(source)", "must be a text written out"),
         ("'a'.matches('(')", "no regular expression"),
@@ -178,7 +178,7 @@ fn patterns_are_constants_of_bounded_size() {
 }
 
 #[test]
-fn mistakes_are_explained_where_they_are() {
+fn syntax_errors_name_their_position() {
     for (text, message) in [
         (
             "body.",
@@ -235,7 +235,7 @@ fn mistakes_are_explained_where_they_are() {
 }
 
 /// Generates expressions from random pieces, some of which compile.
-fn soup() -> impl Strategy<Value = String> {
+fn token_soup() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(vec![
         "body",
         "item",
@@ -457,18 +457,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn any_text_is_compiled_or_refused(text in "\\PC{0,60}") {
+    fn arbitrary_text_does_not_panic(text in "\\PC{0,60}") {
         exercise(&text, &Value::Null);
     }
 
     #[test]
-    fn any_soup_of_pieces_is_compiled_or_refused(text in soup()) {
+    fn token_soup_does_not_panic(text in token_soup()) {
         let _ = Program::compile(&text, SCOPE).is_ok();
         exercise(&text, &from_json(r#"{"a":{"b":[1,"x",null]}}"#, 64, 100).unwrap());
     }
 
     #[test]
-    fn any_expression_on_any_body_ends_and_always_alike(text in expression(), body in any_json()) {
+    fn evaluation_ends_and_is_deterministic(text in expression(), body in any_json()) {
         let body = from_json(&body.to_string(), 64, 1_000).unwrap();
         let run = || {
             let program = Program::compile(&text, SCOPE).map_err(|error| error.to_string())?;
@@ -481,7 +481,7 @@ proptest! {
     }
 
     #[test]
-    fn json_survives_the_way_in_and_out(body in any_json()) {
+    fn json_round_trips(body in any_json()) {
         let text = body.to_string();
         let value = from_json(&text, 64, 1_000).unwrap();
         // The reader may take a double's neighbor: what it made of the text is what must stay.

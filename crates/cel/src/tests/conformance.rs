@@ -145,7 +145,7 @@ fn verdict(test: &Message) -> Result<(), String> {
 
 #[test]
 #[ignore = "needs cel-spec: make test-all"]
-fn every_case_of_the_specification_passes_or_is_listed() {
+fn spec_cases_pass_or_are_listed() {
     let folder = provided::find("cel-spec").unwrap();
     let list = include_str!("../../../../tests/data/cel-spec/differences.txt");
     let mut reason = "";

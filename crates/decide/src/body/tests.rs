@@ -27,7 +27,7 @@ fn json_is_read_by_type_and_suffix() {
 }
 
 #[test]
-fn numbers_stay_exact_where_64_bits_hold_them() {
+fn large_integers_stay_exact() {
     assert_eq!(
         json(
             "application/json",
@@ -39,7 +39,7 @@ fn numbers_stay_exact_where_64_bits_hold_them() {
 }
 
 #[test]
-fn a_form_is_a_map_and_repeated_names_are_joined() {
+fn form_joins_repeated_names() {
     assert_eq!(
         json(
             "application/x-www-form-urlencoded",
@@ -50,7 +50,7 @@ fn a_form_is_a_map_and_repeated_names_are_joined() {
 }
 
 #[test]
-fn sixty_four_levels_are_read_and_sixty_five_are_not() {
+fn nesting_is_limited_to_64_levels() {
     let nested = |depth: usize| format!("{}1{}", "[".repeat(depth), "]".repeat(depth));
     assert!(parse("application/json", nested(64).as_bytes()).is_ok());
     let error = parse("application/json", nested(65).as_bytes()).unwrap_err();
@@ -59,7 +59,7 @@ fn sixty_four_levels_are_read_and_sixty_five_are_not() {
 }
 
 #[test]
-fn what_is_no_json_is_refused() {
+fn invalid_json_is_refused() {
     for body in [&b""[..], b"{", b"{}x", b"\xff", b"nul", b"[,]", b"{'a':1}"] {
         assert!(parse("application/json", body).is_err(), "{body:?}");
         assert!(check("application/json", body).is_err(), "{body:?}");
@@ -67,7 +67,7 @@ fn what_is_no_json_is_refused() {
 }
 
 #[test]
-fn json_that_strict_readers_refuse_is_read() {
+fn lenient_json_is_read() {
     for (body, read) in [
         (&b"\xef\xbb\xbf[1]"[..], serde_json::json!([1])),
         (b"\xff\xfe[\x001\0]\0", serde_json::json!([1])),
@@ -86,7 +86,7 @@ fn json_that_strict_readers_refuse_is_read() {
 }
 
 #[test]
-fn a_form_that_wraps_an_object_is_that_object() {
+fn wrapped_form_is_its_object() {
     let form = "application/x-www-form-urlencoded; charset=utf-8";
     assert_eq!(
         json(form, b"payload=%7B%22a%22%3A%5B1%5D%7D"),
@@ -106,7 +106,7 @@ fn a_form_that_wraps_an_object_is_that_object() {
 }
 
 #[test]
-fn a_body_of_very_many_values_is_refused() {
+fn too_many_values_are_refused() {
     let many = format!("[{}0]", "0,".repeat(VALUES));
     assert!(check("application/json", many.as_bytes()).is_err());
     let form = "a=1&".repeat(FIELDS);
@@ -157,7 +157,7 @@ fn nearly_json() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn both_readers_come_to_one_verdict(
+    fn check_and_parse_agree(
         body in prop_oneof![
             nearly_json().prop_map(String::into_bytes),
             prop::collection::vec(any::<u8>(), 0..64),
@@ -168,7 +168,7 @@ proptest! {
     }
 
     #[test]
-    fn reads_what_serde_json_reads_and_reads_it_alike(body in nearly_json()) {
+    fn parse_agrees_with_serde_json(body in nearly_json()) {
         if let Ok(theirs) = serde_json::from_str::<serde_json::Value>(&body) {
             let ours = parse("application/json", body.as_bytes()).unwrap();
             prop_assert_eq!(to_json(&ours, &mut Budget::for_output()).unwrap(), theirs);

@@ -38,7 +38,7 @@ fn compiled(fields: serde_json::Value) -> Compiled {
 }
 
 #[test]
-fn an_event_is_read_in_the_dialect_under_which_it_was_accepted() {
+fn event_keeps_its_dialect() {
     let decided = |dialect: u32, body: &str| {
         let compiled = compiled(json!({
             "dialect": dialect,
@@ -132,7 +132,7 @@ fn one(fields: serde_json::Value, body: &str) -> Item {
 }
 
 #[test]
-fn ended_reads_true_and_false_and_texts_of_them() {
+fn ended_accepts_booleans_and_texts() {
     let read = |body: &str| {
         let ended = json!({ "expression": "body.over", "map": { "resolved": "true" } });
         let compiled = compiled(json!({
@@ -174,7 +174,7 @@ fn words(verdicts: &[Verdict]) -> Vec<String> {
 }
 
 #[test]
-fn records_in_one_body_are_taken_apart_whether_there_is_one_or_more() {
+fn one_or_many_records_are_split() {
     let list = |explode: &str, content_type: &str, body: &str| {
         let mut record = record(body);
         record.event.headers[0].1 = content_type.into();
@@ -214,7 +214,7 @@ fn records_in_one_body_are_taken_apart_whether_there_is_one_or_more() {
 }
 
 #[test]
-fn a_push_becomes_an_observation() {
+fn push_becomes_observation() {
     let item = one(
         json!({
             "normalize": {
@@ -263,7 +263,7 @@ fn a_push_becomes_an_observation() {
 }
 
 #[test]
-fn an_expression_that_fails_makes_its_field_absent_and_is_counted_once() {
+fn failed_expression_is_absent_and_counted_once() {
     let mapping = json!({
         "explode": "body",
         "normalize": {
@@ -290,7 +290,7 @@ fn an_expression_that_fails_makes_its_field_absent_and_is_counted_once() {
 }
 
 #[test]
-fn a_required_field_that_stays_absent_is_a_dead_letter_that_says_why() {
+fn missing_required_field_is_dead_letter() {
     let mapping = json!({ "normalize": { "severity": { "expression": "body.alert.severity" } } });
     let decision = compiled(mapping).decide(&record(r#"{"alert":{}}"#));
     let [Verdict::Dead(letter)] = decision.items.as_slice() else {
@@ -307,7 +307,7 @@ fn a_required_field_that_stays_absent_is_a_dead_letter_that_says_why() {
 }
 
 #[test]
-fn filters_see_the_observation_and_only_false_drops() {
+fn only_false_filter_drops() {
     let mapping = json!({
         "normalize": { "severity": { "expression": "body.severity" } },
         "filters": [
@@ -331,7 +331,7 @@ fn filters_see_the_observation_and_only_false_drops() {
 }
 
 #[test]
-fn an_explosion_gives_an_observation_for_each_item() {
+fn explode_gives_observation_per_item() {
     let decide = |body: &str| {
         words(
             &compiled(json!({ "explode": "body.results" }))
@@ -353,7 +353,7 @@ fn an_explosion_gives_an_observation_for_each_item() {
 }
 
 #[test]
-fn what_is_too_much_for_one_time_waits_and_is_not_lost() {
+fn excess_items_wait() {
     let most = api::limits::EXPLODED_ITEMS;
     let mut record = record(&json!(vec![1; 2 * most + 5]).to_string());
     let compiled = compiled(json!({ "explode": "body" }));
@@ -380,7 +380,7 @@ fn what_is_too_much_for_one_time_waits_and_is_not_lost() {
 }
 
 #[test]
-fn details_of_many_items_have_less_room_each() {
+fn details_shrink_with_item_count() {
     let large = "x".repeat(40_000);
     let decide = |count: usize| {
         let mapping = json!({ "explode": "body.n", "normalize": { "details": {
@@ -401,7 +401,7 @@ fn details_of_many_items_have_less_room_each() {
 /// A JSON event gives the same Observation if it is sent as a form with the only field `payload`, as GitHub and
 /// Slack do.
 #[test]
-fn a_delivery_is_the_same_event_as_json_and_as_a_form() {
+fn json_and_form_give_same_event() {
     let mapping = json!({ "normalize": {
         "severity": { "expression": "body.alert.severity" },
         "details": { "text": { "expression": "json.decode(body.payload).alert.severity" } },
@@ -418,7 +418,7 @@ fn a_delivery_is_the_same_event_as_json_and_as_a_form() {
 }
 
 #[test]
-fn a_null_behind_an_optional_field_is_an_absent_field() {
+fn null_in_optional_field_is_absent() {
     let item = one(
         json!({ "normalize": {
             "severity": { "expression": "body.?a", "default": "low" },
@@ -450,7 +450,7 @@ fn a_null_behind_an_optional_field_is_an_absent_field() {
 }
 
 #[test]
-fn values_that_say_nothing_are_no_errors() {
+fn blank_values_are_no_errors() {
     for nothing in ["", " ", "<no value>", "<NA>", "N/A", "-"] {
         let item = one(
             json!({ "normalize": {
@@ -485,7 +485,7 @@ fn values_that_say_nothing_are_no_errors() {
 }
 
 #[test]
-fn a_replay_processes_its_item_alone() {
+fn replay_processes_only_its_item() {
     let mut replay = record(r#"["a","b","c"]"#);
     let letter = |index| Origin::Replay {
         letter: LetterId {
@@ -505,7 +505,7 @@ fn a_replay_processes_its_item_alone() {
 }
 
 #[test]
-fn a_fingerprint_joins_events_of_one_window_and_no_others() {
+fn fingerprint_joins_only_one_window() {
     let mapping = |strategy: &str| {
         json!({
             "normalize": { "resource": { "name": { "expression": "body.repo" } } },
@@ -580,7 +580,7 @@ fn headers_and_query_are_maps() {
 }
 
 #[test]
-fn times_are_read_in_the_forms_that_senders_use() {
+fn common_time_formats_are_read() {
     for (text, seen) in [
         ("'2026-11-23T10:00:00.9Z'", "2026-11-23T10:00:00Z"),
         ("1795428000", "2026-11-23T10:00:00Z"),
@@ -608,7 +608,7 @@ fn times_are_read_in_the_forms_that_senders_use() {
 }
 
 #[test]
-fn every_error_is_reported_with_its_path() {
+fn errors_carry_their_path() {
     let found = errors(json!({
         "explode": "body.results +",
         "normalize": {
@@ -646,7 +646,7 @@ fn every_error_is_reported_with_its_path() {
 }
 
 #[test]
-fn item_and_event_are_only_where_they_mean_something() {
+fn item_and_event_are_scoped() {
     let item = json!({ "normalize": { "severity": { "expression": "item.severity" } } });
     assert!(errors(item)[0].contains("`explode`"));
     let event = json!({ "normalize": { "severity": { "expression": "event.severity" } } });
@@ -685,7 +685,7 @@ fn every_example_compiles() {
 /// The same event gives the same Observation in every process, on every machine. Another process has made the
 /// expected digest.
 #[test]
-fn a_decision_does_not_depend_on_the_process() {
+fn decision_is_deterministic() {
     let mapping = json!({
         "explode": "body.items",
         "normalize": {
@@ -793,7 +793,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn any_spec_decides_any_event_within_bounds_and_always_alike(
+    fn any_decision_is_bounded_and_deterministic(
         fields in any_spec(),
         body in any_body(),
         content_type in prop::sample::select(vec!["application/json", "text/plain", "application/x-www-form-urlencoded"]),
@@ -837,7 +837,7 @@ proptest! {
     }
 
     #[test]
-    fn a_window_holds_its_times_and_no_others(
+    fn window_contains_only_its_times(
         fingerprint in any::<[u8; 32]>(),
         at in -4_000_000_000_000_i64..40_000_000_000_000,
         seconds in 10_i64..86_400,

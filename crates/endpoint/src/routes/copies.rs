@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_copy_is_accepted_after_a_while() {
+    fn single_copy_is_accepted_after_grace() {
         let copies = Copies::default();
         let lacks = |second| copies.lacks(Duration::from_secs(second), Duration::ZERO);
         assert_eq!(lacks(0), None);

@@ -81,8 +81,8 @@ impl Endpoint {
         });
         let methods: Vec<_> = webhook.methods.iter().copied().map(method).collect();
         let names: Vec<_> = methods.iter().map(Method::as_str).collect();
-        let hidden = hidden(&webhook.auth);
-        let provider = webhook.handshake.map(handshake::habits);
+        let hidden = hidden_headers(&webhook.auth);
+        let provider = webhook.handshake.map(handshake::provider_habits);
         let provider = provider.unwrap_or_default();
         let namespace = ingestor.metadata.namespace.clone().unwrap_or_default();
         let name = ingestor.metadata.name.as_deref().unwrap_or_default();
@@ -101,11 +101,11 @@ impl Endpoint {
                 .collect(),
             max_body: usize::try_from(webhook.max_body_bytes).unwrap_or(usize::MAX),
             networks: networks.collect::<Result<_, _>>()?,
-            replay: policy(webhook, &hidden, provider)?,
+            replay: replay_policy(webhook, &hidden, provider)?,
             hidden,
             auth: webhook.auth.clone(),
             rate: webhook.rate_limit,
-            accepted: accepted(webhook.response.status, provider)?,
+            accepted: accepted_status(webhook.response.status, provider)?,
             handshake: webhook.handshake,
             mutual: webhook.auth.iter().any(|auth| auth.mtls.is_some()),
         })
@@ -161,8 +161,8 @@ const CLOUD_EVENTS: [&str; 2] = [
 ];
 
 /// Reads from the Ingestor how repeated deliveries are recognized. The header with the delivery's id can't be one
-/// of the `hidden` headers, which contain credentials.
-fn policy(
+/// of the `hidden_headers` headers, which contain credentials.
+fn replay_policy(
     webhook: &Webhook,
     hidden: &[HeaderName],
     provider: Habits,
@@ -187,7 +187,7 @@ fn policy(
 }
 
 /// Returns the HTTP status of the response to an accepted event.
-fn accepted(status: u16, provider: Habits) -> Result<StatusCode, InvalidEndpoint> {
+fn accepted_status(status: u16, provider: Habits) -> Result<StatusCode, InvalidEndpoint> {
     match status {
         200 => Ok(StatusCode::OK),
         // The default, so nobody may have asked for it.
@@ -217,7 +217,7 @@ const fn method(method: AllowedMethod) -> Method {
 
 /// Returns the request headers that are never stored in the journal: credentials of any scheme, and the headers
 /// that `auth` names. A provider may send a signature for a scheme that the endpoint doesn't use.
-fn hidden(auth: &[Auth]) -> Vec<HeaderName> {
+fn hidden_headers(auth: &[Auth]) -> Vec<HeaderName> {
     let everywhere = SCHEMES.iter().flat_map(|scheme| scheme.about.headers);
     let configured = schemes(auth).flat_map(|(scheme, auth)| scheme.headers(auth));
     let read = everywhere.cloned().chain(configured);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_is_remembered_while_its_signature_is_fresh() {
+    fn window_covers_signature_lifetime() {
         let window = |auth: serde_json::Value| {
             let webhook = json!({ "auth": [auth], "idempotency": { "window": "10s" } });
             Endpoint::of(&ingestor(webhook)).unwrap().replay.window
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_provider_gets_the_answer_that_it_takes_for_success_and_is_known_when_it_repeats() {
+    fn providers_get_their_status_and_replay_policy() {
         let of = |handshake: Option<&str>, status: u16| {
             let webhook = json!({
                 "auth": [{ "hmac": { "header": "X-Sig", "secretRef": { "name": "s" } } }],
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn no_credential_becomes_an_events_id() {
+    fn credential_never_becomes_event_id() {
         let of = |header: &str| {
             Endpoint::of(&ingestor(json!({
                 "auth": [{ "apiKey": { "header": "X-Key", "secretRef": { "name": "s" } } }],

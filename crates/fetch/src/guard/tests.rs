@@ -26,9 +26,9 @@ const BOUNDS: Bounds = Bounds {
 
 /// DNS resolver for tests that finds every name at one address, and counts how often it was asked.
 #[derive(Debug)]
-struct At(SocketAddr, AtomicUsize);
+struct FixedResolver(SocketAddr, AtomicUsize);
 
-impl Resolve for At {
+impl Resolve for FixedResolver {
     fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         self.1.fetch_add(1, Ordering::Relaxed);
         Box::pin(std::future::ready(Ok(vec![self.0])))
@@ -38,7 +38,7 @@ impl Resolve for At {
 /// TLS server for tests whose response depends on the path, with everything that an HTTP client needs to reach it.
 struct World {
     ca: tempfile::NamedTempFile,
-    resolver: Arc<At>,
+    resolver: Arc<FixedResolver>,
     connections: Arc<AtomicUsize>,
     server: tokio::task::JoinHandle<()>,
 }
@@ -119,7 +119,7 @@ impl World {
         });
         Self {
             ca,
-            resolver: Arc::new(At(address, AtomicUsize::new(0))),
+            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
             connections,
             server,
         }
@@ -143,7 +143,7 @@ async fn get(guard: &Guard, path: &str) -> Result<Bytes, Error> {
 }
 
 #[tokio::test]
-async fn a_listed_host_is_asked_within_its_bounds() {
+async fn listed_host_is_fetched_within_bounds() {
     let world = World::new().await;
     let guard = world.guard(&["127.0.0.0/8"]);
     for path in ["/keys", "/until-closed", "/moved", "/moved-whole"] {
@@ -169,7 +169,7 @@ async fn a_listed_host_is_asked_within_its_bounds() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_not_listed_is_never_connected_to() {
+async fn unlisted_address_is_never_connected() {
     let world = World::new().await;
     for allowed in [&[][..], &["10.0.0.0/8"], &["127.0.0.2/32"]] {
         let error = get(&world.guard(allowed), "/keys").await.unwrap_err();
@@ -194,7 +194,7 @@ async fn an_address_that_is_not_listed_is_never_connected_to() {
 }
 
 #[tokio::test]
-async fn a_host_needs_a_certificate_of_its_name() {
+async fn certificate_must_match_host() {
     let world = World::new().await;
     let guard = world.guard(&["127.0.0.0/8"]);
     let other = guard.get("https://other.example.test/keys", BOUNDS).await;
@@ -202,7 +202,7 @@ async fn a_host_needs_a_certificate_of_its_name() {
 }
 
 #[tokio::test]
-async fn changed_certificates_are_read_again() {
+async fn changed_certificates_are_reloaded() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     let mut made = || {
         let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
@@ -239,14 +239,14 @@ async fn keep_alive_reuses_a_connection_unless_the_host_closes_it() {
 /// Looks only at the decision, so that nothing is ever sent there.
 #[tokio::test]
 async fn metadata_services_are_refused_in_open_networks() {
-    let target = Target::of("https://keys.example.test").unwrap();
+    let target = Target::parse_https("https://keys.example.test").unwrap();
     let open = ["fd00::/8".parse().unwrap()];
     let permits = async |address: &str| {
         let address = SocketAddr::new(address.parse().unwrap(), 443);
         let guard = Guard::new(Options {
             allowed: Vec::new(),
             ca: None,
-            resolver: Arc::new(At(address, AtomicUsize::new(0))),
+            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
         });
         guard.permitted(&target, &open).await.is_ok()
     };

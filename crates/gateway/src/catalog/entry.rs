@@ -7,7 +7,7 @@ use std::sync::{
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Found, Name, claim_of, key_objects::AllKeyObjects, name_of};
+use super::{Found, Name, claimed_path, key_objects::AllKeyObjects, name_of};
 use crate::secrets::{Holder, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
@@ -45,11 +45,11 @@ pub(super) struct Entry {
     /// and that the journal has stored.
     spec: Option<Spec>,
     /// Newer rules for the Ingestor's events, which are used as soon as the journal has stored them.
-    putting: Option<Spec>,
+    pending_spec: Option<Spec>,
     /// Reason why the Ingestor's newest rules for its events were refused. `None`: they weren't.
     refused: Option<Refusal>,
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its rules are in use or refused.
-    decided: Option<i64>,
+    checked_generation: Option<i64>,
     facts: Option<Facts>,
 }
 
@@ -58,7 +58,7 @@ impl Entry {
         let spec = found
             .in_force
             .as_ref()
-            .map(|stored| spec(stored.digest, &stored.text));
+            .map(|stored| spec_from_text(stored.digest, &stored.text));
         Self {
             uid,
             path: Arc::from(""),
@@ -71,19 +71,19 @@ impl Entry {
             moved: false,
             copies: Arc::default(),
             spec,
-            putting: None,
+            pending_spec: None,
             refused: None,
-            decided: None,
+            checked_generation: None,
             facts: None,
             ingestor: found.ingestor.clone(),
         }
-        .with(found.ingestor)
+        .updated(found.ingestor)
     }
 
     /// Updates the catalog's entry after its Ingestor has changed. The endpoint's rate limiter keeps its state if
     /// the limit is the same.
-    pub(super) fn with(mut self, ingestor: Ingestor) -> Self {
-        let (namespace, path) = claim_of(&ingestor).unwrap_or_default();
+    pub(super) fn updated(mut self, ingestor: Ingestor) -> Self {
+        let (namespace, path) = claimed_path(&ingestor).unwrap_or_default();
         let path = routes::path(&namespace, &path);
         self.moved |= path != self.path;
         self.edited |= ingestor.spec.source != self.ingestor.spec.source;
@@ -102,16 +102,16 @@ impl Entry {
     }
 
     pub(super) fn claim(&self) -> Option<Name> {
-        claim_of(&self.ingestor)
+        claimed_path(&self.ingestor)
     }
 
     /// Returns the Secrets, `ConfigMap`s and URLs from which the Ingestor takes keys, each with the Ingestor's
     /// namespace.
-    pub(super) fn references(&self) -> impl Iterator<Item = (Holder, Name)> {
+    pub(super) fn key_references(&self) -> impl Iterator<Item = (Holder, Name)> {
         let (namespace, _) = name_of(&self.ingestor.metadata);
         let endpoint = self.endpoint.as_ref().ok();
         let entries = endpoint.into_iter().flat_map(|endpoint| &endpoint.auth);
-        entries.filter_map(source).map(move |(holder, name)| {
+        entries.filter_map(key_source).map(move |(holder, name)| {
             let name = (namespace.clone(), name.to_owned());
             (holder, name)
         })
@@ -119,27 +119,27 @@ impl Entry {
 
     #[cfg(test)]
     pub(super) const fn waits_for_journal(&self) -> bool {
-        self.putting.is_some()
+        self.pending_spec.is_some()
     }
 
     /// Returns the path of the Ingestor's endpoint, and the Ingestor's UID. `None`: the gateway has no route to the
     /// endpoint.
-    pub(super) fn served(&self) -> Option<(Arc<str>, IngestorUid)> {
+    pub(super) fn served_path(&self) -> Option<(Arc<str>, IngestorUid)> {
         let route = self.route.as_ref();
         route.map(|_| (Arc::clone(&self.path), self.uid.clone()))
     }
 
     /// Returns whether the Ingestor's events come from inside the cluster, through a core, instead of through a
     /// webhook endpoint.
-    pub(super) fn is_sourced(&self) -> bool {
+    pub(super) fn has_cluster_source(&self) -> bool {
         self.ingestor.spec.source.inside().is_some()
     }
 
     /// Compares the Ingestor's rules for events (its decision spec) with those in force. Returns the new text to
     /// write to the journal if the two differ and the new rules compile. Only one write runs at a time, so that the
     /// last text written is the newest.
-    pub(super) fn decide(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
-        if self.putting.is_some() || (self.endpoint.is_err() && !self.is_sourced()) {
+    pub(super) fn spec_to_store(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
+        if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
         }
         let wanted = DecisionSpec::of(&self.ingestor, namespace_uid);
@@ -147,21 +147,21 @@ impl Entry {
             Ok(text) => text,
             Err(error) => {
                 self.refused = Some(Refusal::Configuration(error.to_string()));
-                self.decided = self.ingestor.metadata.generation;
+                self.checked_generation = self.ingestor.metadata.generation;
                 return None;
             }
         };
         let digest = SpecDigest::of(&text);
         if self.spec.as_ref().is_some_and(|spec| spec.digest == digest) {
             self.refused = None;
-            self.decided = self.ingestor.metadata.generation;
+            self.checked_generation = self.ingestor.metadata.generation;
             return None;
         }
         let endpoint = self.endpoint.as_deref().ok();
-        let is_known = self.has_in_earlier_dialect(&wanted);
+        let is_in_force = self.is_in_force_in_earlier_dialect(&wanted);
         let errors: Vec<String> = match Compiled::new(wanted) {
             Err(errors) => errors.iter().map(ToString::to_string).collect(),
-            Ok(_) if is_known => Vec::new(),
+            Ok(_) if is_in_force => Vec::new(),
             // Only a new spec is refused for this. One that an earlier release has put in force stays.
             Ok(_) => mapping_lints::find(&self.ingestor, endpoint)
                 .into_iter()
@@ -171,17 +171,17 @@ impl Entry {
         };
         if !errors.is_empty() {
             self.refused = Some(Refusal::Expression(errors.join("; ")));
-            self.decided = self.ingestor.metadata.generation;
+            self.checked_generation = self.ingestor.metadata.generation;
             return None;
         }
         self.refused = None;
-        self.putting = Some(spec(digest, &text));
+        self.pending_spec = Some(spec_from_text(digest, &text));
         Some(text.into())
     }
 
     /// Returns whether the Ingestor's rules for events that are in use say the same as `wanted`, but were written
     /// by an earlier release of the gateway. An upgrade alone must not make the gateway refuse such rules.
-    fn has_in_earlier_dialect(&self, wanted: &DecisionSpec) -> bool {
+    fn is_in_force_in_earlier_dialect(&self, wanted: &DecisionSpec) -> bool {
         let earlier = DecisionSpec {
             dialect: 0,
             ..wanted.clone()
@@ -193,9 +193,9 @@ impl Entry {
 
     /// Records that the journal has stored the Ingestor's new rules for events, which have the digest `put`. They
     /// are used from now on. `None`: the journal could not store them, and the gateway will try again.
-    pub(super) fn spec_put(&mut self, put: Option<SpecDigest>) {
-        let putting = self.putting.take();
-        if let Some(spec) = putting.filter(|spec| put == Some(spec.digest)) {
+    pub(super) fn record_stored_spec(&mut self, put: Option<SpecDigest>) {
+        let pending = self.pending_spec.take();
+        if let Some(spec) = pending.filter(|spec| put == Some(spec.digest)) {
             self.spec = Some(spec);
         }
     }
@@ -206,11 +206,11 @@ impl Entry {
         &mut self,
         owns: bool,
         key_objects: &AllKeyObjects,
-        place: Place<'_>,
+        context: Place<'_>,
         tenant: &Arc<Tenant>,
     ) -> Option<Facts> {
         let mut facts = Facts {
-            endpoint: owns.then(|| format!("{}{}", place.public_url, self.path)),
+            endpoint: owns.then(|| format!("{}{}", context.public_url, self.path)),
             refused: self.refused.clone(),
             share_full: self.share_full.load(Ordering::Relaxed),
             single: self.copies.is_single(),
@@ -222,28 +222,28 @@ impl Entry {
             self.edited && !self.moved && matches!(route.state, State::Open { .. })
         });
         match (&self.endpoint, &self.bucket) {
-            _ if self.is_sourced() => {
-                facts.generation = self.decided;
+            _ if self.has_cluster_source() => {
+                facts.generation = self.checked_generation;
                 facts.serving = self.ingestor.spec.enabled && self.spec.is_some();
             }
             (Ok(endpoint), Some(bucket)) if owns && self.ingestor.spec.enabled => {
-                let (state, is_whole) =
-                    self.state(endpoint, (key_objects, tenant), place, &mut facts);
-                if let (false, Some(route), Some(told)) = (is_whole, before, &self.facts) {
+                let (state, all_keys_read) =
+                    self.route_state(endpoint, (key_objects, tenant), context, &mut facts);
+                if let (false, Some(route), Some(reported)) = (all_keys_read, before, &self.facts) {
                     // Senders go on as they did until the new keys have been read, some moments later.
                     facts = Facts {
                         endpoint: facts.endpoint,
                         refused: self.refused.clone(),
                         share_full: facts.share_full,
                         writes_held: facts.writes_held,
-                        ..told.clone()
+                        ..reported.clone()
                     };
                     self.route = Some(route);
                 } else {
                     // The last generation that was decided on, even if the Ingestor has a newer one: whoever waits
                     // for the newer one would otherwise send events too early.
-                    facts.generation = self.decided;
-                    facts.serving = is_whole && matches!(state, State::Open { .. });
+                    facts.generation = self.checked_generation;
+                    facts.serving = all_keys_read && matches!(state, State::Open { .. });
                     self.edited = false;
                     self.route = Some(Arc::new(Route {
                         ingestor: self.uid.clone(),
@@ -268,22 +268,22 @@ impl Entry {
 
     /// Returns whether the endpoint is open or closed, and whether all objects with keys that `auth` references
     /// have been read. An open endpoint accepts requests by all entries of `auth` whose keys can be used.
-    fn state(
+    fn route_state(
         &self,
         endpoint: &Endpoint,
         (key_objects, tenant): (&AllKeyObjects, &Arc<Tenant>),
-        place: Place<'_>,
+        context: Place<'_>,
         facts: &mut Facts,
     ) -> (State, bool) {
         let (mut verifiers, mut absent) = (Vec::new(), Absent::default());
-        let (mut unusable, mut is_whole) = (Vec::new(), true);
-        let place = Place {
+        let (mut unusable, mut all_keys_read) = (Vec::new(), true);
+        let context = Place {
             namespace: &endpoint.namespace,
             remembered: Some(endpoint.replay.window.as_secs()),
-            ..place
+            ..context
         };
         for auth in &endpoint.auth {
-            let missing = match verifier(place, auth, key_objects) {
+            let missing = match build_verifier(context, auth, key_objects) {
                 Ok((verifier, unused, keys)) => {
                     verifiers.push(verifier);
                     facts.unused.extend(unused);
@@ -294,7 +294,7 @@ impl Entry {
             };
             absent.add(auth);
             match missing {
-                NoVerifier::Unread => is_whole = false,
+                NoVerifier::Unread => all_keys_read = false,
                 NoVerifier::Secret(state) => unusable.push(state),
                 NoVerifier::Configuration(why) => {
                     facts.refused = Some(Refusal::Configuration(why));
@@ -302,19 +302,19 @@ impl Entry {
             }
         }
         facts.secret = SecretState::of_all(unusable, verifiers.is_empty());
-        let closed = |settling| {
-            let kind = if settling {
+        let closed = |is_syncing| {
+            let kind = if is_syncing {
                 Kind::NotInSync
             } else {
                 Kind::Closed
             };
-            (State::Closed(kind), is_whole)
+            (State::Closed(kind), all_keys_read)
         };
         if verifiers.is_empty() {
-            return closed(!is_whole);
+            return closed(!all_keys_read);
         }
         let Some(spec) = self.spec.clone() else {
-            return closed(self.putting.is_some() || self.refused.is_none());
+            return closed(self.pending_spec.is_some() || self.refused.is_none());
         };
         let security = verifiers.iter().flat_map(Verifier::security_headers);
         let open = State::Open {
@@ -324,7 +324,7 @@ impl Entry {
             spec,
             tenant: Arc::clone(tenant),
         };
-        (open, is_whole)
+        (open, all_keys_read)
     }
 }
 
@@ -345,27 +345,27 @@ enum NoVerifier {
 
 /// Creates the verifier of requests for one entry of an endpoint's `auth`. Also returns how many values of its
 /// Secret are unused, and a text that says which values are keys, if the Secret has several.
-fn verifier(
-    place: Place<'_>,
+fn build_verifier(
+    context: Place<'_>,
     auth: &Auth,
     key_objects: &AllKeyObjects,
 ) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {
-    let Some((holder, name)) = source(auth) else {
-        return Verifier::at(place, auth, &[])
+    let Some((holder, name)) = key_source(auth) else {
+        return Verifier::at(context, auth, &[])
             .map(|verifier| (verifier, None, None))
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
     };
-    let fault = |fault| NoVerifier::Secret(state(holder, name, fault));
-    let read = &key_objects.of(holder).read;
-    let held = match read.get(&(place.namespace.to_owned(), name.to_owned())) {
+    let fault = |fault| NoVerifier::Secret(secret_state(holder, name, fault));
+    let read = &key_objects.for_kind(holder).read;
+    let held = match read.get(&(context.namespace.to_owned(), name.to_owned())) {
         None => return Err(NoVerifier::Unread),
-        Some(SecretRead::Missing) => return Err(fault(Fault::Missing)),
-        Some(SecretRead::Forbidden) => return Err(fault(Fault::Forbidden)),
-        Some(SecretRead::Away(why)) => return Err(fault(Fault::Unfit(why.clone()))),
+        Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
+        Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
+        Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
-    let made = Verifier::with_held(place, auth, held).map_err(|error| match error {
-        Unusable::Secret { unfit, .. } => fault(Fault::Unfit(unfit.to_string())),
+    let made = Verifier::with_held(context, auth, held).map_err(|error| match error {
+        Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
         Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
     });
     let (verifier, held) = made?;
@@ -380,7 +380,7 @@ fn verifier(
 }
 
 /// Returns the Secret, `ConfigMap` or URL that holds the keys of an `auth` entry, as its kind and name.
-fn source(auth: &Auth) -> Option<(Holder, &str)> {
+fn key_source(auth: &Auth) -> Option<(Holder, &str)> {
     Some(match Descriptor::find(auth)?.source(auth)? {
         Source::Secret(secret) => (Holder::Secret, &*secret.name),
         Source::ConfigMap(map) => (Holder::ConfigMap, &*map.name),
@@ -389,34 +389,36 @@ fn source(auth: &Auth) -> Option<(Holder, &str)> {
 }
 
 /// Reason why a Secret, `ConfigMap` or URL can't be used as the source of an endpoint's keys.
-enum Fault {
+enum KeyFault {
     Missing,
     Forbidden,
     Unfit(String),
 }
 
-fn state(holder: Holder, name: &str, fault: Fault) -> SecretState {
+fn secret_state(holder: Holder, name: &str, fault: KeyFault) -> SecretState {
     let name = name.to_owned();
     let why = match (holder, fault) {
-        (Holder::Secret, Fault::Missing) => return SecretState::Missing { name },
-        (Holder::Secret, Fault::Forbidden) => return SecretState::Forbidden { name },
-        (Holder::Secret, Fault::Unfit(why)) => return SecretState::Unfit { name, why },
-        (Holder::ConfigMap, Fault::Missing) => {
+        (Holder::Secret, KeyFault::Missing) => return SecretState::Missing { name },
+        (Holder::Secret, KeyFault::Forbidden) => return SecretState::Forbidden { name },
+        (Holder::Secret, KeyFault::Unfit(why)) => return SecretState::Unfit { name, why },
+        (Holder::ConfigMap, KeyFault::Missing) => {
             format!("ConfigMap {name} doesn't exist in the Ingestor's namespace")
         }
-        (Holder::ConfigMap, Fault::Forbidden) => {
+        (Holder::ConfigMap, KeyFault::Forbidden) => {
             format!("the gateway may not read ConfigMap {name}: {MAY_READ}")
         }
-        (Holder::ConfigMap, Fault::Unfit(why)) => format!("ConfigMap {name} can't be used: {why}"),
-        (Holder::Url, Fault::Unfit(why)) => format!("{name} gives no keys: {why}"),
-        (Holder::Url, Fault::Missing | Fault::Forbidden) => format!("{name} gives no keys"),
+        (Holder::ConfigMap, KeyFault::Unfit(why)) => {
+            format!("ConfigMap {name} can't be used: {why}")
+        }
+        (Holder::Url, KeyFault::Unfit(why)) => format!("{name} gives no keys: {why}"),
+        (Holder::Url, KeyFault::Missing | KeyFault::Forbidden) => format!("{name} gives no keys"),
     };
     SecretState::NoKeys { why }
 }
 
 /// Returns what the gateway needs of a decision spec (an Ingestor's rules for events): its digest, and data to
 /// predict the names of the Ingestor's Observations. That data is missing if `text` can't be parsed.
-fn spec(digest: SpecDigest, text: &str) -> Spec {
+fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
     let read: Option<DecisionSpec> = serde_json::from_str(text).ok();
     let named =
         |spec: &DecisionSpec| spec.explode.is_none() && spec.dedup.strategy == Strategy::Event;

@@ -13,8 +13,8 @@ pub(super) struct KeyObjects {
     /// Secrets, `ConfigMap`s or URLs with senders' keys that Ingestors reference and that haven't been read yet.
     pub(super) unread: BTreeSet<Name>,
     /// Names of the objects with keys, such as Secrets, that an Ingestor has begun or ceased to reference since the
-    /// last call of [`KeyObjects::settle`].
-    turned: BTreeSet<Name>,
+    /// last call of [`KeyObjects::prune_and_take_unread`].
+    changed_references: BTreeSet<Name>,
 }
 
 /// Secrets, `ConfigMap`s and URLs with the keys that verify senders' requests, separately for each of these kinds.
@@ -28,7 +28,7 @@ impl Default for AllKeyObjects {
 }
 
 impl AllKeyObjects {
-    pub(super) const fn of(&self, kind: Holder) -> &KeyObjects {
+    pub(super) const fn for_kind(&self, kind: Holder) -> &KeyObjects {
         let [secrets, config_maps, urls] = &self.0;
         match kind {
             Holder::Secret => secrets,
@@ -37,7 +37,7 @@ impl AllKeyObjects {
         }
     }
 
-    pub(super) const fn of_mut(&mut self, kind: Holder) -> &mut KeyObjects {
+    pub(super) const fn for_kind_mut(&mut self, kind: Holder) -> &mut KeyObjects {
         let [secrets, config_maps, urls] = &mut self.0;
         match kind {
             Holder::Secret => secrets,
@@ -53,25 +53,25 @@ impl KeyObjects {
             references: References::new(kind),
             read: HashMap::new(),
             unread: BTreeSet::new(),
-            turned: BTreeSet::new(),
+            changed_references: BTreeSet::new(),
         }
     }
 
     /// Records that an Ingestor references a Secret, `ConfigMap` or URL in its namespace for its senders' keys.
-    pub(super) fn refer(&mut self, object: Name, ingestor: &str) {
+    pub(super) fn add_reference(&mut self, object: Name, ingestor: &str) {
         self.references.add(&object.0, &object.1, ingestor);
         if !self.read.contains_key(&object) {
             self.unread.insert(object.clone());
         }
-        self.turned.insert(object);
+        self.changed_references.insert(object);
     }
 
     /// Removes an Ingestor's reference to a Secret, `ConfigMap` or URL with the keys of its senders.
-    pub(super) fn release(&mut self, object: Name, ingestor: &str) {
+    pub(super) fn remove_reference(&mut self, object: Name, ingestor: &str) {
         if self.references.remove(&object.0, &object.1, ingestor) {
             self.unread.remove(&object);
         }
-        self.turned.insert(object);
+        self.changed_references.insert(object);
     }
 
     fn is_referenced(&self, object: &Name) -> bool {
@@ -85,7 +85,7 @@ impl KeyObjects {
         let users = self.references.users(&name.0, &name.1);
         let users: Vec<_> = users.map(|user| (name.0.clone(), user.clone())).collect();
         if users.is_empty() {
-            // If an Ingestor references it again before the next `settle`, it must not find an old value.
+            // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old value.
             self.read.remove(&name);
             return users;
         }
@@ -101,8 +101,12 @@ impl KeyObjects {
         namespace: &str,
         mut all: BTreeMap<String, SecretRead>,
     ) -> Vec<Name> {
-        // If an Ingestor references one of these again before the next `settle`, it must not find an old value.
-        for name in self.turned.iter().filter(|(of, _)| of == namespace) {
+        // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an old value.
+        for name in self
+            .changed_references
+            .iter()
+            .filter(|(of, _)| of == namespace)
+        {
             if !self.is_referenced(name) {
                 self.read.remove(name);
             }
@@ -118,7 +122,7 @@ impl KeyObjects {
 
     /// Records that the API server refuses a watch of Secrets or `ConfigMap`s, and returns the Ingestors that lack
     /// an object because of it.
-    pub(super) fn forbid(&mut self, key: WatchKey) -> Vec<Name> {
+    pub(super) fn record_forbidden(&mut self, key: WatchKey) -> Vec<Name> {
         if let Some(object) = key.name {
             self.put((key.namespace, object), SecretRead::Forbidden)
         } else {
@@ -129,9 +133,9 @@ impl KeyObjects {
 
     /// Removes Secrets, `ConfigMap`s or URLs from memory that no Ingestor references any more. Returns objects that
     /// are newly referenced and haven't been read yet.
-    pub(super) fn settle(&mut self) -> BTreeSet<Name> {
+    pub(super) fn prune_and_take_unread(&mut self) -> BTreeSet<Name> {
         let mut unread = BTreeSet::new();
-        for name in std::mem::take(&mut self.turned) {
+        for name in std::mem::take(&mut self.changed_references) {
             if !self.is_referenced(&name) {
                 self.read.remove(&name);
             } else if !self.read.contains_key(&name) {
@@ -147,19 +151,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_from_before_a_list_is_not_used_again() {
+    fn value_from_before_list_is_not_reused() {
         let mut objects = KeyObjects::new(Holder::Secret);
         let name = |object: &str| (String::from("team"), String::from(object));
         for object in ["left", "kept"] {
-            objects.refer(name(object), "a");
+            objects.add_reference(name(object), "a");
             objects.put(name(object), SecretRead::Values(BTreeMap::new()));
         }
-        assert!(objects.settle().is_empty());
+        assert!(objects.prune_and_take_unread().is_empty());
         // Nobody references it while the list comes, which may have another value.
-        objects.release(name("left"), "a");
+        objects.remove_reference(name("left"), "a");
         let listed = BTreeMap::from([("kept".into(), SecretRead::Values(BTreeMap::new()))]);
         assert_eq!(objects.list("team", listed), [name("a")]);
-        objects.refer(name("left"), "a");
-        assert_eq!(objects.settle(), BTreeSet::from([name("left")]));
+        objects.add_reference(name("left"), "a");
+        assert_eq!(
+            objects.prune_and_take_unread(),
+            BTreeSet::from([name("left")])
+        );
     }
 }

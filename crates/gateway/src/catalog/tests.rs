@@ -171,7 +171,7 @@ impl World {
     }
 
     fn secret_watches(&self) -> &BTreeSet<WatchKey> {
-        let secrets = self.catalog.key_objects.of(Holder::Secret);
+        let secrets = self.catalog.key_objects.for_kind(Holder::Secret);
         secrets.references.watches()
     }
 
@@ -181,7 +181,7 @@ impl World {
 }
 
 #[test]
-fn other_regions_find_an_ingestor_by_name_while_it_has_a_placement() {
+fn placed_ingestor_is_found_by_name() {
     let placed = |path: &str| {
         let spec = json!({ "placement": {}, "source": { "webhook": { "path": path } } });
         ingestor("hook", "2026-01-01T00:00:00Z", &json!({ "spec": spec }))
@@ -207,7 +207,7 @@ fn other_regions_find_an_ingestor_by_name_while_it_has_a_placement() {
 }
 
 #[test]
-fn an_ingestor_serves_once_its_secret_and_its_spec_are_there() {
+fn serves_once_secret_and_spec_are_there() {
     let mut world = World::new();
     world.apply(applied("first", &json!({})));
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));
@@ -222,7 +222,7 @@ fn an_ingestor_serves_once_its_secret_and_its_spec_are_there() {
 }
 
 #[test]
-fn before_everything_is_read_an_unknown_path_is_not_called_unknown() {
+fn unknown_path_is_not_404_before_first_list() {
     let mut catalog = Catalog::new("http://x", &[]);
     assert!(catalog.settle().table.is_none());
     assert_eq!(
@@ -235,7 +235,7 @@ fn before_everything_is_read_an_unknown_path_is_not_called_unknown() {
 }
 
 #[test]
-fn a_missing_or_forbidden_or_unfit_secret_closes_the_endpoint() {
+fn unusable_secret_closes_endpoint() {
     for (read, state) in [
         (
             SecretRead::Missing,
@@ -267,7 +267,7 @@ fn a_missing_or_forbidden_or_unfit_secret_closes_the_endpoint() {
 }
 
 #[test]
-fn values_that_no_request_can_be_signed_with_are_told() {
+fn unused_secret_values_are_reported() {
     let read = |values: &[&str]| {
         let values = values.iter().enumerate().map(|(n, value)| {
             let bytes = Arc::new(SecretSlice::from(value.as_bytes().to_vec()));
@@ -306,7 +306,7 @@ fn values_that_no_request_can_be_signed_with_are_told() {
 }
 
 #[test]
-fn the_oldest_has_the_path_and_it_passes_on_when_it_goes() {
+fn oldest_ingestor_owns_path() {
     let mut world = World::with_secret();
     let on_path = |name: &str, created: &str| {
         let patch = json!({ "spec": { "source": { "webhook": { "path": "shared" } } } });
@@ -329,7 +329,7 @@ fn the_oldest_has_the_path_and_it_passes_on_when_it_goes() {
 }
 
 #[test]
-fn a_disabled_one_is_unknown_and_keeps_its_path() {
+fn disabled_ingestor_keeps_its_path() {
     let mut world = World::with_secret();
     let disabled = ingestor(
         "first",
@@ -353,7 +353,7 @@ fn a_disabled_one_is_unknown_and_keeps_its_path() {
 }
 
 #[test]
-fn the_page_learns_from_the_status_why_events_wait() {
+fn held_writes_are_read_from_status() {
     let held = json!({ "status": { "conditions": [{
         "type": "Degraded", "status": "True", "reason": "WritesHeld", "message": "no room",
         "lastTransitionTime": "2026-01-01T00:00:00Z",
@@ -365,7 +365,7 @@ fn the_page_learns_from_the_status_why_events_wait() {
 }
 
 #[test]
-fn a_spec_that_does_not_compile_leaves_the_last_one_in_force() {
+fn invalid_spec_leaves_last_one_in_force() {
     let bad = json!({ "spec": { "filters": [{ "name": "f", "keepIf": "body." }] } });
     let mut world = World::with_secret();
     world.apply(applied("first", &bad));
@@ -382,7 +382,7 @@ fn a_spec_that_does_not_compile_leaves_the_last_one_in_force() {
 }
 
 #[test]
-fn after_a_restart_the_recorded_spec_is_in_force_and_is_not_put_again() {
+fn stored_spec_is_reused_after_restart() {
     let plain = plain("first", "2026-01-01T00:00:00Z");
     let text: Arc<str> = api::DecisionSpec::of(&plain, "ns-uid")
         .to_text()
@@ -403,7 +403,7 @@ fn after_a_restart_the_recorded_spec_is_in_force_and_is_not_put_again() {
 }
 
 #[test]
-fn after_an_upgrade_a_spec_goes_on_in_todays_dialect_and_is_not_judged_anew() {
+fn spec_of_earlier_dialect_is_not_linted_again() {
     // No severity that is known: a new spec would be refused for this.
     let wrong = json!({ "normalize": { "severity": { "expression": "'hihg'" } } });
     let ingestor = ingestor("first", "2026-01-01T00:00:00Z", &wrong);
@@ -422,7 +422,7 @@ fn after_an_upgrade_a_spec_goes_on_in_todays_dialect_and_is_not_judged_anew() {
 }
 
 #[test]
-fn a_journal_that_fails_is_asked_again() {
+fn failed_spec_write_is_retried() {
     let mut world = World::with_secret();
     world.catalog.apply(applied("b", &json!({})));
     let asked = |settled: &Settled| {
@@ -444,7 +444,7 @@ fn a_journal_that_fails_is_asked_again() {
     assert!(asked(&world.catalog.settle()));
 }
 
-fn made_anew() -> Found {
+fn recreated() -> Found {
     let uid = json!({ "metadata": { "uid": "uid-again" } });
     found(ingestor("first", "2026-02-01T00:00:00Z", &uid))
 }
@@ -454,7 +454,7 @@ fn first() -> Name {
 }
 
 #[test]
-fn a_generation_is_served_once_the_journal_has_its_spec() {
+fn generation_is_served_once_spec_is_stored() {
     let mut world = World::with_secret();
     let first = |extra: &serde_json::Value| applied("first", extra);
     world.apply(first(&json!({})));
@@ -488,22 +488,22 @@ fn a_generation_is_served_once_the_journal_has_its_spec() {
 }
 
 #[test]
-fn one_made_anew_under_the_same_name_is_another_and_needs_no_new_read() {
+fn recreated_ingestor_reuses_secret() {
     let mut world = World::with_secret();
-    world.apply(Input::IngestorsListed(listing(made_anew())));
+    world.apply(Input::IngestorsListed(listing(recreated())));
     assert_eq!(world.serves("first"), Ok("uid-again".into()));
     assert_eq!(world.forgotten, [IngestorUid("uid-first".into())]);
     assert_eq!(world.unread, [].into());
 }
 
 #[test]
-fn a_secret_that_changed_while_nobody_named_it_is_read_anew() {
+fn secret_changed_while_unreferenced_is_read_again() {
     let mut world = World::with_secret();
     world.catalog.apply(Input::IngestorDeleted(first()));
     world
         .catalog
         .apply(Input::Secret(hook(), values("the next secret")));
-    world.apply(Input::IngestorApplied(made_anew()));
+    world.apply(Input::IngestorApplied(recreated()));
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));
     assert_eq!(world.unread, [hook()].into());
 
@@ -513,13 +513,13 @@ fn a_secret_that_changed_while_nobody_named_it_is_read_anew() {
     world
         .catalog
         .apply(Input::SecretsListed("team".into(), all));
-    world.apply(Input::IngestorApplied(made_anew()));
+    world.apply(Input::IngestorApplied(recreated()));
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));
     assert_eq!(world.unread, [hook()].into());
 }
 
 #[test]
-fn an_ingestor_that_is_listed_again_keeps_its_secret() {
+fn relisted_ingestor_keeps_secret() {
     let mut world = World::with_secret();
     let again = found(plain("first", "2026-01-01T00:00:00Z"));
     world.apply(Input::IngestorsListed(listing(again)));
@@ -528,7 +528,7 @@ fn an_ingestor_that_is_listed_again_keeps_its_secret() {
 }
 
 #[test]
-fn a_secret_that_the_namespaces_watch_has_passed_over_is_asked_for() {
+fn secret_skipped_by_namespace_watch_is_requested() {
     let mut world = World::new();
     let names: Vec<String> = (0..10).map(|n| format!("n{n}")).collect();
     let with_secret = |name: &str| {
@@ -574,7 +574,7 @@ fn only_unreadable(uid: &str) -> Input {
 }
 
 #[test]
-fn one_that_can_not_be_read_goes_on_as_it_was() {
+fn unparsable_ingestor_keeps_its_route() {
     let mut world = World::with_secret();
     let uid = IngestorUid("uid-first".into());
     for input in [
@@ -593,7 +593,7 @@ fn one_that_can_not_be_read_goes_on_as_it_was() {
 }
 
 #[test]
-fn one_that_could_never_be_read_is_known_and_forgotten_when_it_goes() {
+fn never_parsed_ingestor_is_forgotten_on_deletion() {
     let uid = IngestorUid("uid-strange".into());
     let mut world = World::new();
     world.apply(only_unreadable("uid-strange"));
@@ -603,12 +603,12 @@ fn one_that_could_never_be_read_is_known_and_forgotten_when_it_goes() {
     assert_eq!(world.forgotten, std::slice::from_ref(&uid));
 
     world.apply(only_unreadable("uid-strange"));
-    world.apply(Input::IngestorApplied(made_anew()));
+    world.apply(Input::IngestorApplied(recreated()));
     assert_eq!(world.forgotten, [uid.clone(), uid]);
 }
 
 #[test]
-fn what_the_journal_did_not_forget_is_asked_for_again_unless_it_lives() {
+fn failed_forget_is_retried_only_for_deleted_ingestor() {
     let mut world = World::with_secret();
     let failed = |uid: &str| Input::NotForgotten {
         ingestor: IngestorUid(uid.into()),
@@ -625,7 +625,7 @@ fn what_the_journal_did_not_forget_is_asked_for_again_unless_it_lives() {
 }
 
 #[test]
-fn a_configuration_that_can_not_be_served_serves_nothing() {
+fn invalid_configuration_serves_nothing() {
     let bad = json!({ "spec": { "source": { "webhook": { "allowedCIDRs": ["10.0.0.0/33"] } } } });
     let mut world = World::with_secret();
     world.apply(applied("bad", &bad));
@@ -636,11 +636,25 @@ fn a_configuration_that_can_not_be_served_serves_nothing() {
 }
 
 #[test]
-fn a_secret_that_nobody_references_any_more_is_wiped() {
+fn unreferenced_secret_is_wiped() {
     let mut world = World::with_secret();
     world.apply(Input::IngestorDeleted(("team".into(), "first".into())));
-    assert!(world.catalog.key_objects.of(Holder::Secret).read.is_empty());
+    assert!(
+        world
+            .catalog
+            .key_objects
+            .for_kind(Holder::Secret)
+            .read
+            .is_empty()
+    );
     assert!(world.secret_watches().is_empty());
     world.apply(Input::Secret(hook(), values("a long secret")));
-    assert!(world.catalog.key_objects.of(Holder::Secret).read.is_empty());
+    assert!(
+        world
+            .catalog
+            .key_objects
+            .for_kind(Holder::Secret)
+            .read
+            .is_empty()
+    );
 }

@@ -8,25 +8,25 @@ const REFRESH: Duration = Duration::from_mins(10);
 
 /// Time for which keys from a URL stay valid if they can't be fetched again. The endpoints then still accept
 /// requests if the issuer is down for a night.
-const KEPT: Duration = Duration::from_hours(24);
+const MAX_KEY_AGE: Duration = Duration::from_hours(24);
 
 /// Wait after the first failed attempt to fetch keys from a URL. It doubles up to [`REFRESH`].
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Longest wait between attempts to fetch keys from a URL while there are no valid ones, because the endpoint is
 /// closed until there are.
-const CLOSED: Duration = Duration::from_secs(30);
+const MAX_WAIT_WITHOUT_KEYS: Duration = Duration::from_secs(30);
 
 /// Time of the last successful request for the keys of one URL, and the number of failed attempts since.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(super) struct RefreshSchedule {
     succeeded: Option<Instant>,
     failures: u32,
 }
 
-impl Plan {
-    pub(super) const fn answered(&mut self, now: Instant, right: bool) {
-        if right {
+impl RefreshSchedule {
+    pub(super) const fn record_attempt(&mut self, now: Instant, succeeded: bool) {
+        if succeeded {
             self.succeeded = Some(now);
             self.failures = 0;
         } else {
@@ -35,8 +35,12 @@ impl Plan {
     }
 
     /// Returns how long to wait before the keys are fetched from their URL again.
-    pub(super) fn wait(&self, now: Instant) -> Duration {
-        let most = if self.holds(now) { REFRESH } else { CLOSED };
+    pub(super) fn next_fetch_in(&self, now: Instant) -> Duration {
+        let most = if self.keys_are_valid(now) {
+            REFRESH
+        } else {
+            MAX_WAIT_WITHOUT_KEYS
+        };
         match self.failures {
             0 => REFRESH,
             failures => RETRY.saturating_mul(1 << (failures - 1).min(7)).min(most),
@@ -44,9 +48,9 @@ impl Plan {
     }
 
     /// Returns whether the keys that the URL returned last may still be used.
-    pub(super) fn holds(&self, now: Instant) -> bool {
+    pub(super) fn keys_are_valid(&self, now: Instant) -> bool {
         let age = self.succeeded.map(|at| now.saturating_duration_since(at));
-        age.is_some_and(|age| age < KEPT)
+        age.is_some_and(|age| age < MAX_KEY_AGE)
     }
 }
 
@@ -56,41 +60,41 @@ mod tests {
     use base::time::{Clock as _, SystemClock};
 
     #[test]
-    fn keys_hold_for_a_day_without_their_url() {
+    fn keys_stay_valid_for_a_day() {
         let start = SystemClock.instant();
-        let mut plan = Plan::default();
-        plan.answered(start, false);
-        assert!(!plan.holds(start), "there were none");
-        assert_eq!(plan.wait(start), RETRY);
-        plan.answered(start, true);
-        assert_eq!(plan.wait(start), REFRESH);
-        let mut now = start + plan.wait(start);
+        let mut plan = RefreshSchedule::default();
+        plan.record_attempt(start, false);
+        assert!(!plan.keys_are_valid(start), "there were none");
+        assert_eq!(plan.next_fetch_in(start), RETRY);
+        plan.record_attempt(start, true);
+        assert_eq!(plan.next_fetch_in(start), REFRESH);
+        let mut now = start + plan.next_fetch_in(start);
         let mut requests = 0;
-        while plan.holds(now) {
-            plan.answered(now, false);
-            assert!((RETRY..=REFRESH).contains(&plan.wait(now)));
-            now += plan.wait(now);
+        while plan.keys_are_valid(now) {
+            plan.record_attempt(now, false);
+            assert!((RETRY..=REFRESH).contains(&plan.next_fetch_in(now)));
+            now += plan.next_fetch_in(now);
             requests += 1;
         }
-        assert!(now >= start + KEPT && now < start + KEPT + REFRESH);
+        assert!(now >= start + MAX_KEY_AGE && now < start + MAX_KEY_AGE + REFRESH);
         assert!((140..160).contains(&requests), "{requests}");
-        plan.answered(now, true);
-        assert!(plan.holds(now));
+        plan.record_attempt(now, true);
+        assert!(plan.keys_are_valid(now));
     }
 
     #[test]
-    fn without_keys_a_url_is_asked_twice_a_minute_however_long_it_is_away() {
+    fn url_without_keys_is_retried_twice_a_minute() {
         let now = SystemClock.instant();
-        let mut plan = Plan::default();
+        let mut plan = RefreshSchedule::default();
         for _ in 0..100 {
-            plan.answered(now, false);
-            assert!((RETRY..=CLOSED).contains(&plan.wait(now)));
+            plan.record_attempt(now, false);
+            assert!((RETRY..=MAX_WAIT_WITHOUT_KEYS).contains(&plan.next_fetch_in(now)));
         }
-        plan.answered(now, true);
+        plan.record_attempt(now, true);
         for _ in 0..100 {
-            plan.answered(now, false);
+            plan.record_attempt(now, false);
         }
-        assert_eq!(plan.wait(now), REFRESH);
-        assert_eq!(plan.wait(now + KEPT), CLOSED);
+        assert_eq!(plan.next_fetch_in(now), REFRESH);
+        assert_eq!(plan.next_fetch_in(now + MAX_KEY_AGE), MAX_WAIT_WITHOUT_KEYS);
     }
 }

@@ -31,12 +31,12 @@ impl fetch::Resolve for Failing {
     }
 }
 
-fn fetched(resolver: &Arc<Failing>) -> Arc<Fetched> {
+fn fetched(resolver: &Arc<Failing>) -> Arc<KeyFetcher> {
     let options = fetch::Options {
         resolver: Arc::clone(resolver) as _,
         ..fetch::Options::default()
     };
-    Arc::new(Fetched::new(Guard::new(options), Arc::new(SystemClock)))
+    Arc::new(KeyFetcher::new(Guard::new(options), Arc::new(SystemClock)))
 }
 
 fn key() -> WatchKey {
@@ -47,17 +47,17 @@ fn key() -> WatchKey {
     }
 }
 
-async fn first_told(silent: bool) -> String {
+async fn first_failure(silent: bool) -> String {
     let resolver = Arc::new(Failing {
         silent,
         ..Failing::default()
     });
-    told_by(fetched(&resolver)).await
+    failure_reported_by(fetched(&resolver)).await
 }
 
-async fn told_by(fetched: Arc<Fetched>) -> String {
+async fn failure_reported_by(fetched: Arc<KeyFetcher>) -> String {
     let (sender, mut inputs) = mpsc::channel(4);
-    let mut following = pin!(fetched.follow(key(), sender, Arc::default()));
+    let mut following = pin!(fetched.refresh_regularly(key(), sender, Arc::default()));
     let input = tokio::select! {
         input = inputs.recv() => input,
         () = following.as_mut() => None,
@@ -72,64 +72,78 @@ async fn told_by(fetched: Arc<Fetched>) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_url_that_is_away_closes_with_a_reason() {
-    let why = first_told(false).await;
+async fn unreachable_url_reports_reason() {
+    let why = first_failure(false).await;
     assert!(
         why.contains("keys.example.test can't be resolved: planted"),
         "{why}"
     );
-    assert_eq!(first_told(true).await, "it has not answered yet");
+    assert_eq!(first_failure(true).await, "it has not answered yet");
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_very_many_urls_some_give_no_keys_and_say_so() {
+async fn urls_beyond_limit_report_reason() {
     let resolver = Arc::<Failing>::default();
     let full = fetched(&resolver);
-    let taken: Vec<_> = (0..shares::EACH)
-        .map(|_| full.shares.take("team"))
+    let taken: Vec<_> = (0..shares::MAX_PER_NAMESPACE)
+        .map(|_| full.quota.try_acquire("team"))
         .collect();
-    let why = told_by(Arc::clone(&full)).await;
+    let why = failure_reported_by(Arc::clone(&full)).await;
     assert!(why.contains("may name 64 URLs"), "{why}");
     drop(taken);
-    let lines: Vec<_> = (0..=URLS)
-        .map(|n| full.line(&format!("https://{n}.example.test/"), None))
+    let lines: Vec<_> = (0..=MAX_URLS)
+        .map(|n| full.url_state(&format!("https://{n}.example.test/"), None))
         .collect();
-    assert_eq!(lines.iter().flatten().count(), URLS);
+    assert_eq!(lines.iter().flatten().count(), MAX_URLS);
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]
-async fn invented_keys_cost_a_host_little() {
+async fn invented_urls_cause_few_fetches() {
     let resolver = Arc::<Failing>::default();
     let fetched = fetched(&resolver);
     for _ in 0..100 {
-        let why = fetched.needed(URL, "team").await.unwrap_err();
+        let why = fetched.fetch_for_request(URL, "team").await.unwrap_err();
         assert!(why.contains("planted"), "{why}");
     }
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 1);
     for n in 0..100 {
-        assert!(fetched.needed(&format!("{URL}{n}"), "team").await.is_err());
+        assert!(
+            fetched
+                .fetch_for_request(&format!("{URL}{n}"), "team")
+                .await
+                .is_err()
+        );
     }
-    assert_eq!(resolver.asked.load(Ordering::Relaxed), PER_HOST);
+    assert_eq!(resolver.asked.load(Ordering::Relaxed), MAX_URLS_PER_HOST);
     // What is sent to one namespace takes nothing from the others.
-    let why = fetched.needed(&format!("{URL}-new"), "shop").await;
+    let why = fetched
+        .fetch_for_request(&format!("{URL}-new"), "shop")
+        .await;
     assert!(why.unwrap_err().contains("planted"));
 }
 
 #[tokio::test]
-async fn a_certificate_is_fetched_once_for_all_and_takes_no_place() {
+async fn certificate_is_shared_and_not_counted() {
     let resolver = Arc::<Failing>::default();
     let fetched = fetched(&resolver);
-    for n in 0..PER_HOST {
-        let line = fetched.line(&format!("{URL}{n}"), Some("team")).unwrap();
+    for n in 0..MAX_URLS_PER_HOST {
+        let line = fetched
+            .url_state(&format!("{URL}{n}"), Some("team"))
+            .unwrap();
         let certificate = Bytes::from(format!("{n}"));
         line.certificate.set(certificate).unwrap();
     }
-    for n in 0..PER_HOST {
-        let found = fetched.needed(&format!("{URL}{n}"), "shop").await.unwrap();
+    for n in 0..MAX_URLS_PER_HOST {
+        let found = fetched
+            .fetch_for_request(&format!("{URL}{n}"), "shop")
+            .await
+            .unwrap();
         assert_eq!(found, format!("{n}"));
     }
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 0);
-    let new = fetched.needed(&format!("{URL}-new"), "team").await;
+    let new = fetched
+        .fetch_for_request(&format!("{URL}-new"), "team")
+        .await;
     assert!(new.unwrap_err().contains("planted"));
 }

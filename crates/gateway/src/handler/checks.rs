@@ -28,7 +28,7 @@ use endpoint::{
 
 /// Maximum number of bytes that are read of a refused request's body. The connection can then continue, and the
 /// sender sees the response instead of a reset.
-const DISCARDED: u64 = 64 * 1_024;
+const MAX_DISCARDED: u64 = 64 * 1_024;
 
 /// Time limit for reading the body of a refused request.
 const DISCARD_TIME: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const DISCARD_TIME: Duration = Duration::from_secs(1);
 impl Shared {
     /// Makes the checks of a request that don't need its body. `length` is the length that the request declares,
     /// and `found` the route to the endpoint at its path, or why there is none.
-    pub(super) fn before_body(
+    pub(super) fn check_before_body(
         &self,
         head: &Parts,
         found: Result<Arc<Route>, Kind>,
@@ -44,8 +44,8 @@ impl Shared {
         client: IpAddr,
         origin: Origin<'_>,
     ) -> Result<Arc<Route>, Refusal> {
-        self.header_size(head)?;
-        framing(head, origin.framing)?;
+        self.check_header_size(head)?;
+        check_framing(head, origin.framing)?;
         if self.draining.is_cancelled() {
             return Err(Kind::Draining
                 .because("the gateway is shutting down; try again")
@@ -54,20 +54,20 @@ impl Shared {
         let route = found.map_err(|kind| {
             if kind == Kind::NotInSync {
                 kind.because("the gateway is starting; try again")
-            } else if kind == Kind::NotFound && self.sight.is_refused() {
+            } else if kind == Kind::NotFound && self.watch_health.is_refused() {
                 // A sender that is told 404 doesn't come again, and the endpoint may be a new one.
                 Kind::Blind.because("the gateway can't see new endpoints at present; try again")
             } else {
                 kind.because("there is no endpoint at this path")
             }
         })?;
-        match self.endpoint_checks(head, &route, length, client) {
+        match self.check_endpoint(head, &route, length, client) {
             Ok(()) => Ok(route),
             Err(problem) => Err(Refusal::at(&route, problem)),
         }
     }
 
-    pub(super) fn header_size(&self, head: &Parts) -> Result<(), Problem> {
+    pub(super) fn check_header_size(&self, head: &Parts) -> Result<(), Problem> {
         let limits = &self.options.limits;
         // Each field counts its name, its value, and four bytes for colon, space and line end.
         let bytes: usize = head
@@ -95,7 +95,7 @@ impl Shared {
     }
 
     /// Checks that the client's address is allowed, and that its requests haven't failed too often.
-    pub(super) fn may_send(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
+    pub(super) fn check_client(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
         let networks = &route.endpoint.networks;
         if !networks.is_empty() && !address::within(networks, client) {
             let problem = Kind::AddressRefused.because("this address may not send here");
@@ -104,7 +104,7 @@ impl Shared {
         self.intake.check_address_limit(route, client)
     }
 
-    fn endpoint_checks(
+    fn check_endpoint(
         &self,
         head: &Parts,
         route: &Route,
@@ -115,7 +115,7 @@ impl Shared {
         if !endpoint.methods.contains(&head.method) {
             return Err(Kind::MethodNotAllowed.because("the endpoint serves other methods"));
         }
-        self.may_send(route, client)?;
+        self.check_client(route, client)?;
         if let State::Closed(kind) = route.state {
             return Err(closed_problem(kind));
         }
@@ -130,7 +130,7 @@ impl Shared {
 }
 
 /// Returns the value of a header, if the header occurs once and is text.
-fn single<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?;
     if values.next().is_some() {
@@ -140,7 +140,7 @@ fn single<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 /// Refuses a request whose length or host can be understood in two ways.
-pub(super) fn framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem> {
+pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem> {
     let malformed = |why: &'static str| Err(Kind::Malformed.because(why));
     if head.version == http::Version::HTTP_11 && head.headers.get_all(HOST).iter().count() != 1 {
         return malformed("Host must come once");
@@ -151,7 +151,7 @@ pub(super) fn framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem>
     if !head.headers.contains_key(TRANSFER_ENCODING) {
         return Ok(());
     }
-    let coding = single(&head.headers, TRANSFER_ENCODING.as_str());
+    let coding = single_header(&head.headers, TRANSFER_ENCODING.as_str());
     if !coding.is_some_and(|coding| coding.trim().eq_ignore_ascii_case("chunked")) {
         return malformed("Transfer-Encoding must be chunked");
     }
@@ -166,7 +166,7 @@ pub(super) fn framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem>
 
 /// Reads the rest of a refused request's body, within limits of size and time. A sender that waits for `100
 /// Continue` isn't told to go on.
-pub(super) async fn discard<B>(mut body: B, head: &Parts, unread: &AtomicBool)
+pub(super) async fn discard_body<B>(mut body: B, head: &Parts, unread: &AtomicBool)
 where
     B: Body<Data = Bytes> + Unpin,
 {
@@ -176,7 +176,7 @@ where
     let small = body
         .size_hint()
         .exact()
-        .is_some_and(|length| length <= DISCARDED);
+        .is_some_and(|length| length <= MAX_DISCARDED);
     if head.headers.contains_key(EXPECT) || !small {
         unread.store(true, Ordering::Relaxed);
         return;

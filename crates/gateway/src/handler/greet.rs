@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use http::request::Parts;
 
-use super::{Origin, Refusal, Shared, checks::framing};
+use super::{Origin, Refusal, Shared, checks::check_framing};
 use crate::request::Pending;
 use endpoint::{
     handshake::{self, Greeting},
@@ -17,7 +17,7 @@ impl Shared {
     /// Answers a provider's validation request that comes without a signature, if the endpoint's `handshake`
     /// expects it. The size of the header, the framing and the client's address are checked as for an event. The
     /// method and the media type are not, because the provider chooses them.
-    pub(super) fn greet(
+    pub(super) fn answer_unsigned_handshake(
         &self,
         head: &Parts,
         route: &Arc<Route>,
@@ -26,11 +26,11 @@ impl Shared {
         pending: &mut Pending<'_>,
     ) -> Option<Result<Greeting, Refusal>> {
         let endpoint = &route.endpoint;
-        let greeting = handshake::unsigned(endpoint.handshake?, head, endpoint.rate)?;
+        let greeting = handshake::answer_unsigned(endpoint.handshake?, head, endpoint.rate)?;
         let checked = self
-            .header_size(head)
-            .and_then(|()| framing(head, origin.framing))
-            .and_then(|()| self.may_send(route, client));
+            .check_header_size(head)
+            .and_then(|()| check_framing(head, origin.framing))
+            .and_then(|()| self.check_client(route, client));
         if checked.is_ok() {
             pending.counted = true;
             self.metrics.greeted.inc();
@@ -41,14 +41,14 @@ impl Shared {
 
     /// Answers a provider's validation request that comes in a body. If the validation request must be signed and
     /// can't be verified, this returns `None`, and the request is refused like an event.
-    pub(super) fn greet_read(
+    pub(super) fn answer_body_handshake(
         &self,
         head: &Parts,
         route: &Route,
         body: &[u8],
         pending: &mut Pending<'_>,
     ) -> Option<Greeting> {
-        let question = handshake::question(route.endpoint.handshake?, &head.headers, body)?;
+        let question = handshake::parse_question(route.endpoint.handshake?, &head.headers, body)?;
         let signed = || {
             let State::Open {
                 verifiers,
@@ -63,7 +63,7 @@ impl Shared {
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();
             question.answer(verifiers, requests.find(is_signed)?)
         };
-        let greeting = question.open_answer().or_else(signed)?;
+        let greeting = question.unsigned_answer().or_else(signed)?;
         pending.counted = true;
         self.metrics.greeted.inc();
         Some(greeting)

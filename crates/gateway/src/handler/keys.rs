@@ -28,7 +28,7 @@ const CONFIRMATION: Bounds = Bounds {
 
 /// Copies the host of an HTTP/2 request into the `Host` header, as in HTTP/1. Signatures may cover this header, and
 /// an Ingestor's expressions may read it.
-pub(super) fn name_host(head: &mut Parts) {
+pub(super) fn copy_authority_to_host(head: &mut Parts) {
     let is_named = head.version != Version::HTTP_2 || head.headers.contains_key(HOST);
     let authority = head.uri.authority().filter(|_| !is_named);
     let host = authority.and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
@@ -41,7 +41,7 @@ impl Shared {
     /// Removes a trusted proxy's own certificate from a request that it forwards. If the operator has configured a
     /// header in which proxies pass on the client's certificate, the client's takes its place. Requests that don't
     /// come from a trusted proxy keep their certificate, and the header is ignored.
-    pub(super) fn name_client(&self, head: &mut Parts, peer: IpAddr) {
+    pub(super) fn replace_proxy_certificate(&self, head: &mut Parts, peer: IpAddr) {
         if !address::within(&self.options.trusted_proxies, peer.to_canonical()) {
             return;
         }
@@ -58,7 +58,7 @@ impl Shared {
 
     /// Fetches the keys that a request needs to be verified and that no entry of `auth` has. If that fails, the
     /// sender is asked to try again.
-    pub(super) async fn get_keys(
+    pub(super) async fn fetch_missing_keys(
         &self,
         head: &Parts,
         route: &Route,
@@ -73,7 +73,10 @@ impl Shared {
                 continue;
             };
             // Boxed, as the HTTPS client's future would make that of every request several KiB larger.
-            let fetching = Box::pin(self.fetched.needed(&url, &route.endpoint.namespace));
+            let fetching = Box::pin(
+                self.key_fetcher
+                    .fetch_for_request(&url, &route.endpoint.namespace),
+            );
             let text = fetching.await.map_err(|why| {
                 let problem =
                     Kind::Closed.because("the keys of the sender can't be fetched; try again");
@@ -87,7 +90,7 @@ impl Shared {
     }
 
     /// Carries out what a signed request asks of the gateway itself, such as to confirm a subscription.
-    pub(super) async fn fulfil(
+    pub(super) async fn handle_subscription_message(
         &self,
         head: &Parts,
         route: &Route,
@@ -105,7 +108,7 @@ impl Shared {
         match wish {
             None => return Ok(None),
             Some(Wish::Visit(url)) => {
-                let visiting = Box::pin(self.fetched.visit(&url, CONFIRMATION));
+                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION));
                 if let Err(error) = visiting.await {
                     let why = error.with_causes();
                     warn!(ingestor = %route.ingestor, why, "subscription not confirmed");

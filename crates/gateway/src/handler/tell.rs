@@ -6,15 +6,15 @@ use http::{HeaderValue, request::Parts};
 use tracing::{debug, info};
 
 use super::{Refusal, Shared};
-use crate::{facts::LeftOut, refusals::RefusedRequest};
+use crate::{facts::UnloggedRefusals, refusals::RefusedRequest};
 
 /// Maximum length, in bytes, of a refused request's path in the log. Paths of endpoints have 135 at most.
-const PATH: usize = 160;
+const MAX_LOGGED_PATH: usize = 160;
 
 impl Shared {
     /// Counts a refused request for the status of its Ingestor, and logs it unless the log had a line about the
     /// same kind of refusal lately.
-    pub(super) fn tell(
+    pub(super) fn log_refusal(
         &self,
         refusal: &Refusal,
         head: &Parts,
@@ -23,7 +23,7 @@ impl Shared {
     ) {
         let (reason, detail) = refusal.problem.explained();
         let path = head.uri.path();
-        let path = path.get(..path.floor_char_boundary(PATH));
+        let path = path.get(..path.floor_char_boundary(MAX_LOGGED_PATH));
         let request_id = request_id.to_str().unwrap_or_default();
         let status = refusal.problem.status.as_u16();
         debug!(%client, path, reason, detail, request_id, "refused");
@@ -38,31 +38,31 @@ impl Shared {
         let table = self.intake.table.load();
         let route = refusal.route.as_ref();
         let route = route.or_else(|| table.find(head.uri.path()).ok());
-        let of = route.map(|route| (&route.ingestor, &route.endpoint.title));
+        let endpoint = route.map(|route| (&route.ingestor, &route.endpoint.title));
         // A client that asks for anything else than an endpoint has mistaken the gateway for something else.
-        if of.is_none() && !head.uri.path().starts_with("/hooks/") {
+        if endpoint.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
-        let Some(left_out) = self
-            .intake
-            .facts
-            .refused(of, &refused, self.intake.uptime())
+        let Some(left_out) =
+            self.intake
+                .facts
+                .record_refusal(endpoint, &refused, self.intake.uptime())
         else {
             return;
         };
         let left_out = (left_out > 0).then_some(left_out);
-        let ingestor = of.map(|(_, title)| &**title);
+        let ingestor = endpoint.map(|(_, title)| &**title);
         let path = path.filter(|_| ingestor.is_none());
         info!(ingestor, path, reason, detail, status, %client, request_id, left_out, "refused a request");
     }
 
     /// Logs how many requests were refused without a log line, as soon as a line about them is allowed again.
-    pub(crate) fn tell_left_out(&self) {
-        for LeftOut {
+    pub(crate) fn log_suppressed_refusals(&self) {
+        for UnloggedRefusals {
             ingestor,
             requests,
             count,
-        } in self.intake.facts.left_out(self.intake.uptime())
+        } in self.intake.facts.take_unlogged(self.intake.uptime())
         {
             let (reason, detail) = (&*requests.reason, requests.detail);
             info!(

@@ -15,7 +15,7 @@ use super::{
     region,
 };
 use crate::{
-    answer::{Answer, Reads},
+    answer::{Answer, ResponseFormat},
     body::{BodyMemory, Payload},
     intake::{Intake, closed_problem},
     request::{self, Pending, certificates, random_uuid},
@@ -50,14 +50,14 @@ impl Intake {
             return Err(closed_problem(Kind::Closed));
         };
         self.check_address_limit(route, client)?;
-        let long = is_long(head, &payload);
-        let mut work = || self.verified(head, route, &mut payload, client, &pending.span);
-        let verified = if long { apart(work)? } else { work()? };
+        let long = is_large(head, &payload);
+        let mut work = || self.check_request(head, route, &mut payload, client, &pending.span);
+        let verified = if long { run_blocking(work)? } else { work()? };
         if let Some(answer) = self.hand_over(head, route, spec, &verified).await? {
             pending.counted = true;
             return Ok(answer);
         }
-        let reads = verified.reads;
+        let reads = verified.format;
         let begun = self.clock.instant();
         // From here on the append counts the request, even if the sender hangs up.
         pending.counted = true;
@@ -69,15 +69,15 @@ impl Intake {
         self.metrics.append.observe(took.as_secs_f64());
         let (record, id, location, replayed) = match delivered {
             Ok(Delivered::Anew(record, id)) => {
-                self.share_has_room(route);
+                self.clear_share_full(route);
                 let location = spec.location(&id);
                 (record, id, location, false)
             }
-            Ok(Delivered::Before(seen)) => {
-                let named = seen.named.then(|| spec.observation(&seen.event_id));
-                (seen.record, seen.event_id, named.flatten(), true)
+            Ok(Delivered::Before(earlier)) => {
+                let named = earlier.named.then(|| spec.observation(&earlier.event_id));
+                (earlier.record, earlier.event_id, named.flatten(), true)
             }
-            Err(error) => return Err(self.refused(route, error)),
+            Err(error) => return Err(self.append_problem(route, error)),
         };
         let mut answer = Answer {
             status: route.endpoint.accepted,
@@ -85,11 +85,11 @@ impl Intake {
             location,
             replayed,
             waited: None,
-            reads,
+            format: reads,
         };
         let max = self.limits.wait.as_secs();
         if let Some(seconds) = prefer::wait_seconds(&head.headers, max) {
-            self.wait(&mut answer, &route.endpoint.namespace, record, seconds)
+            self.wait_until_processed(&mut answer, &route.endpoint.namespace, record, seconds)
                 .await;
         }
         Ok(answer)
@@ -97,7 +97,7 @@ impl Intake {
 
     /// Makes all checks of a request whose body has come, except the one for repeated deliveries, which the journal
     /// makes. Returns the event to store.
-    fn verified(
+    fn check_request(
         &self,
         head: &Parts,
         route: &Route,
@@ -108,8 +108,8 @@ impl Intake {
         let now = self.clock.now();
         let sent = std::mem::take(&mut payload.bytes);
         let mut verdict = self.verify(head, route, &sent, now);
-        let known = verdict.as_ref().map(drop).map_err(|refused| refused.why);
-        let unpacked = self.unpack(head, route, &sent, &mut payload.memory, known)?;
+        let outcome = verdict.as_ref().map(drop).map_err(|refused| refused.why);
+        let unpacked = self.unpack(head, route, &sent, &mut payload.memory, outcome)?;
         let body = unpacked.as_ref().unwrap_or(&sent);
         let content_type = media::media_type(&head.headers).unwrap_or_default();
         // What is signed is what was sent, or what it was before a library or a proxy compressed it, or
@@ -120,7 +120,7 @@ impl Intake {
             .flatten();
         let before = [unpacked.as_deref(), wrapped.as_deref().map(str::as_bytes)];
         for plain in before.into_iter().flatten() {
-            if is(&verdict, Rejected::BadSignature) {
+            if is_rejected_for(&verdict, Rejected::BadSignature) {
                 verdict = self.verify(head, route, plain, now);
             }
         }
@@ -130,7 +130,7 @@ impl Intake {
         })?;
         body::check(content_type, body)
             .map_err(|error| Kind::InvalidBody.because(error.to_string()))?;
-        self.spend(route)?;
+        self.spend_rate_limits(route)?;
         let digest = PayloadDigest(Sha256::digest(body).into());
         let delivery = replay::delivery(
             &route.ingestor,
@@ -143,21 +143,21 @@ impl Intake {
         context::brought(span, &route.ingestor.0, &delivery.event_id);
         let traceparent = context::carry_on(span, context::traceparent(head));
         Ok(Verified {
-            changed: replay::changed(&route.endpoint.replay, &accepted, &delivery),
+            on_changed_body: replay::changed(&route.endpoint.replay, &accepted, &delivery),
             delivery,
             payload: digest,
             at: now,
             client: Some(client),
             traceparent: traceparent.map(String::into_boxed_str),
             is_unpacked: unpacked.is_some(),
-            reads: Reads::of(accepted.scheme, content_type),
+            format: ResponseFormat::for_sender(accepted.scheme, content_type),
             body: unpacked.unwrap_or(sent),
         })
     }
 
     /// Counts the request against the rate limits of the endpoint and of its tenant. If one of them refuses the
     /// request, it counts against neither.
-    pub(super) fn spend(&self, route: &Route) -> Result<(), Problem> {
+    pub(super) fn spend_rate_limits(&self, route: &Route) -> Result<(), Problem> {
         let limited = |kind: Kind, why: &'static str, wait: Duration, limit| {
             let mut problem = kind.because(why);
             problem.retry_after = Some(wait.max(Duration::from_millis(1)));
@@ -198,7 +198,7 @@ impl Intake {
         memory: &mut Option<BodyMemory>,
         verdict: Result<(), Rejected>,
     ) -> Result<Option<Bytes>, Problem> {
-        let coding = encoding::declared(&head.headers)?.filter(|coding| coding.is_in(sent));
+        let coding = encoding::declared(&head.headers)?.filter(|coding| coding.matches_magic(sent));
         let Some(coding) =
             coding.filter(|_| matches!(verdict, Ok(()) | Err(Rejected::BadSignature)))
         else {
@@ -209,7 +209,7 @@ impl Intake {
             max = max.min(sent.len().saturating_mul(UNSIGNED_GROWTH));
         }
         let room = |bytes| match memory {
-            Some(memory) => memory.cover(bytes),
+            Some(memory) => memory.reserve_at_least(bytes),
             None => Ok(()),
         };
         let unpacked = coding.unpack(sent, max, room);
@@ -242,7 +242,7 @@ impl Intake {
         let mut verdict = verify::judge(verifiers, security, request);
         // Where the machine's clock and the API server's differ, either may be the one that is right, and
         // no sender is to be refused for that.
-        if is(&verdict, Rejected::Stale) && by_own.now != request.now {
+        if is_rejected_for(&verdict, Rejected::Stale) && by_own.now != request.now {
             verdict = verify::judge(verifiers, security, by_own);
         }
         // Measured before the verdict is looked at: forgeries cost time, too.
@@ -251,12 +251,12 @@ impl Intake {
         verdict
     }
 
-    pub(super) fn refused(&self, route: &Route, error: AppendError) -> Problem {
+    pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::CONFLICT),
             AppendError::ShareFull => {
                 if !route.share_full.swap(true, Ordering::Relaxed) {
-                    self.facts.share(&route.ingestor, true);
+                    self.facts.set_share_full(&route.ingestor, true);
                 }
                 Kind::BacklogFull
                     .because("events wait to be processed; try again later")
@@ -279,18 +279,24 @@ impl Intake {
         }
     }
 
-    pub(super) fn share_has_room(&self, route: &Route) {
+    pub(super) fn clear_share_full(&self, route: &Route) {
         if route.share_full.load(Ordering::Relaxed)
             && route.share_full.swap(false, Ordering::Relaxed)
         {
-            self.facts.share(&route.ingestor, false);
+            self.facts.set_share_full(&route.ingestor, false);
         }
     }
 
     /// Waits until the event is processed, unless too many other requests wait already. The status of the response
     /// becomes 201 if the event became exactly one Observation.
-    async fn wait(&self, answer: &mut Answer, namespace: &str, record: RecordId, seconds: u64) {
-        let Ok(_place) = self.limits.waiters.try_acquire() else {
+    async fn wait_until_processed(
+        &self,
+        answer: &mut Answer,
+        namespace: &str,
+        record: RecordId,
+        seconds: u64,
+    ) {
+        let Ok(_permit) = self.limits.waiters.try_acquire() else {
             return;
         };
         answer.waited = Some(seconds);
@@ -321,18 +327,18 @@ impl Intake {
 
 /// Size of a request's body, in bytes, above which the thread's other tasks move to another thread while the body
 /// is verified. Hashing and parsing larger bodies takes milliseconds, and a fifth of a second for 25 MiB.
-const LONG: usize = 256 * 1_024;
+const LARGE_BODY: usize = 256 * 1_024;
 
 /// Returns whether the body takes long to verify, or may do so once it is unpacked.
-fn is_long(head: &Parts, payload: &Payload) -> bool {
+fn is_large(head: &Parts, payload: &Payload) -> bool {
     let packed = head.headers.contains_key(CONTENT_ENCODING);
     let growth = if packed { UNSIGNED_GROWTH } else { 1 };
-    payload.bytes.len().saturating_mul(growth) > LONG
+    payload.bytes.len().saturating_mul(growth) > LARGE_BODY
 }
 
 /// Runs a long computation, such as hashing a large body. Meanwhile another thread takes over the other tasks of
 /// this thread, so that only the sender of the large body waits.
-fn apart<T>(work: impl FnOnce() -> T) -> T {
+fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
         tokio::task::block_in_place(work)
     } else {
@@ -341,7 +347,7 @@ fn apart<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Returns whether a request was refused for this reason.
-fn is(verdict: &Result<Accepted<'_>, Refused>, why: Rejected) -> bool {
+fn is_rejected_for(verdict: &Result<Accepted<'_>, Refused>, why: Rejected) -> bool {
     verdict.as_ref().is_err_and(|refused| refused.why == why)
 }
 

@@ -15,7 +15,7 @@ use decide::body;
 use http::{HeaderMap, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
-use crate::{answer::Reads, body::BodyMemory, intake::EventStore};
+use crate::{answer::ResponseFormat, body::BodyMemory, intake::EventStore};
 use base::{Event, Key, LetterId, Millis, Origin, PayloadDigest, Record, RecordId, SpecDigest};
 use endpoint::{
     media,
@@ -29,7 +29,7 @@ use ops::{admin::events::replay_event, recent::RecentEvent};
 /// Maximum number of dead letters (parts of an event that could not be processed) that are processed again one by
 /// one. Each takes as much room in the journal as the whole event. With more of them, the whole event is processed
 /// again.
-const ONE_BY_ONE: usize = 16;
+const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// Index of a dead letter for a whole event, and not for one of the items into which `explode` splits an event.
 const WHOLE: u32 = decide::pipeline::WHOLE;
@@ -43,7 +43,7 @@ pub(super) struct Verified {
     pub(super) delivery: Delivery,
     /// Meaning of this delivery if its id came before with another body: the same event, another event, or a
     /// sender's mistake.
-    pub(super) changed: Changed,
+    pub(super) on_changed_body: Changed,
     pub(super) payload: PayloadDigest,
     pub(super) at: Millis,
     /// Address of the client. `None`: another region has verified the request.
@@ -51,7 +51,7 @@ pub(super) struct Verified {
     pub(super) traceparent: Option<Box<str>>,
     /// Whether the request's body was compressed when it was received.
     pub(super) is_unpacked: bool,
-    pub(super) reads: Reads,
+    pub(super) format: ResponseFormat,
     pub(super) body: Bytes,
 }
 
@@ -67,8 +67,8 @@ pub(super) enum Delivered {
 impl Verified {
     /// Returns the headers of the request that are stored in the journal.
     pub(super) fn headers<'a>(&self, head: &'a Parts, route: &Route) -> Headers<'a> {
-        let mut headers = kept_headers(&head.headers, route);
-        if let Some(assumed) = media::assumed(&head.headers) {
+        let mut headers = stored_headers(&head.headers, route);
+        if let Some(assumed) = media::assumed_type(&head.headers) {
             headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
             headers.push((CONTENT_TYPE.as_str(), assumed.into()));
         }
@@ -101,7 +101,7 @@ impl Verified {
             origin: Origin::Request,
             traceparent: self.traceparent.clone(),
             headers: Vec::new(),
-            query: kept_query(head.uri.query().unwrap_or_default(), route),
+            query: stored_query(head.uri.query().unwrap_or_default(), route),
             body: self.body.clone(),
         }
     }
@@ -122,10 +122,10 @@ impl EventStore {
             verified.event(&verified.delivery, head, route, spec),
             &*headers,
         );
-        let by_id = verified.changed == Changed::Same;
+        let by_id = verified.on_changed_body == Changed::Same;
         let sender = (Arc::clone(&route.endpoint.title), verified.client);
         let (appended, memory) = self.append(event, memory, by_id, sender.clone()).await;
-        match (appended, verified.changed) {
+        match (appended, verified.on_changed_body) {
             (Err(AppendError::Conflict(_)), Changed::Other) => {
                 let id = &verified.delivery.event_id;
                 let other = replay::with_body(&route.ingestor, id, &verified.payload);
@@ -146,7 +146,7 @@ impl EventStore {
         memory: Option<BodyMemory>,
         by_id: bool,
         (ingestor, client): (Arc<str>, Option<IpAddr>),
-    ) -> Outcome {
+    ) -> AppendOutcome {
         let store = Arc::clone(self);
         let (id, spec) = (Arc::clone(&event.event_id), event.spec);
         let copy = self.recent.copy(&event).map(|(event, has_payload)| {
@@ -158,9 +158,11 @@ impl EventStore {
             let appended = match storing.await {
                 Ok(Appended::Accepted(record)) => Ok(Delivered::Anew(record, id)),
                 // Boxed, because repeated deliveries are rare, and every event would need the memory.
-                Ok(Appended::Replayed(seen)) => Box::pin(store.again(seen, spec)).await,
-                Err(AppendError::Conflict(seen)) if by_id => {
-                    Box::pin(store.again(seen, spec)).await
+                Ok(Appended::Replayed(earlier)) => {
+                    Box::pin(store.replay_dead_letters(earlier, spec)).await
+                }
+                Err(AppendError::Conflict(earlier)) if by_id => {
+                    Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
                 Err(error) => Err(error),
             };
@@ -169,9 +171,9 @@ impl EventStore {
                     store.metrics.accepted.inc();
                     Some((*record, false))
                 }
-                Ok(Delivered::Before(seen)) => {
+                Ok(Delivered::Before(earlier)) => {
                     store.metrics.replayed.inc();
-                    Some((seen.record, true))
+                    Some((earlier.record, true))
                 }
                 Err(_) => None,
             };
@@ -187,7 +189,7 @@ impl EventStore {
             }
             (appended, memory)
         });
-        Finished {
+        DetachOnDrop {
             store: self,
             appending: Some(appending),
         }
@@ -197,11 +199,18 @@ impl EventStore {
     /// Processes those parts of a repeated delivery again that could not be processed before (its dead letters), by
     /// the Ingestor's present rules. A sender repeats a delivery after the Ingestor's mapping was fixed. Parts that
     /// were already processed keep their result.
-    async fn again(&self, seen: Seen, spec: SpecDigest) -> Result<Delivered, AppendError> {
-        let letters = self.letters.unsettled(seen.record);
-        let whole = letters.len() > ONE_BY_ONE;
+    async fn replay_dead_letters(
+        &self,
+        earlier: Seen,
+        spec: SpecDigest,
+    ) -> Result<Delivered, AppendError> {
+        let letters = self.letters.unsettled(earlier.record);
+        let whole = letters.len() > MAX_SINGLE_REPLAYS;
         let mut first = None;
-        for id in letters.into_iter().take(if whole { 1 } else { ONE_BY_ONE }) {
+        for id in letters
+            .into_iter()
+            .take(if whole { 1 } else { MAX_SINGLE_REPLAYS })
+        {
             let Some(letter) = self.letters.letter(id).await else {
                 continue;
             };
@@ -219,25 +228,25 @@ impl EventStore {
             }
         }
         let Some(record) = first else {
-            return Ok(Delivered::Before(seen));
+            return Ok(Delivered::Before(earlier));
         };
-        info!(event = %seen.event_id, "a delivery that had ended as a dead letter is processed again");
-        Ok(Delivered::Anew(record, seen.event_id))
+        info!(event = %earlier.event_id, "a delivery that had ended as a dead letter is processed again");
+        Ok(Delivered::Anew(record, earlier.event_id))
     }
 }
 
-type Outcome = (Result<Delivered, AppendError>, Option<BodyMemory>);
-type Appending = Pin<Box<dyn Future<Output = Outcome> + Send>>;
+type AppendOutcome = (Result<Delivered, AppendError>, Option<BodyMemory>);
+type Appending = Pin<Box<dyn Future<Output = AppendOutcome> + Send>>;
 
 /// Future that appends an event to the journal. If it is dropped before the append is done, because the sender has
 /// hung up, the append continues in a task of its own.
-struct Finished<'a> {
+struct DetachOnDrop<'a> {
     store: &'a EventStore,
     appending: Option<Appending>,
 }
 
-impl Future for Finished<'_> {
-    type Output = Outcome;
+impl Future for DetachOnDrop<'_> {
+    type Output = AppendOutcome;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let Some(appending) = &mut self.appending else {
@@ -249,7 +258,7 @@ impl Future for Finished<'_> {
     }
 }
 
-impl Drop for Finished<'_> {
+impl Drop for DetachOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(appending) = self.appending.take() {
             let metrics = self.store.metrics.clone();
@@ -267,7 +276,7 @@ impl Drop for Finished<'_> {
 }
 
 /// Returns the headers of a request that are stored in the journal: all except those with credentials.
-fn kept_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Headers<'a> {
+fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Headers<'a> {
     let mut kept = Vec::with_capacity(headers.len());
     for (name, value) in headers {
         if !route.endpoint.hidden.contains(name) && !route.repeats_secret(value.as_bytes()) {
@@ -279,7 +288,7 @@ fn kept_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Headers<'a> {
 
 /// Returns the query of a request's URL as it is stored in the journal, without parameters that contain a secret of
 /// the endpoint.
-fn kept_query(query: &str, route: &Route) -> Box<str> {
+fn stored_query(query: &str, route: &Route) -> Box<str> {
     if query.is_empty() {
         return Box::default();
     }

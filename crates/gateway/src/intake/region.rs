@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::deliver::{Delivered, Verified};
 use crate::{
-    answer::{Answer, Reads},
+    answer::{Answer, ResponseFormat},
     intake::Intake,
 };
 use api::ingestor::Placement;
@@ -41,7 +41,7 @@ impl Taker for RegionTaker {
     }
 
     fn take(&self, event: Handed) -> BoxFuture<'_, Outcome> {
-        self.intake.take(event).boxed()
+        self.intake.store_handed_over(event).boxed()
     }
 }
 
@@ -60,28 +60,36 @@ impl Intake {
             return Ok(None);
         };
         let Some(regions) = &self.regions.others else {
-            return self.keep_alone(route, placement).map(|()| None);
+            return self
+                .check_without_other_regions(route, placement)
+                .map(|()| None);
         };
-        let way = regions.way(placement, &endpoint.namespace, &endpoint.name);
+        let plan = regions.way(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
         let before = |key| self.store.log.remembers(&route.ingestor, &key, verified.at);
         // A delivery that was stored here before its home changed stays here. With two copies that isn't
         // enough: the gateway of another region may have handed its copy over to this one, and died before it
         // stored its own.
         let keeps_place = placement.copies == 1 && delivery.key.is_some_and(before);
-        if way.is_here() || keeps_place {
+        if plan.is_here() || keeps_place {
             return Ok(None);
         }
         let event = Event {
             headers: owned(&verified.headers(head, route)),
             ..verified.event(delivery, head, route, spec)
         };
-        let event = handed(event, route, verified.changed);
-        let placed = Box::pin(way.hand_over(&event)).await;
-        if let Placed::Here { whole } | Placed::There { whole, .. } = placed
+        let event = to_handed(event, route, verified.on_changed_body);
+        let placed = Box::pin(plan.hand_over(&event)).await;
+        if let Placed::Here {
+            whole: has_all_copies,
+        }
+        | Placed::There {
+            whole: has_all_copies,
+            ..
+        } = placed
             && placement.copies > 1
         {
-            self.protect(route, whole, way.lacking)?;
+            self.check_copies(route, has_all_copies, plan.lacking)?;
         }
         match placed {
             Placed::Here { .. } => Ok(None),
@@ -95,39 +103,48 @@ impl Intake {
                     location: None,
                     replayed: again,
                     waited: None,
-                    reads: verified.reads,
+                    format: verified.format,
                 }))
             }
             Placed::Conflict => Err(Kind::KeyConflict.because(CONFLICT)),
             Placed::Nowhere => {
                 let why = "no region that spec.placement names accepts events: `zen-fabric region status` says why";
-                Err(nowhere().told(NO_REGION, why))
+                Err(no_region_problem().told(NO_REGION, why))
             }
         }
     }
 
     /// Checks whether `spec.placement` lets this region store an event. Used if the gateway knows no other region.
-    fn keep_alone(&self, route: &Route, placement: &Placement) -> Result<(), Problem> {
+    fn check_without_other_regions(
+        &self,
+        route: &Route,
+        placement: &Placement,
+    ) -> Result<(), Problem> {
         if !placement.names(&self.regions.region) {
             let why = format!(
                 "spec.placement doesn't name this region, {}, and the gateway knows no other one: start it with --regions",
                 self.regions.region
             );
-            return Err(nowhere().told(NO_REGION, why));
+            return Err(no_region_problem().told(NO_REGION, why));
         }
         if placement.copies > 1 {
-            self.protect(route, false, Duration::MAX)?;
+            self.check_copies(route, false, Duration::MAX)?;
         }
         Ok(())
     }
 
     /// Refuses an event that should be stored in two regions while only one can store it. After 10 s without a
     /// second region, such events are accepted, and the Ingestor's status says so.
-    fn protect(&self, route: &Route, whole: bool, lacking: Duration) -> Result<(), Problem> {
+    fn check_copies(
+        &self,
+        route: &Route,
+        has_all_copies: bool,
+        lacking: Duration,
+    ) -> Result<(), Problem> {
         let (copies, uid) = (&route.copies, &route.ingestor);
-        if whole {
+        if has_all_copies {
             if copies.found() {
-                self.facts.single(uid, false);
+                self.facts.set_single_copy(uid, false);
             }
             return Ok(());
         }
@@ -139,13 +156,13 @@ impl Intake {
         };
         self.metrics.single_copies.inc();
         if first {
-            self.facts.single(uid, true);
+            self.facts.set_single_copy(uid, true);
         }
         Ok(())
     }
 
     /// Stores an event that a gateway of another region has verified.
-    async fn take(&self, event: Handed) -> Outcome {
+    async fn store_handed_over(&self, event: Handed) -> Outcome {
         let refused = |why: &str| Outcome::Refused(why.to_owned());
         if self.draining.is_cancelled() {
             return refused("the gateway is shutting down");
@@ -168,10 +185,10 @@ impl Intake {
         if event.body.len() > self.max_body(&route) {
             return refused("its body is larger than maxBodyBytes");
         }
-        if let Err(problem) = self.spend(&route) {
+        if let Err(problem) = self.spend_rate_limits(&route) {
             return refused(&problem.detail);
         }
-        let Some(head) = head(&event) else {
+        let Some(head) = rebuild_head(&event) else {
             return refused("its header can't be read");
         };
         let payload = PayloadDigest(Sha256::digest(&event.body).into());
@@ -183,13 +200,13 @@ impl Intake {
         };
         let verified = Verified {
             delivery: replay::recognised(uid, &event.event_id, &head.headers),
-            changed,
+            on_changed_body: changed,
             payload,
             at: self.clock.now(),
             client: None,
             traceparent: event.traceparent,
             is_unpacked: false,
-            reads: Reads::Document,
+            format: ResponseFormat::Document,
             body: event.body,
         };
         // The port between regions counts the memory that it takes.
@@ -199,7 +216,7 @@ impl Intake {
             .await
         {
             Ok(Delivered::Anew(_, event_id)) => {
-                self.share_has_room(&route);
+                self.clear_share_full(&route);
                 Outcome::Stored {
                     event_id,
                     again: false,
@@ -210,7 +227,7 @@ impl Intake {
                 again: true,
             },
             Err(AppendError::Conflict(_)) => Outcome::Conflict,
-            Err(error) => refused(&self.refused(&route, error).detail),
+            Err(error) => refused(&self.append_problem(&route, error).detail),
         }
     }
 }
@@ -219,7 +236,7 @@ impl Intake {
 const NO_REGION: &str = "no_region";
 
 /// Creates the response to a sender if no region may store the event, or none does.
-fn nowhere() -> Problem {
+fn no_region_problem() -> Problem {
     let why = "no region stores events of this endpoint at present; try again";
     Kind::JournalUnavailable.because(why)
 }
@@ -229,7 +246,7 @@ pub(super) const CONFLICT: &str = "this idempotency key came before with another
 
 /// Converts an event to the form in which gateways hand it over to another region. `changed` says how that region
 /// treats the event if an earlier one had the same id but another body.
-fn handed(event: Event, route: &Route, changed: Changed) -> Handed {
+fn to_handed(event: Event, route: &Route, changed: Changed) -> Handed {
     Handed {
         namespace: route.endpoint.namespace.clone(),
         name: route.endpoint.name.clone(),
@@ -245,7 +262,7 @@ fn handed(event: Event, route: &Route, changed: Changed) -> Handed {
 
 /// Rebuilds the HTTP header of the original request from an event that another region has handed over. `None`: the
 /// event can't come from a valid request.
-fn head(event: &Handed) -> Option<Parts> {
+fn rebuild_head(event: &Handed) -> Option<Parts> {
     let request = http::Request::builder().uri(format!("/?{}", event.query));
     let headers = event.headers.iter();
     let request = headers.fold(request, |request, (name, value)| {

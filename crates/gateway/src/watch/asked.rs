@@ -9,21 +9,21 @@ use tokio::sync::Notify;
 
 /// Names of Secrets that a watch is asked to read again. Each is listed once, however often it is asked for.
 #[derive(Debug, Default)]
-pub(crate) struct Asked {
+pub(crate) struct RereadQueue {
     names: Mutex<BTreeSet<String>>,
-    told: Notify,
+    pushed: Notify,
 }
 
-impl Asked {
-    pub(crate) fn ask(&self, name: &str) {
+impl RereadQueue {
+    pub(crate) fn push(&self, name: &str) {
         let mut names = self.names.lock();
         names.insert(name.to_owned());
-        self.told.notify_one();
+        self.pushed.notify_one();
     }
 
     /// Waits until the watch is asked to read a Secret again.
-    pub(crate) async fn told(&self) {
-        self.told.notified().await;
+    pub(crate) async fn wait(&self) {
+        self.pushed.notified().await;
     }
 
     pub(super) fn take(&self) -> BTreeSet<String> {
@@ -36,22 +36,22 @@ impl Asked {
 /// Older versions that the watch still reports must be ignored. Otherwise an endpoint would go back to a secret
 /// that was rotated out.
 #[derive(Debug, Default)]
-pub(super) struct Ahead(HashMap<String, u64>);
+pub(super) struct DirectReads(HashMap<String, u64>);
 
-impl Ahead {
-    pub(super) fn read(&mut self, name: &str, version: u64) {
+impl DirectReads {
+    pub(super) fn record(&mut self, name: &str, version: u64) {
         self.0.insert(name.to_owned(), version);
     }
 
     /// Returns whether the watch reports a version of a Secret that isn't newer than the one that was already read.
     /// Resource versions are compared as numbers, which they are in each API server over etcd. One that isn't a
     /// number counts as new.
-    pub(super) fn is_old(&mut self, shown: &ObjectMeta) -> bool {
-        let name = shown.name.as_deref().unwrap_or_default();
+    pub(super) fn is_outdated(&mut self, reported: &ObjectMeta) -> bool {
+        let name = reported.name.as_deref().unwrap_or_default();
         let Some(read) = self.0.get(name) else {
             return false;
         };
-        let version = shown.resource_version.as_deref();
+        let version = reported.resource_version.as_deref();
         let version = version.and_then(|version| version.parse::<u64>().ok());
         if version.is_some_and(|version| version <= *read) {
             return true;
@@ -66,14 +66,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_watch_says_of_before_is_old() {
-        let shown = |name: &str, version: &str| ObjectMeta {
+    fn versions_up_to_direct_read_are_outdated() {
+        let reported = |name: &str, version: &str| ObjectMeta {
             name: Some(name.to_owned()),
             resource_version: Some(version.to_owned()),
             ..ObjectMeta::default()
         };
-        let mut ahead = Ahead::default();
-        ahead.read("a", 10);
+        let mut reads = DirectReads::default();
+        reads.record("a", 10);
         for (name, version, old) in [
             ("b", "3", false),
             ("a", "9", true),
@@ -81,7 +81,11 @@ mod tests {
             ("a", "11", false),
             ("a", "9", false),
         ] {
-            assert_eq!(ahead.is_old(&shown(name, version)), old, "{name} {version}");
+            assert_eq!(
+                reads.is_outdated(&reported(name, version)),
+                old,
+                "{name} {version}"
+            );
         }
     }
 }

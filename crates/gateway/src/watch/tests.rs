@@ -35,7 +35,7 @@ struct State {
     oldest: u64,
     /// Cancelled to end the open watches of the test's API server.
     breaks: CancellationToken,
-    asked: u32,
+    requests: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Server {
             version: 1,
             oldest: 1,
             breaks: CancellationToken::new(),
-            asked: 0,
+            requests: 0,
         })))
     }
 
@@ -69,14 +69,14 @@ impl Server {
         self.0.lock()
     }
 
-    fn goes_away(&self) {
+    fn stop(&self) {
         let mut state = self.state();
         state.mode = Mode::Away;
         std::mem::take(&mut state.breaks).cancel();
     }
 
     /// Makes the test's API server available again, changes the Secret at once, and returns its new version.
-    fn serves_a_change(&self, history: History) -> u64 {
+    fn resume_with_change(&self, history: History) -> u64 {
         let mut state = self.state();
         state.mode = Mode::Serves;
         state.version += 1;
@@ -100,7 +100,7 @@ impl Server {
 
     fn answer(&self, query: &str) -> io::Result<Response<Content>> {
         let mut state = self.state();
-        state.asked += 1;
+        state.requests += 1;
         match state.mode {
             Mode::Away => return Err(io::Error::other("away")),
             Mode::Refuses => {
@@ -108,7 +108,7 @@ impl Server {
                     "kind": "Status", "apiVersion": "v1", "status": "Failure",
                     "reason": "Forbidden", "message": "no", "code": 403,
                 });
-                return Ok(whole(403, &body));
+                return Ok(json_response(403, &body));
             }
             Mode::Serves => {}
         }
@@ -119,7 +119,7 @@ impl Server {
                 "metadata": { "resourceVersion": version.to_string() },
                 "items": [secret(version)],
             });
-            return Ok(whole(200, &list));
+            return Ok(json_response(200, &list));
         }
         let from = query
             .split('&')
@@ -145,7 +145,7 @@ impl Server {
     }
 }
 
-fn whole(status: u16, body: &Value) -> Response<Content> {
+fn json_response(status: u16, body: &Value) -> Response<Content> {
     let frame = Frame::data(Bytes::from(body.to_string()));
     response(status, stream::iter([Ok(frame)]).boxed())
 }
@@ -178,38 +178,38 @@ fn secret(version: u64) -> Value {
 struct Watched {
     server: Server,
     inputs: mpsc::Receiver<Input>,
-    asked: Arc<Asked>,
+    rereads: Arc<RereadQueue>,
     tasks: Tasks,
 }
 
 impl Watched {
     fn new(mode: Mode) -> Self {
-        Self::of(Some("hook"), mode)
+        Self::of_secret(Some("hook"), mode)
     }
 
     /// Starts a watch of one Secret in the test's API server, or of all Secrets in the namespace.
-    fn of(name: Option<&str>, mode: Mode) -> Self {
+    fn of_secret(name: Option<&str>, mode: Mode) -> Self {
         let server = Server::new(mode);
         let (sender, inputs) = mpsc::channel(16);
-        let (asked, tasks) = (Arc::<Asked>::default(), Tasks::new());
+        let (asked, tasks) = (Arc::<RereadQueue>::default(), Tasks::new());
         let key = WatchKey {
             kind: Holder::Secret,
             namespace: "team".to_owned(),
             name: name.map(str::to_owned),
         };
-        let told = Arc::clone(&asked);
-        let watching = held(server.client(), key, sender, tasks.token(), told);
+        let queue = Arc::clone(&asked);
+        let watching = key_objects(server.client(), key, sender, tasks.token(), queue);
         tasks.spawn("watch", watching);
         Self {
             server,
             inputs,
-            asked,
+            rereads: asked,
             tasks,
         }
     }
 
     /// Waits until the watch reports this version of the Secret, for [`PROMISED`] at most.
-    async fn is_live(&mut self, version: u64, what: &str) {
+    async fn expect_version(&mut self, version: u64, what: &str) {
         let wanted = value(version);
         let looking = async {
             while let Some(input) = self.inputs.recv().await {
@@ -225,12 +225,12 @@ impl Watched {
     }
 
     /// Waits until the watch reports its first list of Secrets.
-    async fn is_listed(&mut self) {
+    async fn expect_list(&mut self) {
         self.inputs.recv().await.unwrap();
     }
 
     /// Lets time pass in the test, and drops the inputs that the watch sends meanwhile.
-    async fn passes(&mut self, time: Duration) {
+    async fn run_for(&mut self, time: Duration) {
         let taking = async { while self.inputs.recv().await.is_some() {} };
         assert!(tokio::time::timeout(time, taking).await.is_err());
     }
@@ -243,67 +243,67 @@ impl Drop for Watched {
 }
 
 /// Returns how long simulated outages and refusals last. Some end early in a wait between two retries, some late.
-fn moments() -> impl Iterator<Item = Duration> {
+fn outage_lengths() -> impl Iterator<Item = Duration> {
     let early = (0..80).map(|n| Duration::from_millis(n * 37));
     early.chain((0..40).map(|n| Duration::from_secs(60) + Duration::from_millis(n * 53)))
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_an_outage_a_change_is_live_within_what_is_promised() {
+async fn change_after_outage_is_live_in_time() {
     for history in [History::Kept, History::Compacted] {
-        for outage in moments() {
+        for outage in outage_lengths() {
             let mut watched = Watched::new(Mode::Serves);
-            watched.is_live(1, "at the start").await;
-            watched.passes(Duration::from_secs(5)).await;
-            watched.server.goes_away();
-            watched.passes(outage).await;
-            let version = watched.server.serves_a_change(history);
+            watched.expect_version(1, "at the start").await;
+            watched.run_for(Duration::from_secs(5)).await;
+            watched.server.stop();
+            watched.run_for(outage).await;
+            let version = watched.server.resume_with_change(history);
             watched
-                .is_live(version, &format!("{history:?} after {outage:?}"))
+                .expect_version(version, &format!("{history:?} after {outage:?}"))
                 .await;
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_refusal_a_granted_secret_is_live_within_what_is_promised() {
-    for refused in moments() {
+async fn granted_secret_is_live_in_time() {
+    for refused in outage_lengths() {
         let mut watched = Watched::new(Mode::Refuses);
-        watched.passes(refused).await;
-        let version = watched.server.serves_a_change(History::Kept);
+        watched.run_for(refused).await;
+        let version = watched.server.resume_with_change(History::Kept);
         watched
-            .is_live(version, &format!("after {refused:?}"))
+            .expect_version(version, &format!("after {refused:?}"))
             .await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_may_not_read_a_secret_asks_for_it_about_once_a_second() {
+async fn forbidden_secret_is_retried_every_second() {
     let mut watched = Watched::new(Mode::Refuses);
-    watched.passes(Duration::from_mins(1)).await;
-    let asked = watched.server.state().asked;
+    watched.run_for(Duration::from_mins(1)).await;
+    let asked = watched.server.state().requests;
     assert!((40..=62).contains(&asked), "{asked} times in a minute");
 }
 
 #[tokio::test(start_paused = true)]
-async fn asked_for_a_secret_it_reads_it_within_what_is_promised() {
+async fn requested_secret_is_read_in_time() {
     for name in [Some("hook"), None] {
-        let mut watched = Watched::of(name, Mode::Serves);
-        watched.is_listed().await;
+        let mut watched = Watched::of_secret(name, Mode::Serves);
+        watched.expect_list().await;
         for _ in 0..10 {
-            watched.asked.ask("hook");
-            watched.is_live(1, "read again").await;
+            watched.rereads.push("hook");
+            watched.expect_version(1, "read again").await;
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_few_secrets_are_read_alone_and_many_with_all_others() {
-    let mut watched = Watched::of(None, Mode::Serves);
-    watched.is_listed().await;
-    for (many, lists) in [(1, 0), (ONE_BY_ONE, 0), (ONE_BY_ONE + 1, 1)] {
+async fn many_requested_secrets_cause_a_list() {
+    let mut watched = Watched::of_secret(None, Mode::Serves);
+    watched.expect_list().await;
+    for (many, lists) in [(1, 0), (MAX_SINGLE_READS, 0), (MAX_SINGLE_READS + 1, 1)] {
         for number in 0..many {
-            watched.asked.ask(&format!("s{number}"));
+            watched.rereads.push(&format!("s{number}"));
         }
         let (mut listed, mut read) = (0, 0);
         let counting = async {

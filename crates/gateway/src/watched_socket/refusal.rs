@@ -7,7 +7,7 @@ use endpoint::problem::{Kind, MEDIA_TYPE};
 
 /// Returns the problem document for a refusal that the HTTP library has written by itself. Such a refusal has a 4xx
 /// status line, and lacks the request id that every response of the gateway has.
-pub(super) fn own_refusal(bytes: &[u8]) -> Option<(Kind, Bytes)> {
+pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
     let status = bytes.strip_prefix(b"HTTP/1.1 ")?.get(..3)?;
     let (kind, line, detail) = match status {
         b"400" => (
@@ -48,17 +48,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_librarys_own_refusals_are_replaced() {
+    fn only_library_refusals_are_replaced() {
         let own = b"HTTP/1.1 431 Request Header Fields Too Large\r\nconnection: close\r\n\r\n";
-        let (kind, document) = own_refusal(own).unwrap();
+        let (kind, document) = replacement_for(own).unwrap();
         assert_eq!(kind, Kind::HeadersTooLarge);
         let text = String::from_utf8(document.to_vec()).unwrap();
         assert!(text.contains("application/problem+json"), "{text}");
         assert_eq!(
-            own_refusal(b"HTTP/1.1 400 Bad Request\r\nX-Request-Id: 1\r\n\r\n"),
+            replacement_for(b"HTTP/1.1 400 Bad Request\r\nX-Request-Id: 1\r\n\r\n"),
             None
         );
-        assert_eq!(own_refusal(b"HTTP/1.1 202 Accepted\r\n\r\n"), None);
-        assert_eq!(own_refusal(b""), None);
+        assert_eq!(replacement_for(b"HTTP/1.1 202 Accepted\r\n\r\n"), None);
+        assert_eq!(replacement_for(b""), None);
     }
 }

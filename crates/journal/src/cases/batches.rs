@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::{Bench, DAY, Limits, Place, all, bodies, uid};
+use super::{Bench, DAY, Limits, Subject, bodies, fetch_all, uid};
 use crate::{
     Claim,
     batch::{Batch, NotTaken, Sourced, Taken},
@@ -30,12 +30,12 @@ fn batch(bench: &Bench<'_>, ingestor: &IngestorUid, by: (&str, u64), ids: &[&str
         ingestor: ingestor.clone(),
         holder: Holder(by.0.into()),
         epoch: Epoch(by.1),
-        accepted_at: bench.place.clock().now(),
+        accepted_at: bench.subject.clock().now(),
         events: ids.iter().map(|id| sourced(id, id)).collect(),
     }
 }
 
-const fn taken(accepted: u64, known: u64) -> Taken {
+const fn counts(accepted: u64, known: u64) -> Taken {
     Taken {
         accepted,
         known,
@@ -43,8 +43,8 @@ const fn taken(accepted: u64, known: u64) -> Taken {
     }
 }
 
-pub(super) async fn events_of_a_source_are_known_when_they_come_again(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn events_of_a_source_are_known_when_they_come_again(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
     let core = ("core-0#1", 1);
     let ids: Vec<String> = (0..300).map(|n| format!("object/u/{n}")).collect();
@@ -52,30 +52,30 @@ pub(super) async fn events_of_a_source_are_known_when_they_come_again(place: Pla
     let first = batch(&bench, &a, core, &ids[..200]);
     let refused = bench.source().await.append(first.clone()).await;
     assert_eq!(refused, Err(NotTaken::NoSpec));
-    bench.spec(&a).await;
-    assert_eq!(bench.source().await.append(first).await, Ok(taken(200, 0)));
+    bench.put_spec(&a).await;
+    assert_eq!(bench.source().await.append(first).await, Ok(counts(200, 0)));
     bench.crash();
     // The same version in other bytes is the same event.
     let mut again = batch(&bench, &a, core, &ids[100..]);
     again.events[0].body = Bytes::from_static(b"other bytes");
     let empty = batch(&bench, &a, core, &[]);
     let source = bench.source().await;
-    assert_eq!(source.append(again).await, Ok(taken(100, 100)));
-    assert_eq!(source.append(empty).await, Ok(taken(0, 0)));
+    assert_eq!(source.append(again).await, Ok(counts(100, 100)));
+    assert_eq!(source.append(empty).await, Ok(counts(0, 0)));
     assert_eq!(bench.tally(&a).requests, 300);
     let subscription = bench.subscribe().await;
-    let records = all(subscription.as_ref(), &a).await;
+    let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(bodies(&records), ids, "in their order");
     let event = &records[7].event;
     assert_eq!((&*event.event_id, event.query.len()), ("object/u/7", 0));
     assert_eq!(event.payload.0, <[u8; 32]>::from(Sha256::digest(ids[7])));
-    assert_eq!(event.accepted_at, place.clock().now());
+    assert_eq!(event.accepted_at, subject.clock().now());
 }
 
-pub(super) async fn a_core_that_was_replaced_appends_nothing(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn a_core_that_was_replaced_appends_nothing(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let source = bench.source().await;
     let append = async |by, ids: &[&str]| source.append(batch(&bench, &a, by, ids)).await;
     let claim = |epoch| Claim {
@@ -84,7 +84,7 @@ pub(super) async fn a_core_that_was_replaced_appends_nothing(place: Place<'_>) {
     };
     let first = bench.open("core-0#1").await;
     first.claim(vec![claim(5)]).await.unwrap();
-    assert_eq!(append(("core-0#1", 5), &["1"]).await, Ok(taken(1, 0)));
+    assert_eq!(append(("core-0#1", 5), &["1"]).await, Ok(counts(1, 0)));
     let second = bench.open("core-1#1").await;
     second.claim(vec![claim(6)]).await.unwrap();
     for by in [("core-0#1", 5), ("core-0#1", 6)] {
@@ -92,19 +92,19 @@ pub(super) async fn a_core_that_was_replaced_appends_nothing(place: Place<'_>) {
         let fenced = matches!(&refused, Err(NotTaken::Fenced(fenced)) if fenced.epoch == Epoch(6));
         assert!(fenced, "{by:?}: {refused:?}");
     }
-    assert_eq!(append(("core-1#1", 6), &["1", "2"]).await, Ok(taken(1, 1)));
+    assert_eq!(append(("core-1#1", 6), &["1", "2"]).await, Ok(counts(1, 1)));
     assert_eq!(bench.tally(&a).requests, 2);
 }
 
-pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(place: Place<'_>) {
+pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(subject: Subject<'_>) {
     let limits = Limits {
         record_bytes: 5_000,
         share_bytes: 10_000,
         ..Limits::default()
     };
-    let bench = Bench::with(place, limits);
+    let bench = Bench::with(subject, limits);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let mut events = batch(&bench, &a, ("core-0#1", 1), &["1", "2", "3"]);
     events.events[1].body = vec![b'x'; 6_000].into();
     let source = bench.source().await;

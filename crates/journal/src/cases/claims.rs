@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::{FutureExt as _, future::join_all};
 
-use super::{Bench, Place, all, bodies, ended, limit, uid};
+use super::{Bench, Subject, bodies, ended, fetch_all, limit, uid};
 use crate::{Claim, End, Ended, Fenced, Subscription, SubscriptionError, Tally};
 use base::{Bucket, Epoch, Holder, IngestorUid, Letter};
 
@@ -19,7 +19,7 @@ fn claims(buckets: std::ops::RangeInclusive<u16>, epoch: u64) -> Vec<Claim> {
     buckets.map(|bucket| claim(Bucket(bucket), epoch)).collect()
 }
 
-fn held(bucket: Bucket, epoch: u64, holder: &str) -> Fenced {
+fn fenced_by(bucket: Bucket, epoch: u64, holder: &str) -> Fenced {
     Fenced {
         bucket,
         epoch: Epoch(epoch),
@@ -28,7 +28,7 @@ fn held(bucket: Bucket, epoch: u64, holder: &str) -> Fenced {
 }
 
 /// Returns two Ingestors that belong to different buckets.
-fn two() -> (IngestorUid, IngestorUid) {
+fn two_ingestors() -> (IngestorUid, IngestorUid) {
     let uids = ["5f0c7b1e-6a0f-4d55", "b2a94c31-0d7e-4f2b"];
     let (a, b) = (uid(uids[0]), uid(uids[1]));
     assert_ne!(Bucket::of(&a), Bucket::of(&b));
@@ -36,15 +36,15 @@ fn two() -> (IngestorUid, IngestorUid) {
 }
 
 /// Returns the next bucket that the subscription reports as lost to another core.
-async fn lost(subscription: &dyn Subscription) -> Fenced {
+async fn next_lost(subscription: &dyn Subscription) -> Fenced {
     match subscription.ready().await {
         Err(SubscriptionError::Fenced(fenced)) => fenced,
         other => unreachable!("{other:?}"),
     }
 }
 
-pub(super) async fn a_claim_may_be_refused_in_part(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn a_claim_may_be_refused_in_part(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let first = bench.open("core-0#1").await;
     assert_eq!(first.claim(claims(0..=1023, 10)).await, Ok(Vec::new()));
     let second = bench.open("core-1#1").await;
@@ -59,15 +59,15 @@ pub(super) async fn a_claim_may_be_refused_in_part(place: Place<'_>) {
     let mut refused = second.claim(many).await.unwrap();
     refused.sort_by_key(|fenced| fenced.bucket);
     let expected: Vec<Fenced> = (1..=10)
-        .map(|bucket| held(Bucket(bucket), 10, "core-0#1"))
+        .map(|bucket| fenced_by(Bucket(bucket), 10, "core-0#1"))
         .collect();
     assert_eq!(refused, expected);
     let handed_out = second.epoch(Bucket(21)).unwrap();
     assert!(handed_out > Epoch(10), "{handed_out:?}");
-    let mut told = BTreeMap::new();
+    let mut reported = BTreeMap::new();
     for _ in 11..=21 {
-        let fenced = lost(first.as_ref()).await;
-        told.insert(fenced.bucket.0, fenced);
+        let fenced = next_lost(first.as_ref()).await;
+        reported.insert(fenced.bucket.0, fenced);
     }
     assert!(first.ready().now_or_never().is_none(), "each is told once");
     for bucket in 0..1024 {
@@ -81,8 +81,8 @@ pub(super) async fn a_claim_may_be_refused_in_part(place: Place<'_>) {
         assert_eq!(epochs, expected, "{bucket}");
         let expected = epochs
             .1
-            .map(|epoch| held(Bucket(bucket), epoch.0, "core-1#1"));
-        assert_eq!(told.remove(&bucket), expected, "{bucket}");
+            .map(|epoch| fenced_by(Bucket(bucket), epoch.0, "core-1#1"));
+        assert_eq!(reported.remove(&bucket), expected, "{bucket}");
     }
     let highest = bench.highest_epoch().await;
     assert_eq!(highest, handed_out.max(Epoch(12)));
@@ -90,18 +90,18 @@ pub(super) async fn a_claim_may_be_refused_in_part(place: Place<'_>) {
     assert_eq!((stats.claims, stats.claims_refused), (1024 + 11, 10));
 }
 
-pub(super) async fn a_bucket_is_released_and_claimed_again(place: Place<'_>) {
-    let bench = Bench::new(place);
-    let (a, b) = two();
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
+    let (a, b) = two_ingestors();
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let id = bench.append(&a, "a0").await;
     bench.append(&b, "b0").await;
     let core = bench.open("core-0#1").await;
     let (of_a, of_b) = (Bucket::of(&a), Bucket::of(&b));
     assert_eq!(core.claim(vec![claim(of_a, 3)]).await, Ok(Vec::new()));
     assert_eq!(core.ready().await.unwrap(), std::slice::from_ref(&a));
-    assert_eq!(bodies(&all(core.as_ref(), &a).await), ["a0"]);
+    assert_eq!(bodies(&fetch_all(core.as_ref(), &a).await), ["a0"]);
     core.release(&[of_a, of_b]);
     assert_eq!(core.epoch(of_a), None);
     assert!(core.ready().now_or_never().is_none());
@@ -122,18 +122,18 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(place: Place<'_>) {
     }
     named.sort();
     assert_eq!(named, [a.clone(), b.clone()]);
-    assert_eq!(bodies(&all(core.as_ref(), &a).await), ["a0", "a1"]);
+    assert_eq!(bodies(&fetch_all(core.as_ref(), &a).await), ["a0", "a1"]);
     core.commit(&a, vec![ended(id, End::Observed)])
         .await
         .unwrap();
-    bench.counts(&a, |tally| tally.observed, 1);
+    bench.assert_counts(&a, |tally| tally.observed, 1);
 }
 
-pub(super) async fn an_epoch_rises_while_commits_are_in_flight(place: Place<'_>) {
-    let mut bench = Bench::new(place);
-    let (a, b) = two();
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
+    let (a, b) = two_ingestors();
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let mut ends: BTreeMap<&IngestorUid, Vec<Ended>> = BTreeMap::new();
     for n in 0..60 {
         for ingestor in [&a, &b] {
@@ -181,9 +181,9 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(place: Place<'_>)
     for round in 0..2 {
         for ingestor in [&a, &b] {
             let ends = |it: Tally| (it.backlog, it.filtered, it.observed, it.dead_lettered);
-            bench.counts(ingestor, ends, (0, 19, 38, 3));
+            bench.assert_counts(ingestor, ends, (0, 19, 38, 3));
             let items = |it: Tally| (it.items.dead_lettered, it.damaged);
-            bench.counts(ingestor, items, (3, 0));
+            bench.assert_counts(ingestor, items, (3, 0));
         }
         assert_eq!(bench.log().stats().backlog, 0, "round {round}");
         if let Some(journal) = &bench.journal {
@@ -197,26 +197,26 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(place: Place<'_>)
     drop(core);
 }
 
-pub(super) async fn one_bucket_is_fenced_and_the_others_flow(place: Place<'_>) {
-    let bench = Bench::new(place);
-    let (a, b) = two();
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
+    let (a, b) = two_ingestors();
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let core = bench.open("core-0#1").await;
     let (of_a, of_b) = (Bucket::of(&a), Bucket::of(&b));
     let both = vec![claim(of_a, 5), claim(of_b, 6)];
     assert_eq!(core.claim(both).await, Ok(Vec::new()));
     let other = bench.open("core-1#1").await;
-    let (told, taken) =
+    let (reported, taken) =
         futures::future::join(core.ready(), other.claim(vec![claim(of_a, 7)])).await;
     assert_eq!(taken, Ok(Vec::new()));
-    assert_eq!(told, Err(held(of_a, 7, "core-1#1").into()));
+    assert_eq!(reported, Err(fenced_by(of_a, 7, "core-1#1").into()));
     assert_eq!((core.epoch(of_a), core.epoch(of_b)), (None, Some(Epoch(6))));
     let of_a_id = bench.append(&a, "a0").await;
     let of_b_id = bench.append(&b, "b0").await;
     assert_eq!(core.ready().await.unwrap(), std::slice::from_ref(&b));
     let late = core.commit(&a, vec![ended(of_a_id, End::Filtered)]).await;
-    assert_eq!(late, Err(held(of_a, 7, "core-1#1").into()));
+    assert_eq!(late, Err(fenced_by(of_a, 7, "core-1#1").into()));
     core.commit(&b, vec![ended(of_b_id, End::Observed)])
         .await
         .unwrap();
@@ -226,21 +226,24 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(place: Place<'_>) {
         .await
         .unwrap();
     for ingestor in [&a, &b] {
-        bench.counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
+        bench.assert_counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
     }
     // A claim below the stored epoch, or equal to it under another holder, is refused
     // and changes nothing.
     for epoch in [5, 6, 7] {
         let refused = core.claim(vec![claim(of_a, epoch)]).await;
-        assert_eq!(refused, Ok(vec![held(of_a, 7, "core-1#1")]), "{epoch}");
+        assert_eq!(refused, Ok(vec![fenced_by(of_a, 7, "core-1#1")]), "{epoch}");
     }
     assert_eq!(other.epoch(of_a), Some(Epoch(7)));
     assert_eq!(core.claim(vec![claim(of_a, 8)]).await, Ok(Vec::new()));
-    assert_eq!(lost(other.as_ref()).await, held(of_a, 8, "core-0#1"));
+    assert_eq!(
+        next_lost(other.as_ref()).await,
+        fenced_by(of_a, 8, "core-0#1")
+    );
 }
 
-pub(super) async fn claims_survive_a_restart(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let core = bench.open("core-0#1").await;
     let mut two = claims(0..=499, 10);
     two.extend(claims(500..=999, 20));
@@ -252,13 +255,13 @@ pub(super) async fn claims_survive_a_restart(place: Place<'_>) {
         let other = bench.open("core-1#1").await;
         let refused = other.claim(claims(499..=501, 10)).await.unwrap();
         let stored = [(499, 10), (500, 20), (501, 20)];
-        let expected = stored.map(|(bucket, at)| held(Bucket(bucket), at, "core-0#1"));
+        let expected = stored.map(|(bucket, at)| fenced_by(Bucket(bucket), at, "core-0#1"));
         assert_eq!(refused, expected);
         let core = bench.open("core-0#1").await;
         let lower = core.claim(claims(0..=0, 9)).await.unwrap();
         assert_eq!(
             lower,
-            [held(Bucket(0), 10, "core-0#1")],
+            [fenced_by(Bucket(0), 10, "core-0#1")],
             "lower, though its own"
         );
         assert_eq!(core.claim(claims(0..=0, 10)).await, Ok(Vec::new()));
@@ -266,10 +269,10 @@ pub(super) async fn claims_survive_a_restart(place: Place<'_>) {
     }
 }
 
-pub(super) async fn another_claims_after_a_crash(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let mut ids = Vec::new();
     for n in 0..10 {
         ids.push(bench.append(&a, &format!("a{n}")).await);
@@ -283,14 +286,14 @@ pub(super) async fn another_claims_after_a_crash(place: Place<'_>) {
     bench.crash();
     let paused = bench.open("core-1#1").await;
     assert_eq!(paused.claim(vec![claim(bucket, 2)]).await, Ok(Vec::new()));
-    let records = all(paused.as_ref(), &a).await;
+    let records = fetch_all(paused.as_ref(), &a).await;
     assert_eq!(bodies(&records), ["a4", "a5", "a6", "a7", "a8", "a9"]);
     // `paused` stops here with the records it fetched; a third core takes over and
     // does the same work.
     let third = bench.open("core-2#1").await;
     assert_eq!(third.claim(vec![claim(bucket, 3)]).await, Ok(Vec::new()));
     assert_eq!(third.ready().await.unwrap(), std::slice::from_ref(&a));
-    let rest: Vec<Ended> = all(third.as_ref(), &a)
+    let rest: Vec<Ended> = fetch_all(third.as_ref(), &a)
         .await
         .iter()
         .map(|record| ended(record.id, End::Observed))
@@ -298,12 +301,12 @@ pub(super) async fn another_claims_after_a_crash(place: Place<'_>) {
     assert_eq!(rest.len(), 6);
     third.commit(&a, rest[..3].to_vec()).await.unwrap();
     let late = paused.commit(&a, rest.clone()).await;
-    assert_eq!(late, Err(held(bucket, 3, "core-2#1").into()));
+    assert_eq!(late, Err(fenced_by(bucket, 3, "core-2#1").into()));
     third.commit(&a, rest).await.unwrap();
     for _ in 0..2 {
         assert_eq!(bench.log().stats().backlog, 0);
         let counts = |it: Tally| (it.observed, it.items.observed, it.requests);
-        bench.counts(&a, counts, (10, 10, 10));
+        bench.assert_counts(&a, counts, (10, 10, 10));
         bench.crash();
     }
 }

@@ -2,14 +2,14 @@
 
 use futures::FutureExt as _;
 
-use super::{Bench, Place, all, ended, limit, uid};
+use super::{Bench, Subject, ended, fetch_all, limit, uid};
 use crate::{Claim, End, Ended, Items, SubscriptionError, subscriber::everything};
 use base::{BUCKETS, Bucket, Epoch, Holder};
 
-pub(super) async fn a_second_subscriber_fences_the_first(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let id = bench.append(&a, "one").await;
     let first = bench.subscribe().await;
     assert_eq!(first.ready().await.unwrap(), std::slice::from_ref(&a));
@@ -25,10 +25,10 @@ pub(super) async fn a_second_subscriber_fences_the_first(place: Place<'_>) {
         (epoch, Holder("core-1#1".into()))
     );
     for _ in 1..BUCKETS {
-        let told = first.ready().await;
+        let reported = first.ready().await;
         assert!(
-            matches!(&told, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == epoch),
-            "{told:?}"
+            matches!(&reported, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == epoch),
+            "{reported:?}"
         );
     }
     assert!(first.ready().now_or_never().is_none(), "no more to tell");
@@ -48,11 +48,11 @@ pub(super) async fn a_second_subscriber_fences_the_first(place: Place<'_>) {
         .commit(&a, vec![ended(id, End::Filtered)])
         .await
         .unwrap();
-    bench.counts(&a, |tally| tally.filtered, 1);
+    bench.assert_counts(&a, |tally| tally.filtered, 1);
 }
 
-pub(super) async fn epochs_never_fall(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn epochs_never_fall(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let mut last = Epoch(0);
     for _ in 0..4 {
         let subscription = bench.subscribe().await;
@@ -93,10 +93,10 @@ pub(super) async fn epochs_never_fall(place: Place<'_>) {
     );
 }
 
-pub(super) async fn an_end_is_counted_once(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let mut ids = Vec::new();
     for n in 0..10 {
         ids.push(bench.append(&a, &format!("{n}")).await);
@@ -151,10 +151,10 @@ pub(super) async fn an_end_is_counted_once(place: Place<'_>) {
     assert_eq!(bench.tally(&uid("never seen")), crate::Tally::default());
 }
 
-pub(super) async fn who_waits_hears_of_the_end(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let event = super::keyed(bench.event(&a, "one"), "k", super::DAY);
     let id = super::accepted(bench.log().append(event).await.unwrap());
     let unkeyed = bench.append(&a, "two").await;
@@ -168,10 +168,10 @@ pub(super) async fn who_waits_hears_of_the_end(place: Place<'_>) {
         ..ended(id, End::Observed)
     };
     let waiting = bench.log().ended(id);
-    let (heard, committed) =
+    let (outcome, committed) =
         futures::future::join(waiting, subscription.commit(&a, vec![with_name.clone()])).await;
     committed.unwrap();
-    assert_eq!(heard, Some(with_name));
+    assert_eq!(outcome, Some(with_name));
     // The record's key is still remembered, and its end with it; the Observation's name is not.
     assert_eq!(bench.log().ended(id).await, Some(ended(id, End::Observed)));
     subscription
@@ -185,10 +185,10 @@ pub(super) async fn who_waits_hears_of_the_end(place: Place<'_>) {
     );
 }
 
-pub(super) async fn a_deleted_ingestors_backlog_is_finished(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    let digest = bench.spec(&a).await;
+    let digest = bench.put_spec(&a).await;
     let event = super::keyed(bench.event(&a, "one"), "k", super::DAY);
     let id = super::accepted(bench.log().append(event).await.unwrap());
     bench.log().forget(&a).await.unwrap();
@@ -197,7 +197,7 @@ pub(super) async fn a_deleted_ingestors_backlog_is_finished(place: Place<'_>) {
     bench.crash();
     assert_eq!(bench.log().spec_in_force(&a), None);
     let subscription = bench.subscribe().await;
-    assert_eq!(all(subscription.as_ref(), &a).await.len(), 1);
+    assert_eq!(fetch_all(subscription.as_ref(), &a).await.len(), 1);
     assert!(subscription.spec(digest).await.unwrap().is_some());
     assert_eq!(bench.log().stats().backlog, 1);
     subscription

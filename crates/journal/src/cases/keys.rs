@@ -1,17 +1,17 @@
 use std::time::Duration;
 
-use super::{Bench, DAY, Limits, Place, accepted, ended, keyed, later, uid};
+use super::{Bench, DAY, Limits, Subject, accepted, advance, ended, keyed, uid};
 use crate::{AppendError, Appended, End, Seen};
 
-pub(super) async fn a_repeated_delivery_is_a_replay(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let (a, b) = (uid("a"), uid("b"));
-    let spec = bench.spec(&a).await;
-    bench.spec(&b).await;
+    let spec = bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let mut event = keyed(bench.event(&a, "body"), "k", DAY);
     event.key.as_mut().unwrap().named = true;
     let record = accepted(bench.log().append(event.clone()).await.unwrap());
-    let seen = Seen {
+    let earlier = Seen {
         record,
         event_id: "k".into(),
         spec,
@@ -26,14 +26,14 @@ pub(super) async fn a_repeated_delivery_is_a_replay(place: Place<'_>) {
             assert_eq!(remembered, known, "{round} {ingestor}");
         }
         let again = bench.log().append(event.clone()).await;
-        assert_eq!(again, Ok(Appended::Replayed(seen.clone())), "{round}");
+        assert_eq!(again, Ok(Appended::Replayed(earlier.clone())), "{round}");
         let conflict = bench.log().append(conflicting.clone()).await;
         assert_eq!(
             conflict,
-            Err(AppendError::Conflict(seen.clone())),
+            Err(AppendError::Conflict(earlier.clone())),
             "{round}"
         );
-        bench.counts(&a, |tally| tally.requests, 1);
+        bench.assert_counts(&a, |tally| tally.requests, 1);
         if round == 1 {
             // The end releases the record; its key must still be remembered.
             let subscription = bench.subscribe().await;
@@ -47,13 +47,13 @@ pub(super) async fn a_repeated_delivery_is_a_replay(place: Place<'_>) {
     let other = keyed(bench.event(&b, "body"), "k", DAY);
     accepted(bench.log().append(other.clone()).await.unwrap());
     let again = bench.log().append(other).await;
-    assert!(matches!(again, Ok(Appended::Replayed(seen)) if !seen.named));
+    assert!(matches!(again, Ok(Appended::Replayed(earlier)) if !earlier.named));
 }
 
-pub(super) async fn of_two_at_the_same_moment_one_is_written(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn of_two_at_the_same_moment_one_is_written(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let event = keyed(bench.event(&a, "body"), "k", DAY);
     let conflicting = keyed(bench.event(&a, "another body"), "k", DAY);
     let appends =
@@ -62,21 +62,21 @@ pub(super) async fn of_two_at_the_same_moment_one_is_written(place: Place<'_>) {
     let record = accepted(results[0].clone().unwrap());
     for n in [1, 3] {
         assert!(
-            matches!(&results[n], Ok(Appended::Replayed(seen)) if seen.record == record),
+            matches!(&results[n], Ok(Appended::Replayed(earlier)) if earlier.record == record),
             "{results:?}"
         );
     }
     assert!(
-        matches!(&results[2], Err(AppendError::Conflict(seen)) if seen.record == record),
+        matches!(&results[2], Err(AppendError::Conflict(earlier)) if earlier.record == record),
         "{results:?}"
     );
     assert_eq!(bench.log().stats().backlog, 1);
 }
 
-pub(super) async fn a_key_is_forgotten_after_its_window(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_key_is_forgotten_after_its_window(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let minute = Duration::from_mins(1);
     let first = accepted(
         bench
@@ -85,8 +85,8 @@ pub(super) async fn a_key_is_forgotten_after_its_window(place: Place<'_>) {
             .await
             .unwrap(),
     );
-    later(
-        place.clock(),
+    advance(
+        subject.clock(),
         minute.saturating_sub(Duration::from_millis(1)),
     );
     let again = bench
@@ -95,7 +95,7 @@ pub(super) async fn a_key_is_forgotten_after_its_window(place: Place<'_>) {
         .await
         .unwrap();
     assert!(matches!(again, Appended::Replayed(_)), "{again:?}");
-    later(place.clock(), Duration::from_millis(1));
+    advance(subject.clock(), Duration::from_millis(1));
     let second = accepted(
         bench
             .log()
@@ -110,22 +110,22 @@ pub(super) async fn a_key_is_forgotten_after_its_window(place: Place<'_>) {
         .append(keyed(bench.event(&a, "other"), "k", minute))
         .await
         .unwrap();
-    assert!(matches!(again, Appended::Replayed(seen) if seen.record == second));
+    assert!(matches!(again, Appended::Replayed(earlier) if earlier.record == second));
     assert_eq!(bench.log().stats().backlog, 2);
 }
 
-pub(super) async fn the_oldest_keys_of_the_largest_holder_leave(place: Place<'_>) {
+pub(super) async fn the_oldest_keys_of_the_largest_holder_leave(subject: Subject<'_>) {
     let limits = Limits {
         keys: 12,
         keys_per_ingestor: 8,
         ..Limits::default()
     };
-    let mut bench = Bench::with(place, limits);
+    let mut bench = Bench::with(subject, limits);
     let (large, small) = (uid("large"), uid("small"));
-    bench.spec(&large).await;
-    bench.spec(&small).await;
+    bench.put_spec(&large).await;
+    bench.put_spec(&small).await;
     for n in 0..10 {
-        later(place.clock(), Duration::from_secs(1));
+        advance(subject.clock(), Duration::from_secs(1));
         let event = keyed(bench.event(&large, "body"), &format!("k{n}"), DAY);
         accepted(bench.log().append(event).await.unwrap());
     }

@@ -1,8 +1,8 @@
-use super::{Bench, DAY, Limits, Place, accepted, all, ended, keyed, later, uid};
+use super::{Bench, DAY, Limits, Subject, accepted, advance, ended, fetch_all, keyed, uid};
 use crate::{AppendError, End, Ended, Items};
 use base::{Event, IngestorUid, Letter, LetterId, Origin, RecordId};
 
-fn buried(record: RecordId, indexes: &[u32]) -> Ended {
+fn dead_lettered(record: RecordId, indexes: &[u32]) -> Ended {
     let letters = indexes.iter().map(|index| Letter {
         index: *index,
         reason: "KeyReused".into(),
@@ -20,25 +20,30 @@ fn buried(record: RecordId, indexes: &[u32]) -> Ended {
     }
 }
 
-async fn bury(bench: &Bench<'_>, ingestor: &IngestorUid, body: &str, indexes: &[u32]) -> RecordId {
+async fn append_dead_letter(
+    bench: &Bench<'_>,
+    ingestor: &IngestorUid,
+    body: &str,
+    indexes: &[u32],
+) -> RecordId {
     let event = keyed(bench.event(ingestor, body), body, DAY);
     let record = accepted(bench.journal().append(event).await.unwrap());
     let subscription = bench.subscribe().await;
     subscription
-        .commit(ingestor, vec![buried(record, indexes)])
+        .commit(ingestor, vec![dead_lettered(record, indexes)])
         .await
         .unwrap();
     record
 }
 
-pub(super) async fn a_dead_letter_holds_the_event_whole(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_dead_letter_holds_the_event_whole(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let event = keyed(bench.event(&a, "one"), "one", DAY);
-    let first = bury(&bench, &a, "one", &[0, 4]).await;
-    later(place.clock(), DAY);
-    let second = bury(&bench, &a, "two", &[0]).await;
+    let first = append_dead_letter(&bench, &a, "one", &[0, 4]).await;
+    advance(subject.clock(), DAY);
+    let second = append_dead_letter(&bench, &a, "two", &[0]).await;
     for round in 0..3 {
         let letters = bench.journal().letters(None, 10).await;
         let ids: Vec<LetterId> = letters.iter().map(|letter| letter.id).collect();
@@ -47,7 +52,7 @@ pub(super) async fn a_dead_letter_holds_the_event_whole(place: Place<'_>) {
         let whole = bench.journal().letter(ids[1]).await.unwrap();
         assert_eq!(whole.event, event);
         assert_eq!(whole.summary(), letters[1]);
-        assert_eq!(letters[1].letter, buried(first, &[4]).letters[0]);
+        assert_eq!(letters[1].letter, dead_lettered(first, &[4]).letters[0]);
         assert!(!letters[1].replayed);
         let page: Vec<LetterId> = bench
             .journal()
@@ -80,11 +85,11 @@ pub(super) async fn a_dead_letter_holds_the_event_whole(place: Place<'_>) {
     }
 }
 
-pub(super) async fn a_dead_letter_is_replayed_once(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_dead_letter_is_replayed_once(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
-    let record = bury(&bench, &a, "one", &[0, 1]).await;
+    bench.put_spec(&a).await;
+    let record = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
     let letter = bench
         .journal()
         .letter(LetterId { record, index: 1 })
@@ -118,7 +123,7 @@ pub(super) async fn a_dead_letter_is_replayed_once(place: Place<'_>) {
             .collect();
         assert_eq!(marks, [false, true], "{round}");
         let subscription = bench.subscribe().await;
-        let records = all(subscription.as_ref(), &a).await;
+        let records = fetch_all(subscription.as_ref(), &a).await;
         assert_eq!(
             (records.len(), records[0].id, &records[0].event),
             (1, replay, &event)
@@ -130,12 +135,12 @@ pub(super) async fn a_dead_letter_is_replayed_once(place: Place<'_>) {
     assert_eq!((tally.requests, tally.replays, tally.backlog), (1, 2, 2));
 }
 
-pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
-    let first = bury(&bench, &a, "one", &[0, 1]).await;
-    let other = bury(&bench, &a, "two", &[0]).await;
+    bench.put_spec(&a).await;
+    let first = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
+    let other = append_dead_letter(&bench, &a, "two", &[0]).await;
     let id = |record, index| LetterId { record, index };
     let replay = async |bench: &Bench<'_>, of: LetterId, marks: LetterId| {
         let letter = bench.journal().letter(of).await.unwrap();
@@ -149,7 +154,7 @@ pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(place: 
     let second = replay(&bench, id(first, 1), id(first, 1)).await;
     assert_eq!(bench.journal().unsettled(first), [id(first, 0)]);
     let subscription = bench.subscribe().await;
-    let again = vec![buried(second, &[1])];
+    let again = vec![dead_lettered(second, &[1])];
     subscription.commit(&a, again).await.unwrap();
     for _ in 0..2 {
         // The replay came to nothing, and stands for what it replayed.
@@ -173,18 +178,19 @@ pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(place: 
     assert_eq!(bench.journal().unsettled(nowhere), []);
 }
 
-pub(super) async fn the_oldest_dead_letters_leave(place: Place<'_>) {
+pub(super) async fn the_oldest_dead_letters_leave(subject: Subject<'_>) {
     let limits = Limits {
         letter_bytes: 5000,
         ..Limits::default()
     };
-    let bench = Bench::with(place, limits);
+    let bench = Bench::with(subject, limits);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let mut records = Vec::new();
     for n in 0..8 {
-        records.push(bury(&bench, &a, &format!("{n}{}", "x".repeat(900)), &[0]).await);
-        later(place.clock(), DAY);
+        records
+            .push(append_dead_letter(&bench, &a, &format!("{n}{}", "x".repeat(900)), &[0]).await);
+        advance(subject.clock(), DAY);
     }
     let kept = bench.journal().letters(None, 100).await;
     assert!(!kept.is_empty() && kept.len() < 5, "{}", kept.len());
@@ -195,8 +201,8 @@ pub(super) async fn the_oldest_dead_letters_leave(place: Place<'_>) {
     let evicted = bench.journal().stats().letters_evicted;
     assert_eq!(usize::try_from(evicted).unwrap() + kept.len(), 8);
     assert_eq!(bench.tally(&a).dead_lettered, 8, "they are still counted");
-    later(place.clock(), DAY * 8);
-    bury(&bench, &a, "new", &[0]).await;
+    advance(subject.clock(), DAY * 8);
+    append_dead_letter(&bench, &a, "new", &[0]).await;
     assert_eq!(
         bench.journal().letters(None, 100).await.len(),
         1,

@@ -1,19 +1,19 @@
 //! Test cases for the journal's size limits, and for closing the journal.
 
-use super::{Bench, Limits, Place, all, ended, uid};
+use super::{Bench, Limits, Subject, ended, fetch_all, uid};
 use crate::{AppendError, End, SubscriptionError};
 
-pub(super) async fn a_full_share_closes_one_ingestor(place: Place<'_>) {
+pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
     let mut bench = Bench::with(
-        place,
+        subject,
         Limits {
             share_bytes: 10_000,
             ..Limits::default()
         },
     );
     let (a, b) = (uid("a"), uid("b"));
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let body = "x".repeat(1000);
     let mut ids = Vec::new();
     let full = loop {
@@ -42,16 +42,16 @@ pub(super) async fn a_full_share_closes_one_ingestor(place: Place<'_>) {
     bench.append(&a, &body).await;
 }
 
-pub(super) async fn a_full_journal_refuses_and_recovers(place: Place<'_>) {
+pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
     let limits = Limits {
         total_bytes: 600_000,
         share_bytes: 600_000,
         letter_bytes: 0,
         ..Limits::default()
     };
-    let bench = Bench::with(place, limits);
+    let bench = Bench::with(subject, limits);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let body = "x".repeat(2000);
     let mut appended = 0;
     let full = loop {
@@ -64,7 +64,7 @@ pub(super) async fn a_full_journal_refuses_and_recovers(place: Place<'_>) {
     assert!(appended > 50, "{appended}");
     assert!(bench.log().stats().disk_bytes <= 600_000);
     let subscription = bench.subscribe().await;
-    let records = all(subscription.as_ref(), &a).await;
+    let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), appended);
     for chunk in records.chunks(20) {
         let ends = chunk
@@ -83,16 +83,16 @@ pub(super) async fn a_full_journal_refuses_and_recovers(place: Place<'_>) {
     }
 }
 
-pub(super) async fn a_record_too_large_is_refused(place: Place<'_>) {
+pub(super) async fn a_record_too_large_is_refused(subject: Subject<'_>) {
     let bench = Bench::with(
-        place,
+        subject,
         Limits {
             record_bytes: 5000,
             ..Limits::default()
         },
     );
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     bench.append(&a, &"x".repeat(4000)).await;
     let refused = bench.log().append(bench.event(&a, &"x".repeat(5000))).await;
     assert!(
@@ -102,17 +102,17 @@ pub(super) async fn a_record_too_large_is_refused(place: Place<'_>) {
     assert_eq!(bench.log().stats().backlog, 1);
 }
 
-pub(super) async fn a_closed_journal_refuses(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn a_closed_journal_refuses(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let subscription = bench.subscribe().await;
     let last = bench.log().append(bench.event(&a, "last"));
     let (last, ()) = futures::future::join(last, bench.log().close()).await;
     let waited = bench.log().append(bench.event(&a, "late")).await;
     assert_eq!(waited, Err(AppendError::Closing));
     let fetched = subscription.fetch(&a, None, super::limit(1)).await;
-    if place.is_remote() {
+    if subject.is_remote() {
         let gone = matches!(fetched, Err(SubscriptionError::Unreachable(_)));
         assert!(gone, "{fetched:?}");
     } else {

@@ -4,14 +4,14 @@ use std::{borrow::Cow, num::NonZeroU32, sync::Arc};
 
 use futures::FutureExt as _;
 
-use super::{Bench, Place, all, bodies, ended, limit, uid};
+use super::{Bench, Subject, bodies, ended, fetch_all, limit, uid};
 use crate::{AppendError, End, FetchLimit};
 use base::{Event, SpecDigest};
 
-pub(super) async fn an_append_survives_a_power_cut(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let event = bench.event(&a, "one");
     let id = bench.append(&a, "one").await;
     bench.crash();
@@ -20,23 +20,23 @@ pub(super) async fn an_append_survives_a_power_cut(place: Place<'_>) {
         subscription.ready().await.unwrap(),
         std::slice::from_ref(&a)
     );
-    let records = all(subscription.as_ref(), &a).await;
+    let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), 1);
     assert_eq!((records[0].id, &records[0].event), (id, &event));
     assert_eq!(bench.log().stats().backlog, 1);
     assert_eq!(bench.log().log(), id.log);
 }
 
-pub(super) async fn headers_given_apart_are_those_of_the_event(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn headers_given_apart_are_those_of_the_event(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     let headers = ["one", "two"].map(|value| ("x-name", Cow::from(value)));
     let log = Arc::clone(bench.log.as_ref().unwrap());
     let event = bench.event(&a, "body");
     log.append_with(event.clone(), &headers).await.unwrap();
     let subscription = bench.subscribe().await;
-    let records = all(subscription.as_ref(), &a).await;
+    let records = fetch_all(subscription.as_ref(), &a).await;
     let headers = headers.map(|(name, value)| (name.into(), (&*value).into()));
     let whole = Event {
         headers: headers.into(),
@@ -45,11 +45,11 @@ pub(super) async fn headers_given_apart_are_those_of_the_event(place: Place<'_>)
     assert_eq!(records[0].event, whole);
 }
 
-pub(super) async fn records_come_in_order_also_again(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let (a, b) = (uid("a"), uid("b"));
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     let mut ids = Vec::new();
     for n in 0..40 {
         ids.push(bench.append(&a, &format!("a{n}")).await);
@@ -63,12 +63,16 @@ pub(super) async fn records_come_in_order_also_again(place: Place<'_>) {
         .filter(|n| ![7, 3, 0, 39].contains(n))
         .map(|n| format!("a{n}"))
         .collect();
-    assert_eq!(bodies(&all(subscription.as_ref(), &a).await), left);
-    assert_eq!(bodies(&all(subscription.as_ref(), &a).await), left, "again");
+    assert_eq!(bodies(&fetch_all(subscription.as_ref(), &a).await), left);
+    assert_eq!(
+        bodies(&fetch_all(subscription.as_ref(), &a).await),
+        left,
+        "again"
+    );
     drop(subscription);
     bench.crash();
     let subscription = bench.subscribe().await;
-    let records = all(subscription.as_ref(), &a).await;
+    let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(bodies(&records), left);
     assert!(records.is_sorted_by(|x, y| x.id.position < y.id.position));
     let behind = subscription
@@ -77,7 +81,7 @@ pub(super) async fn records_come_in_order_also_again(place: Place<'_>) {
         .unwrap()
         .records;
     assert_eq!(bodies(&behind), ["a37", "a38"]);
-    assert_eq!(all(subscription.as_ref(), &b).await.len(), 40);
+    assert_eq!(fetch_all(subscription.as_ref(), &b).await.len(), 40);
     let next = bench.append(&a, "later").await;
     assert!(
         next.position > ids[39].position,
@@ -85,11 +89,11 @@ pub(super) async fn records_come_in_order_also_again(place: Place<'_>) {
     );
 }
 
-pub(super) async fn a_stalled_queue_delays_no_other(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let (stalled, busy) = (uid("stalled"), uid("busy"));
-    bench.spec(&stalled).await;
-    bench.spec(&busy).await;
+    bench.put_spec(&stalled).await;
+    bench.put_spec(&busy).await;
     let subscription = bench.subscribe().await;
     for n in 0..20 {
         bench.append(&stalled, &format!("s{n}")).await;
@@ -107,17 +111,17 @@ pub(super) async fn a_stalled_queue_delays_no_other(place: Place<'_>) {
             .await
             .unwrap();
     }
-    bench.counts(&busy, |tally| tally.observed, 100);
-    assert_eq!(all(subscription.as_ref(), &stalled).await.len(), 20);
+    bench.assert_counts(&busy, |tally| tally.observed, 100);
+    assert_eq!(fetch_all(subscription.as_ref(), &stalled).await.len(), 20);
     let oldest = subscription.oldest(&stalled).await;
     assert_eq!(oldest, Ok(Some(bench.event(&stalled, "").accepted_at)));
     assert_eq!(subscription.oldest(&busy).await, Ok(None));
 }
 
-pub(super) async fn a_fetch_is_bounded(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn a_fetch_is_bounded(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let a = uid("a");
-    bench.spec(&a).await;
+    bench.put_spec(&a).await;
     for _ in 0..5 {
         bench.append(&a, &"x".repeat(1000)).await;
     }
@@ -156,11 +160,11 @@ pub(super) async fn a_fetch_is_bounded(place: Place<'_>) {
     assert_eq!(other, []);
 }
 
-pub(super) async fn ready_names_each_queue_with_news_once(place: Place<'_>) {
-    let bench = Bench::new(place);
+pub(super) async fn ready_names_each_queue_with_news_once(subject: Subject<'_>) {
+    let bench = Bench::new(subject);
     let (a, b) = (uid("a"), uid("b"));
-    bench.spec(&a).await;
-    bench.spec(&b).await;
+    bench.put_spec(&a).await;
+    bench.put_spec(&b).await;
     bench.append(&a, "a0").await;
     let subscription = bench.subscribe().await;
     assert_eq!(
@@ -170,24 +174,24 @@ pub(super) async fn ready_names_each_queue_with_news_once(place: Place<'_>) {
     );
     assert!(subscription.ready().now_or_never().is_none(), "no news");
     let waiting = subscription.ready();
-    let (named, _) = futures::future::join(waiting, bench.append(&b, "b0")).await;
-    assert_eq!(named.unwrap(), std::slice::from_ref(&b));
+    let (ready, _) = futures::future::join(waiting, bench.append(&b, "b0")).await;
+    assert_eq!(ready.unwrap(), std::slice::from_ref(&b));
     bench.append(&a, "a1").await;
     bench.append(&a, "a2").await;
     assert_eq!(subscription.ready().await.unwrap(), [a]);
     assert!(subscription.ready().now_or_never().is_none(), "once");
 }
 
-pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(place: Place<'_>) {
-    let mut bench = Bench::new(place);
+pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(subject: Subject<'_>) {
+    let mut bench = Bench::new(subject);
     let a = uid("a");
     let unknown = bench.log().append(bench.event(&a, "x")).await;
     assert!(
         matches!(unknown, Err(AppendError::UnknownSpec(_))),
         "{unknown:?}"
     );
-    let first = bench.spec(&a).await;
-    assert_eq!(bench.spec(&a).await, first, "again");
+    let first = bench.put_spec(&a).await;
+    assert_eq!(bench.put_spec(&a).await, first, "again");
     let id = bench.append(&a, "old").await;
     let second = bench
         .log()
@@ -204,7 +208,7 @@ pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(place: Place<'
         let subscription = bench.subscribe().await;
         let text = subscription.spec(first).await.unwrap();
         assert_eq!(text.as_deref(), Some(super::spec_text(&a).as_str()));
-        super::later(place.clock(), super::DAY);
+        super::advance(subject.clock(), super::DAY);
         bench.crash();
     }
     let subscription = bench.subscribe().await;
@@ -212,7 +216,7 @@ pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(place: Place<'
         .commit(&a, vec![ended(id, End::Filtered)])
         .await
         .unwrap();
-    super::later(place.clock(), super::DAY);
+    super::advance(subject.clock(), super::DAY);
     drop(subscription);
     bench.crash();
     let subscription = bench.subscribe().await;

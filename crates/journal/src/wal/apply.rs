@@ -4,35 +4,35 @@ use super::{
     cache::Chunk,
     engine::Engine,
     entry::PlainEnd,
-    format::Place,
+    format::EntryLocation,
     index::{Letters, NewRecord},
-    stage::{Moved, Op, Part, Staged, State, What, answer},
+    stage::{Effect, Moved, Op, Staged, StagedBatch, State, answer},
 };
 use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
-    pub(super) fn apply_events(&mut self, ops: &[(Place, Op)]) {
-        for (place, op) in ops {
-            let What::Event(record) = &op.what else {
+    pub(super) fn apply_events(&mut self, ops: &[(EntryLocation, Op)]) {
+        for (location, op) in ops {
+            let Effect::Event(record) = &op.effect else {
                 continue;
             };
-            self.release(record, place.len);
-            self.index.record(&NewRecord {
-                place: *place,
+            self.release_reservation(record, location.len);
+            self.index.add_record(&NewRecord {
+                location: *location,
                 ..*record
             });
             if record.key.is_some() {
-                self.index.bound_keys(record.ingestor);
+                self.index.evict_excess_keys(record.ingestor);
             }
             self.recent.push(record.position, record.ingestor);
             self.appended += 1;
-            self.touch(record.ingestor);
+            self.mark_queue_dirty(record.ingestor);
         }
     }
 
     /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it.
-    fn touch(&mut self, number: u32) {
+    fn mark_queue_dirty(&mut self, number: u32) {
         let Some(bucket) = self
             .index
             .ingestor(number)
@@ -64,39 +64,39 @@ impl State {
     }
 
     /// Caches the events that were just written, because a core will soon fetch them.
-    pub(super) fn remember(&mut self, chunk: Option<Chunk>) {
+    pub(super) fn cache_events(&mut self, chunk: Option<Chunk>) {
         if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
             self.spare = buffer;
         }
     }
 
-    pub(super) fn apply_control(&mut self, engine: &Engine, mut part: Part, now: Millis) {
-        for (place, op) in part.take_ops() {
-            match op.what {
-                What::Spec {
+    pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
+        for (location, op) in batch.take_ops() {
+            match op.effect {
+                Effect::Spec {
                     ingestor,
                     digest,
                     text,
                 } => {
-                    self.index.put_spec(ingestor, digest, text, place, now);
+                    self.index.put_spec(ingestor, digest, text, location, now);
                     self.index.put_in_force(ingestor, Some(digest), now);
                 }
-                What::Commit {
+                Effect::Commit {
                     ingestor,
                     epoch,
                     ends,
                     reply,
                 } => {
                     let result = self.may_commit(ingestor, epoch);
-                    self.settle_ends(ends.iter());
+                    self.release_ends(ends.iter());
                     if result.is_ok() {
                         for ended in ends {
-                            self.end(ingestor, ended);
+                            self.apply_end(ingestor, ended);
                         }
                     }
                     answer(reply, result);
                 }
-                What::Letter {
+                Effect::Letter {
                     ingestor,
                     epoch,
                     ended,
@@ -105,27 +105,27 @@ impl State {
                     reply,
                 } => {
                     let result = self.may_commit(ingestor, epoch);
-                    self.settle_ends([ended.as_ref()].into_iter());
+                    self.release_ends([ended.as_ref()].into_iter());
                     if result.is_ok() {
-                        self.apply_letter(ingestor, *ended, replays, (at, place));
+                        self.apply_letter(ingestor, *ended, replays, (at, location));
                     }
                     answer(reply, result);
                 }
-                What::Take {
+                Effect::Take {
                     subscriber,
                     holder,
                     epoch,
                     buckets,
                     reply,
                 } => {
-                    self.apply_take(subscriber, &holder, epoch, &buckets, reply);
+                    self.apply_claim(subscriber, &holder, epoch, &buckets, reply);
                 }
-                What::Forget { ingestor } => self.index.forget(ingestor, now),
-                What::Moved { from, kind } => self.moved(kind, from, place),
-                What::Event(_) => {}
+                Effect::Forget { ingestor } => self.index.forget(ingestor, now),
+                Effect::Moved { from, kind } => self.apply_move(kind, from, location),
+                Effect::Event(_) => {}
             }
         }
-        self.index.bound_letters(now);
+        self.index.evict_excess_letters(now);
         if self.index.backlog == 0 && engine.options.cache_bytes > 0 {
             self.cache.clear();
         }
@@ -139,13 +139,13 @@ impl State {
         Ok(result?)
     }
 
-    fn end(&mut self, ingestor: u32, ended: Ended) -> bool {
+    fn apply_end(&mut self, ingestor: u32, ended: Ended) -> bool {
         let plain = PlainEnd {
             position: ended.position.0,
             end: ended.end,
             items: ended.items,
         };
-        let first = self.index.end(ingestor, &plain);
+        let first = self.index.end_record(ingestor, &plain);
         if first && !self.waiters.is_empty() {
             for (_, waiter) in self.waiters.remove(&plain.position).unwrap_or_default() {
                 // The caller may have stopped waiting.
@@ -160,7 +160,7 @@ impl State {
         ingestor: u32,
         ended: Ended,
         replays: Option<u64>,
-        (at, place): (Millis, Place),
+        (at, location): (Millis, EntryLocation),
     ) {
         let position = ended.position.0;
         let items = ended
@@ -168,11 +168,11 @@ impl State {
             .iter()
             .map(|letter| (letter.index, false))
             .collect();
-        if self.end(ingestor, ended) {
-            self.index.letter(
+        if self.apply_end(ingestor, ended) {
+            self.index.add_letters(
                 position,
                 Letters {
-                    place,
+                    location,
                     at,
                     ingestor,
                     items,
@@ -184,14 +184,14 @@ impl State {
 
     pub(super) fn apply_carried(&mut self, mut carried: Staged) {
         for (to, op) in carried.control.take_ops() {
-            let What::Moved { from, kind } = op.what else {
+            let Effect::Moved { from, kind } = op.effect else {
                 continue;
             };
-            self.moved(kind, from, to);
+            self.apply_move(kind, from, to);
         }
     }
 
-    fn moved(&mut self, kind: Moved, from: Place, to: Place) {
+    fn apply_move(&mut self, kind: Moved, from: EntryLocation, to: EntryLocation) {
         match kind {
             Moved::Record { ingestor, position } => {
                 self.index.move_record(ingestor, position, from, to);

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use super::{
     engine::Engine,
     entry::headers_of,
-    flight::Flight,
+    flight::CommitResult,
     stage::{Admission, Prepared},
 };
 use crate::{
@@ -20,31 +20,31 @@ use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 /// Stores a batch of events from a source inside the cluster, and waits until they are durable, for
 /// [`Intake::append_all`](crate::port::Intake::append_all).
 pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<Taken, NotTaken> {
-    let mut flights = Vec::new();
-    let taken = stage(engine, batch, &mut flights).await;
+    let mut commits = Vec::new();
+    let taken = stage_events(engine, batch, &mut commits).await;
     // Also where the rest was refused: the caller that hears of the refusal may count on the beginning.
-    let mut landed = Ok(());
-    for flight in flights {
-        landed = landed.and(flight.landed().await);
+    let mut durable = Ok(());
+    for commit in commits {
+        durable = durable.and(commit.wait().await);
     }
-    landed.map_err(AppendError::from)?;
+    durable.map_err(AppendError::from)?;
     taken
 }
 
 /// Queues the events for the next group commit, up to the first event that is refused. Adds a handle of each commit
-/// that writes some of them to `flights`, so that the caller can wait for it.
-async fn stage(
+/// that writes some of them to `commits`, so that the caller can wait for it.
+async fn stage_events(
     engine: &Engine,
     mut batch: Batch,
-    flights: &mut Vec<Arc<Flight>>,
+    commits: &mut Vec<Arc<CommitResult>>,
 ) -> Result<Taken, NotTaken> {
     let events = std::mem::take(&mut batch.events);
     if events.is_empty() {
-        owns(engine, &batch)?;
+        check_owner(engine, &batch)?;
     }
     let mut taken = Taken::default();
     for sourced in events {
-        let event = event(&batch, spec(engine, &batch)?, sourced);
+        let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
         let prepared = match Prepared::new(
             &event,
             headers_of(&event),
@@ -59,18 +59,18 @@ async fn stage(
         };
         loop {
             match engine.admit(&prepared)? {
-                Admission::Staged(flight, _) => {
+                Admission::Staged(commit, _) => {
                     taken.accepted += 1;
-                    if flights
+                    if commits
                         .last()
-                        .is_none_or(|last| !Arc::ptr_eq(last, &flight))
+                        .is_none_or(|last| !Arc::ptr_eq(last, &commit))
                     {
-                        flights.push(flight);
+                        commits.push(commit);
                     }
                     break;
                 }
                 // Whether that commit failed or not, the next try sees what became of the key.
-                Admission::After(flight) => drop(flight.landed().await),
+                Admission::After(commit) => drop(commit.wait().await),
                 Admission::Known { .. } => {
                     taken.known += 1;
                     break;
@@ -82,22 +82,22 @@ async fn stage(
 }
 
 /// Refuses a batch of events unless it comes from the core that owns the Ingestor's bucket (shard).
-fn owns(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
+fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
     let bucket = Bucket::of(&batch.ingestor).0;
     let index = &engine.state().index;
-    Ok(index.may_take(&batch.holder, batch.epoch, bucket)?)
+    Ok(index.may_claim(&batch.holder, batch.epoch, bucket)?)
 }
 
 /// Returns the decision spec (settings) by which the Ingestor's new events are processed. Fails if the batch, which
 /// has events from inside the cluster, doesn't come from the core that owns the Ingestor's bucket (shard).
-fn spec(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
-    owns(engine, batch)?;
+fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
+    check_owner(engine, batch)?;
     let state = engine.state();
     let spec = state.in_force(&batch.ingestor);
     spec.map(|spec| spec.digest).ok_or(NotTaken::NoSpec)
 }
 
-fn event(batch: &Batch, spec: SpecDigest, sourced: Sourced) -> Event {
+fn to_event(batch: &Batch, spec: SpecDigest, sourced: Sourced) -> Event {
     Event {
         ingestor: batch.ingestor.clone(),
         spec,

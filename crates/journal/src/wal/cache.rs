@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::format::{Place, SegmentId};
+use super::format::{EntryLocation, SegmentId};
 
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
@@ -38,7 +38,7 @@ impl Cache {
     pub(super) fn push(&mut self, chunk: Chunk) -> Option<Vec<u8>> {
         self.bytes += chunk.bytes.len();
         self.chunks.push_back(chunk);
-        let mut left = None;
+        let mut spare = None;
         while self.bytes > self.limit
             && let Some(mut oldest) = self.chunks.pop_front()
         {
@@ -48,21 +48,21 @@ impl Cache {
             if oldest.bytes.is_unique() {
                 let mut buffer = Vec::from(oldest.bytes);
                 buffer.clear();
-                left = Some(buffer);
+                spare = Some(buffer);
             }
         }
-        left
+        spare
     }
 
     /// Returns an entry of the journal, with its header and payload, if it is cached.
-    pub(super) fn get(&self, place: Place) -> Option<Bytes> {
-        let after = self
-            .chunks
-            .partition_point(|chunk| (chunk.segment, chunk.start) <= (place.segment, place.offset));
+    pub(super) fn get(&self, location: EntryLocation) -> Option<Bytes> {
+        let after = self.chunks.partition_point(|chunk| {
+            (chunk.segment, chunk.start) <= (location.segment, location.offset)
+        });
         let chunk = self.chunks.get(after.checked_sub(1)?)?;
-        let from = usize::try_from(place.offset.checked_sub(chunk.start)?).ok()?;
-        let to = from.checked_add(usize::try_from(place.len).ok()?)?;
-        (chunk.segment == place.segment && to <= chunk.bytes.len())
+        let from = usize::try_from(location.offset.checked_sub(chunk.start)?).ok()?;
+        let to = from.checked_add(usize::try_from(location.len).ok()?)?;
+        (chunk.segment == location.segment && to <= chunk.bytes.len())
             .then(|| chunk.bytes.slice(from..to))
     }
 

@@ -15,8 +15,8 @@ use super::{
     engine::Engine,
     entry,
     format::Kind,
-    index::{OwnMap, count},
-    stage::{State, TakeReply, What, answer},
+    index::{FastMap, count},
+    stage::{ClaimReply, Effect, State, answer},
 };
 use crate::{Claim, Fenced, SubscriptionError};
 use base::{Bucket, Epoch, Holder};
@@ -50,7 +50,7 @@ impl Subscriber {
 #[derive(Debug, Default)]
 pub(super) struct Subscribers {
     pub(super) all: BTreeMap<u64, Subscriber>,
-    pub(super) by_bucket: OwnMap<u16, Vec<u64>>,
+    pub(super) by_bucket: FastMap<u16, Vec<u64>>,
     next: u64,
     pub(super) to_wake: Vec<u64>,
 }
@@ -100,7 +100,7 @@ impl Subscribers {
     /// Takes a bucket (shard) away from the cores that claimed it under a lower epoch, because the core `holder`
     /// has claimed it under `epoch`. Each core is connected to the journal by a subscription, and `except` is that
     /// of `holder`.
-    fn dispossess(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
+    fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
         for id in ids.into_iter().filter(|id| *id != except) {
             let Some(subscriber) = self.all.get_mut(&id) else {
@@ -122,7 +122,7 @@ impl Subscribers {
     }
 
     /// Gives a bucket to a core's subscription. Returns whether the subscription did not hold it before.
-    fn give(&mut self, id: u64, bucket: u16, epoch: Epoch) -> bool {
+    fn grant(&mut self, id: u64, bucket: u16, epoch: Epoch) -> bool {
         let Some(subscriber) = self.all.get_mut(&id) else {
             return false;
         };
@@ -138,30 +138,31 @@ impl Subscribers {
 
 impl State {
     /// Gives a core the buckets (shards) that it has claimed, after the claim was written to disk.
-    pub(super) fn apply_take(
+    pub(super) fn apply_claim(
         &mut self,
         id: u64,
         holder: &Holder,
         epoch: Epoch,
         buckets: &[u16],
-        reply: Option<TakeReply>,
+        reply: Option<ClaimReply>,
     ) {
-        let refused = self.index.take(holder, epoch, buckets);
+        let refused = self.index.claim(holder, epoch, buckets);
         let is_taken = |bucket: &u16| refused.iter().all(|fenced| fenced.bucket.0 != *bucket);
         let taken: Vec<u16> = buckets.iter().copied().filter(is_taken).collect();
         self.claims.taken += count(taken.len());
         self.claims.refused += count(refused.len());
-        self.hand_over(id, holder, epoch, &taken);
+        self.transfer_buckets(id, holder, epoch, &taken);
         answer(reply, Ok(refused));
     }
 
     /// Gives the core `holder` the buckets (shards) that it has claimed under `epoch`. Cores that claimed them
     /// under a lower epoch lose them.
-    fn hand_over(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
+    fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
         let mut new = BTreeSet::new();
         for bucket in buckets {
-            self.subscribers.dispossess(*bucket, epoch, holder, id);
-            if self.subscribers.give(id, *bucket, epoch) {
+            self.subscribers
+                .revoke_older_claims(*bucket, epoch, holder, id);
+            if self.subscribers.grant(id, *bucket, epoch) {
                 new.insert(*bucket);
             }
         }
@@ -193,7 +194,7 @@ pub(super) async fn claim(
     id: u64,
     claims: Vec<Claim>,
 ) -> Result<Vec<Fenced>, SubscriptionError> {
-    let mut claiming = stage(engine, id, &claims)?;
+    let mut claiming = stage_claims(engine, id, &claims)?;
     for answer in claiming.staged {
         let refused = answer
             .await
@@ -205,7 +206,7 @@ pub(super) async fn claim(
 
 /// Adds a core's claims of buckets (shards) to the next group commit, as one journal entry for all buckets with the
 /// same epoch. The core gets a bucket at once if the journal has already stored the same claim.
-fn stage(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, SubscriptionError> {
+fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, SubscriptionError> {
     let mut state = engine.state();
     let holder = match state.subscribers.all.get(&id) {
         Some(subscriber) if !state.closing => subscriber.holder.clone(),
@@ -215,11 +216,11 @@ fn stage(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, Subscri
         refused: Vec::new(),
         staged: Vec::new(),
     };
-    for (epoch, buckets) in by_epoch(&mut state, claims) {
+    for (epoch, buckets) in group_by_epoch(&mut state, claims) {
         let mut unstored = Vec::new();
         let mut stored = Vec::new();
         for bucket in buckets {
-            match state.index.may_take(&holder, epoch, bucket) {
+            match state.index.may_claim(&holder, epoch, bucket) {
                 Err(fenced) => claiming.refused.push(fenced),
                 Ok(()) if state.index.epoch(bucket).is_some_and(|(e, _)| *e == epoch) => {
                     stored.push(bucket);
@@ -227,20 +228,20 @@ fn stage(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, Subscri
                 Ok(()) => unstored.push(bucket),
             }
         }
-        state.hand_over(id, &holder, epoch, &stored);
+        state.transfer_buckets(id, &holder, epoch, &stored);
         if !unstored.is_empty() {
-            state.seen_epoch(epoch);
+            state.note_epoch(epoch);
             let mut payload = Vec::new();
             entry::put_epochs(&mut payload, &holder, epoch, &unstored);
             let (reply, answer) = oneshot::channel();
-            let what = What::Take {
+            let effect = Effect::Take {
                 subscriber: id,
                 holder: holder.clone(),
                 epoch,
                 buckets: unstored,
                 reply: Some(reply),
             };
-            engine.stage(&mut state, Kind::Epochs, 0, &payload, what);
+            engine.stage(&mut state, Kind::Epochs, 0, &payload, effect);
             claiming.staged.push(answer);
         }
     }
@@ -250,7 +251,7 @@ fn stage(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, Subscri
 
 /// Groups the claimed buckets (shards) by epoch. A bucket that is claimed several times counts once, under its
 /// highest epoch.
-fn by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
+fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
     let unnamed = claims.iter().filter(|claim| claim.epoch.is_none());
     let mut unnamed = unnamed.map(|claim| claim.bucket.0).peekable();
     let next = match unnamed.peek() {

@@ -16,7 +16,7 @@ use tracing::error;
 
 use super::{
     engine::{Engine, Next, PROBE_MS},
-    flight::{Failure, Flight},
+    flight::{CommitFailure, CommitResult},
     stage::{Staged, State},
 };
 
@@ -36,8 +36,8 @@ const PAUSES: u32 = 5;
 /// Runs the thread that writes the journal, until the journal closes. A panic closes the journal too and cancels
 /// `broken`.
 pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
-    if catch_unwind(AssertUnwindSafe(|| work(engine))).is_err() {
-        engine.break_off();
+    if catch_unwind(AssertUnwindSafe(|| commit_until_closed(engine))).is_err() {
+        engine.close_after_panic();
         broken.cancel();
     }
 }
@@ -45,33 +45,33 @@ pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
 /// Results of the current group commit for the callers that wait for it: one for callers with events, and one for
 /// callers with other entries, such as outcomes of events. If the thread that writes the journal panics, both say
 /// that the commit failed, although the entries may be on disk.
-pub(super) struct Unanswered([Arc<Flight>; 2]);
+pub(super) struct FailOnPanic([Arc<CommitResult>; 2]);
 
-impl Unanswered {
-    pub(super) fn of(staged: &Staged) -> Self {
-        Self([&staged.flight, &staged.control_flight].map(Arc::clone))
+impl FailOnPanic {
+    pub(super) fn for_commit(staged: &Staged) -> Self {
+        Self([&staged.events_result, &staged.control_result].map(Arc::clone))
     }
 }
 
-impl Drop for Unanswered {
+impl Drop for FailOnPanic {
     fn drop(&mut self) {
         if thread::panicking() {
-            for flight in &self.0 {
-                flight.land(Err(panicked()));
+            for commit in &self.0 {
+                commit.complete(Err(panicked()));
             }
         }
     }
 }
 
-fn panicked() -> Failure {
-    Failure::Disk("the journal's committer panicked".into())
+fn panicked() -> CommitFailure {
+    CommitFailure::Disk("the journal's committer panicked".into())
 }
 
-fn work(engine: &Engine) {
-    let nap = Duration::from_millis(PROBE_MS.unsigned_abs());
+fn commit_until_closed(engine: &Engine) {
+    let idle_wait = Duration::from_millis(PROBE_MS.unsigned_abs());
     loop {
         let next = engine.cycle();
-        let mut state = gathered(engine, engine.state());
+        let mut state = wait_for_siblings(engine, engine.state());
         if !state.staged.is_empty() {
             continue;
         }
@@ -83,7 +83,7 @@ fn work(engine: &Engine) {
             // A timeout or a spurious wake-up does no harm: the loop only looks again.
             let mut woken = engine
                 .work
-                .wait_timeout(state, nap)
+                .wait_timeout(state, idle_wait)
                 .unwrap_or_else(PoisonError::into_inner);
             woken.0.committer_idle = false;
         }
@@ -92,7 +92,10 @@ fn work(engine: &Engine) {
 
 /// Waits for more events before the next group commit if the last one was large, because its senders probably send
 /// their next events soon. Ends when no more events come, and after 2 ms at the latest.
-fn gathered<'a>(engine: &'a Engine, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+fn wait_for_siblings<'a>(
+    engine: &'a Engine,
+    mut state: MutexGuard<'a, State>,
+) -> MutexGuard<'a, State> {
     if state.last_events < SIBLINGS {
         return state;
     }
@@ -115,7 +118,7 @@ fn gathered<'a>(engine: &'a Engine, mut state: MutexGuard<'a, State>) -> MutexGu
 impl Engine {
     /// Closes the journal after the thread that writes it has panicked. Everything that waits to be written fails,
     /// and nothing more is accepted.
-    fn break_off(&self) {
+    fn close_after_panic(&self) {
         error!("the journal's committer panicked: the journal is closed");
         let failure = panicked();
         let mut state = self.state();

@@ -21,13 +21,13 @@ use tracing::{info, warn};
 
 use super::{
     cache::Cache,
-    committer::Unanswered,
+    committer::FailOnPanic,
     disk::{Disk, DiskFile},
-    flight::Failure,
-    format::{BATCH_HEADER, BatchHeader, Cut, Seed, SegmentId},
+    flight::CommitFailure,
+    format::{BATCH_HEADER, BatchHeader, Seed, SegmentEnd, SegmentId},
     index::count,
     options::{Durability, Options},
-    recover::Found,
+    recover::Recovered,
     stage::{Staged, State},
     trim::Trim,
 };
@@ -60,9 +60,9 @@ pub(super) struct Engine {
 /// State that only the thread that writes the journal uses.
 #[derive(Debug)]
 pub(super) struct Io {
-    pub(super) active: Option<Active>,
+    pub(super) active: Option<ActiveSegment>,
     /// Where the newest segment (journal file) ends, once it is closed. `None` while a segment is open.
-    pub(super) previous: Option<Cut>,
+    pub(super) previous: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
     pub(super) trim: Option<Trim>,
     /// Time at which the journal failed to free disk space, because it could not read or remove a segment. `None`:
@@ -88,7 +88,7 @@ impl Io {
 
 /// The segment (journal file) that is being written.
 #[derive(Clone, Debug)]
-pub(super) struct Active {
+pub(super) struct ActiveSegment {
     pub(super) id: SegmentId,
     pub(super) file: Arc<dyn DiskFile>,
     /// The offset up to which the segment is written and durable.
@@ -114,14 +114,14 @@ impl Engine {
         disk: Arc<dyn Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
-        found: Found,
+        found: Recovered,
     ) -> Self {
         let now = clock.now();
         let engine = Self {
             disk,
             clock,
             log: found.log,
-            seed: Seed::of_log(found.salt),
+            seed: Seed::for_log(found.salt),
             salt: found.salt,
             io: Mutex::new(Io {
                 active: None,
@@ -147,7 +147,7 @@ impl Engine {
         };
         // Without room for a segment the log opens all the same, because it can still
         // serve its records.
-        engine.probe(&mut lock(&engine.io), now);
+        engine.probe_disk(&mut lock(&engine.io), now);
         engine
     }
 
@@ -168,7 +168,7 @@ impl Engine {
         }
         let refused = io.active.is_none() || self.state().refusal.is_some();
         if refused && io.last_probe.is_none_or(|last| is_over(last, PROBE_MS)) {
-            self.probe(&mut io, now);
+            self.probe_disk(&mut io, now);
         }
         // Carry old records first, so that they come first in the log: a commit that is staged from
         // now on lies behind the copy of the record that it ends.
@@ -176,8 +176,8 @@ impl Engine {
             io.trim_failed = None;
         }
         let carried = self.trim(&mut io, now);
-        let mut staged = self.state().take();
-        let _unanswered = Unanswered::of(&staged);
+        let mut staged = self.state().take_staged();
+        let _fail_on_panic = FailOnPanic::for_commit(&staged);
         let idle = staged.is_empty() && carried.is_empty();
         if !idle {
             self.commit(&mut io, &mut staged, carried, now);
@@ -190,7 +190,7 @@ impl Engine {
     }
 
     /// Creates a new segment (journal file) to see whether the disk works again.
-    fn probe(&self, io: &mut Io, now: Millis) {
+    fn probe_disk(&self, io: &mut Io, now: Millis) {
         io.last_probe = Some(now);
         match self.rotate(io, now) {
             Ok(()) => {
@@ -198,12 +198,12 @@ impl Engine {
                     info!("the journal's disk works again");
                 }
             }
-            Err(error) => self.refuse(&failure(&error)),
+            Err(error) => self.refuse_appends(&to_failure(&error)),
         }
     }
 
     /// Makes the journal refuse new events until a new segment file can be opened.
-    fn refuse(&self, failure: &Failure) {
+    fn refuse_appends(&self, failure: &CommitFailure) {
         let mut state = self.state();
         if state.refusal.is_none() {
             warn!(?failure, "the journal refuses appends");
@@ -221,8 +221,8 @@ impl Engine {
         if full(io, self.options.append_limit())
             && let Err(error) = self.rotate(io, now)
         {
-            let failure = failure(&error);
-            self.refuse(&failure);
+            let failure = to_failure(&error);
+            self.refuse_appends(&failure);
             // Without a new segment only the last sixteenth of this one is left, for what frees
             // room: ends first, then what trimming carries.
             self.state().fail_events(staged, &failure);
@@ -242,7 +242,7 @@ impl Engine {
         }
         let Some(active) = io.active.clone() else {
             self.state()
-                .fail(staged, &Failure::Disk("no segment is open".into()));
+                .fail(staged, &CommitFailure::Disk("no segment is open".into()));
             return;
         };
         self.write(io, active, staged, carried, now);
@@ -253,7 +253,7 @@ impl Engine {
     fn write(
         &self,
         io: &mut Io,
-        active: Active,
+        active: ActiveSegment,
         staged: &mut Staged,
         mut carried: Staged,
         now: Millis,
@@ -261,60 +261,60 @@ impl Engine {
         let durable = active.used;
         let mut used = active.used;
         let mut result = Ok(());
-        for part in [
+        for batch in [
             &mut carried.control,
             &mut staged.control,
             &mut staged.events,
         ] {
-            if part.ops.is_empty() {
+            if batch.ops.is_empty() {
                 continue;
             }
-            part.place(active.id, used);
+            batch.set_written_at(active.id, used);
             let header = BatchHeader {
-                len: u32::try_from(part.bytes.len() - BATCH_HEADER).unwrap_or(u32::MAX),
-                count: u32::try_from(part.ops.len()).unwrap_or(u32::MAX),
+                len: u32::try_from(batch.bytes.len() - BATCH_HEADER).unwrap_or(u32::MAX),
+                count: u32::try_from(batch.ops.len()).unwrap_or(u32::MAX),
                 snapshot: false,
                 durable,
                 written_at: now.0,
             };
-            if let Some(head) = part.bytes.first_chunk_mut() {
+            if let Some(head) = batch.bytes.first_chunk_mut() {
                 *head = header.encode(self.seed, active.id);
             }
-            result = result.and_then(|()| active.file.write_at(used, &part.bytes));
-            used += count(part.bytes.len());
+            result = result.and_then(|()| active.file.write_at(used, &batch.bytes));
+            used += count(batch.bytes.len());
         }
         #[cfg(feature = "testing")]
         if self.options.is(Mutant::AnswerBeforeSync) && result.is_ok() {
             self.apply_in_pieces(staged, carried, now);
             drop(self.sync(&active));
-            self.advance(io, active, used);
+            self.record_written(io, active, used);
             return;
         }
         let result = result.and_then(|()| self.sync(&active));
         match result {
             Ok(()) => {
                 io.churn += used - durable;
-                self.advance(io, active, used);
+                self.record_written(io, active, used);
                 self.state().syncs += 1;
                 self.apply_in_pieces(staged, carried, now);
             }
             Err(error) => {
-                let failure = failure(&error);
+                let failure = to_failure(&error);
                 warn!(%error, segment = active.id, "can't write the journal; its segment is closed");
                 self.close_segment(io, &active, durable, used);
                 io.trim = None;
-                self.refuse(&failure);
+                self.refuse_appends(&failure);
                 // If a new segment can be opened, its header cuts off the failed write. That must
                 // happen before anybody is answered.
                 if io.active.is_none() {
-                    self.probe(io, now);
+                    self.probe_disk(io, now);
                 }
                 self.state().fail(staged, &failure);
             }
         }
     }
 
-    fn sync(&self, active: &Active) -> io::Result<()> {
+    fn sync(&self, active: &ActiveSegment) -> io::Result<()> {
         #[cfg(feature = "testing")]
         if self.options.is(Mutant::NoDataSync) {
             return Ok(());
@@ -325,7 +325,7 @@ impl Engine {
         }
     }
 
-    fn advance(&self, io: &mut Io, active: Active, used: u64) {
+    fn record_written(&self, io: &mut Io, active: ActiveSegment, used: u64) {
         let bytes = used.max(self.options.segment_bytes);
         self.state()
             .index
@@ -333,15 +333,21 @@ impl Engine {
             .entry(active.id)
             .or_default()
             .bytes = bytes;
-        io.active = Some(Active { used, ..active });
+        io.active = Some(ActiveSegment { used, ..active });
     }
 
     /// Closes a segment after a failure: it ends at its last durable byte, and is
     /// never written again.
-    pub(super) fn close_segment(&self, io: &mut Io, active: &Active, durable: u64, written: u64) {
+    pub(super) fn close_segment(
+        &self,
+        io: &mut Io,
+        active: &ActiveSegment,
+        durable: u64,
+        written: u64,
+    ) {
         #[cfg(feature = "testing")]
         if self.options.is(Mutant::ReuseAfterFailedSync) {
-            io.active = Some(Active {
+            io.active = Some(ActiveSegment {
                 used: written,
                 ..active.clone()
             });
@@ -354,7 +360,7 @@ impl Engine {
             .entry(active.id)
             .or_default()
             .bytes = written.max(self.options.segment_bytes);
-        io.previous = Some(Cut {
+        io.previous = Some(SegmentEnd {
             segment: active.id,
             len: durable,
         });
@@ -377,23 +383,23 @@ impl Engine {
             let mut state = self.state();
             state.apply_events(&ops);
             if rest.is_empty() {
-                state.remember(events.into_chunk());
+                state.cache_events(events.into_chunk());
                 break;
             }
             drop(state);
             ops = rest;
         }
         self.state().wake_subscribers();
-        staged.flight.land(Ok(()));
-        staged.control_flight.land(Ok(()));
+        staged.events_result.complete(Ok(()));
+        staged.control_result.complete(Ok(()));
     }
 }
 
-pub(super) fn failure(error: &io::Error) -> Failure {
+pub(super) fn to_failure(error: &io::Error) -> CommitFailure {
     if error.kind() == io::ErrorKind::StorageFull {
-        Failure::NoSpace
+        CommitFailure::NoSpace
     } else {
-        Failure::Disk(error.to_string().into())
+        CommitFailure::Disk(error.to_string().into())
     }
 }
 
@@ -404,9 +410,9 @@ pub(super) type Waiters = HashMap<u64, Vec<(u64, oneshot::Sender<Ended>)>>;
 /// Ingestors of recent events, by the events' positions in the journal. For an older event, the queues of all
 /// Ingestors are searched.
 #[derive(Debug, Default)]
-pub(super) struct Recent(VecDeque<(u64, u32)>);
+pub(super) struct RecentEvents(VecDeque<(u64, u32)>);
 
-impl Recent {
+impl RecentEvents {
     /// Maximum number of recent events whose Ingestors are remembered, so that the journal finds an event quickly
     /// when a sender wants to wait until it is processed. 65,536 entries take 16 bytes each. At 30,000 events a
     /// second they cover two seconds, and senders begin to wait sooner.

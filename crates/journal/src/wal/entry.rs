@@ -15,7 +15,8 @@ use crate::{End, Ended, ItemTally, Items, Tally};
 use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, SpecDigest};
 
 pub(super) use event::{
-    Headers, Origin2, event_size, headers_of, put_event, read_event, read_event_head, window_millis,
+    Headers, StoredOrigin, event_size, headers_of, put_event, read_event, read_event_head,
+    window_millis,
 };
 use fields::{Fields, put_bytes, put_count, put_u32, put_u64};
 pub(super) use key::{COMPACT_KEY_FIXED, CompactKey, put_key, read_key};
@@ -27,7 +28,7 @@ fn put_letter_id(out: &mut Vec<u8>, id: LetterId) {
     put_u32(out, id.index);
 }
 
-fn letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
+fn read_letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
     let log = LogId(fields.u32()?);
     let position = Position(fields.u64()?);
     Some(LetterId {
@@ -58,13 +59,13 @@ pub(super) const fn end_code(end: End) -> u8 {
     }
 }
 
-pub(super) fn end_of(code: u8) -> Option<End> {
+pub(super) fn end_from_code(code: u8) -> Option<End> {
     ENDS.get(usize::from(code)).copied()
 }
 
 /// Returns the number of items (parts of an event) for each outcome, for an event with only one item: 1 for the
-/// outcome `end`, and 0 for the others.
-pub(super) fn single(end: End) -> Items {
+/// outcome `read_end`, and 0 for the others.
+pub(super) fn single_item(end: End) -> Items {
     let mut items = Items::default();
     match end {
         End::Filtered => items.filtered = 1,
@@ -76,7 +77,7 @@ pub(super) fn single(end: End) -> Items {
 }
 
 fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
-    if *items == single(end) {
+    if *items == single_item(end) {
         out.push(end_code(end) | SINGLE);
         return;
     }
@@ -91,11 +92,11 @@ fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
     }
 }
 
-fn end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
+fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
     let code = fields.u8()?;
-    let end = end_of(code & !SINGLE)?;
+    let end = end_from_code(code & !SINGLE)?;
     if code & SINGLE != 0 {
-        return Some((end, single(end)));
+        return Some((end, single_item(end)));
     }
     let items = Items {
         observed: fields.u32()?,
@@ -138,7 +139,7 @@ pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<PlainEnd>)
     let mut ends = Vec::with_capacity(count);
     for _ in 0..count {
         let position = fields.u64()?;
-        let (end, items) = end(&mut fields)?;
+        let (end, items) = read_end(&mut fields)?;
         ends.push(PlainEnd {
             position,
             end,
@@ -186,16 +187,16 @@ pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
 /// Event counts of an Ingestor, its current settings (decision spec), and whether it was deleted. Each segment
 /// (journal file) begins with a snapshot of this for all Ingestors.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Standing<'a> {
+pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,
     pub(super) tally: Tally,
     pub(super) in_force: Option<SpecDigest>,
     pub(super) forgotten: bool,
 }
 
-pub(super) fn put_standing(out: &mut Vec<u8>, standing: &Standing<'_>) {
-    put_bytes(out, standing.ingestor.as_bytes());
-    let tally = &standing.tally;
+pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
+    put_bytes(out, snapshot.ingestor.as_bytes());
+    let tally = &snapshot.tally;
     let items = &tally.items;
     for count in [
         tally.requests,
@@ -218,13 +219,13 @@ pub(super) fn put_standing(out: &mut Vec<u8>, standing: &Standing<'_>) {
             .map_or(i64::MIN, |at| at.0)
             .to_le_bytes(),
     );
-    out.push(u8::from(standing.forgotten) | if standing.in_force.is_some() { 2 } else { 0 });
-    if let Some(digest) = standing.in_force {
+    out.push(u8::from(snapshot.forgotten) | if snapshot.in_force.is_some() { 2 } else { 0 });
+    if let Some(digest) = snapshot.in_force {
         out.extend_from_slice(&digest.0);
     }
 }
 
-pub(super) fn read_standing(payload: &[u8]) -> Option<Standing<'_>> {
+pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
     let tally = Tally {
@@ -254,7 +255,7 @@ pub(super) fn read_standing(payload: &[u8]) -> Option<Standing<'_>> {
     } else {
         Some(SpecDigest(fields.array()?))
     };
-    Some(Standing {
+    Some(IngestorSnapshot {
         ingestor,
         tally,
         in_force,

@@ -8,7 +8,7 @@ use crate::{AppendError, SubscriptionError};
 
 /// Why a group commit, which writes many callers' entries to the journal, failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum CommitFailure {
     NoSpace,
     Disk(Arc<str>),
 }
@@ -16,20 +16,20 @@ pub(super) enum Failure {
 /// Pending result of a group commit to the journal. All callers whose entries are in the commit share it: one
 /// allocation for hundreds of them.
 #[derive(Debug, Default)]
-pub(super) struct Flight {
-    done: OnceLock<Result<(), Failure>>,
+pub(super) struct CommitResult {
+    done: OnceLock<Result<(), CommitFailure>>,
     notify: Notify,
 }
 
-impl Flight {
-    pub(super) fn land(&self, result: Result<(), Failure>) {
+impl CommitResult {
+    pub(super) fn complete(&self, result: Result<(), CommitFailure>) {
         // Only the committer sets the result, and only the first one counts.
         if self.done.set(result).is_ok() {
             self.notify.notify_waiters();
         }
     }
 
-    pub(super) async fn landed(&self) -> Result<(), Failure> {
+    pub(super) async fn wait(&self) -> Result<(), CommitFailure> {
         let notified = self.notify.notified();
         tokio::pin!(notified);
         notified.as_mut().enable();
@@ -40,24 +40,24 @@ impl Flight {
         self.done
             .get()
             .cloned()
-            .unwrap_or_else(|| Err(Failure::Disk("the commit was lost".into())))
+            .unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))
     }
 }
 
-impl From<Failure> for AppendError {
-    fn from(failure: Failure) -> Self {
+impl From<CommitFailure> for AppendError {
+    fn from(failure: CommitFailure) -> Self {
         match failure {
-            Failure::NoSpace => Self::NoSpace,
-            Failure::Disk(error) => Self::Disk(error.as_ref().to_owned()),
+            CommitFailure::NoSpace => Self::NoSpace,
+            CommitFailure::Disk(error) => Self::Disk(error.as_ref().to_owned()),
         }
     }
 }
 
-impl From<Failure> for SubscriptionError {
-    fn from(failure: Failure) -> Self {
+impl From<CommitFailure> for SubscriptionError {
+    fn from(failure: CommitFailure) -> Self {
         match failure {
-            Failure::NoSpace => Self::Disk("no room".to_owned()),
-            Failure::Disk(error) => Self::Disk(error.as_ref().to_owned()),
+            CommitFailure::NoSpace => Self::Disk("no room".to_owned()),
+            CommitFailure::Disk(error) => Self::Disk(error.as_ref().to_owned()),
         }
     }
 }

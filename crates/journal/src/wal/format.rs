@@ -33,7 +33,7 @@ pub(super) fn file_name(id: SegmentId) -> String {
     format!("{id:08x}.segment")
 }
 
-pub(super) fn segment_of(name: &str) -> Option<SegmentId> {
+pub(super) fn parse_file_name(name: &str) -> Option<SegmentId> {
     let digits = name
         .strip_suffix(".segment")
         .filter(|digits| digits.len() == 8)?;
@@ -42,7 +42,7 @@ pub(super) fn segment_of(name: &str) -> Option<SegmentId> {
 
 /// Where an entry of the journal is on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct EntryLocation {
     pub(super) segment: SegmentId,
     /// Offset of the entry's header in the segment (journal file), in bytes. 32 bits are enough for it, because a
     /// segment has at most 1 GiB and one more batch of entries.
@@ -53,7 +53,7 @@ pub(super) struct Place {
 
 /// Where a segment (journal file) ends. Data behind it is ignored for ever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Cut {
+pub(super) struct SegmentEnd {
     pub(super) segment: SegmentId,
     pub(super) len: u64,
 }
@@ -63,7 +63,7 @@ pub(super) struct SegmentHeader {
     pub(super) log: LogId,
     pub(super) salt: u64,
     pub(super) id: SegmentId,
-    pub(super) previous: Option<Cut>,
+    pub(super) previous: Option<SegmentEnd>,
     pub(super) next_position: u64,
 }
 
@@ -140,11 +140,11 @@ impl Kind {
 pub(super) struct Seed(u32);
 
 impl Seed {
-    pub(super) fn of_log(salt: u64) -> Self {
+    pub(super) fn for_log(salt: u64) -> Self {
         Self(crc32c::crc32c(&salt.to_le_bytes()))
     }
 
-    fn of_segment(self, id: SegmentId) -> u32 {
+    fn for_segment(self, id: SegmentId) -> u32 {
         crc32c::crc32c_append(self.0, &id.to_le_bytes())
     }
 }
@@ -203,7 +203,7 @@ impl SegmentHeader {
             log: LogId(u32::from_le_bytes(get(bytes, 8)?)),
             id: u32::from_le_bytes(get(bytes, 12)?),
             salt: u64::from_le_bytes(get(bytes, 16)?),
-            previous: (segment != 0).then_some(Cut { segment, len }),
+            previous: (segment != 0).then_some(SegmentEnd { segment, len }),
             next_position: u64::from_le_bytes(get(bytes, 40)?),
         })
     }
@@ -219,7 +219,7 @@ impl BatchHeader {
         put(&mut out, 16, self.durable.to_le_bytes());
         put(&mut out, 24, self.written_at.to_le_bytes());
         let crc =
-            crc32c::crc32c_append(seed.of_segment(segment), out.get(..36).unwrap_or_default());
+            crc32c::crc32c_append(seed.for_segment(segment), out.get(..36).unwrap_or_default());
         put(&mut out, 36, crc.to_le_bytes());
         out
     }
@@ -229,7 +229,7 @@ impl BatchHeader {
             return None;
         }
         let crc = u32::from_le_bytes(get(bytes, 36)?);
-        if crc32c::crc32c_append(seed.of_segment(segment), bytes.get(..36)?) != crc {
+        if crc32c::crc32c_append(seed.for_segment(segment), bytes.get(..36)?) != crc {
             return None;
         }
         Some(Self {
@@ -306,12 +306,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn headers_come_back_and_any_flipped_bit_is_seen(salt: u64, id in 1..u32::MAX, len: u32, at in 0_usize..(SEGMENT_HEADER - 1) * 8) {
+        fn headers_round_trip_and_detect_bit_flips(salt: u64, id in 1..u32::MAX, len: u32, at in 0_usize..(SEGMENT_HEADER - 1) * 8) {
             let header = SegmentHeader {
                 log: LogId(7),
                 salt,
                 id,
-                previous: Some(Cut { segment: id - 1, len: u64::from(len) }).filter(|cut| cut.segment > 0),
+                previous: Some(SegmentEnd { segment: id - 1, len: u64::from(len) }).filter(|cut| cut.segment > 0),
                 next_position: 9,
             };
             let mut bytes = header.encode();
@@ -319,7 +319,7 @@ mod tests {
             bytes[at / 8] ^= 1 << (at % 8);
             prop_assert_eq!(SegmentHeader::decode(&bytes), None);
 
-            let seed = Seed::of_log(salt);
+            let seed = Seed::for_log(salt);
             let batch = BatchHeader { len, count: 3, snapshot: false, durable: 5, written_at: -1 };
             let mut bytes = batch.encode(seed, id);
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id), Some(batch));
@@ -329,8 +329,8 @@ mod tests {
         }
 
         #[test]
-        fn an_entry_comes_back_and_any_flipped_bit_is_seen(payload in proptest::collection::vec(any::<u8>(), 0..64), at: usize) {
-            let seed = Seed::of_log(1);
+        fn entry_round_trips_and_detects_bit_flips(payload in proptest::collection::vec(any::<u8>(), 0..64), at: usize) {
+            let seed = Seed::for_log(1);
             let mut bytes = Vec::new();
             push_entry(&mut bytes, seed, Kind::Event, 5, &payload, crc32c::crc32c(&payload));
             let (header, read) = decode_entry(&bytes, seed).unwrap();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_read_whatever_it_is() {
+    fn unknown_format_version_is_read() {
         let header = SegmentHeader {
             log: LogId(7),
             salt: 1,
@@ -365,9 +365,9 @@ mod tests {
     }
 
     #[test]
-    fn file_names_come_back_and_others_are_not_ours() {
-        assert_eq!(segment_of(&file_name(0xabc)), Some(0xabc));
-        assert_eq!(segment_of("lock"), None);
-        assert_eq!(segment_of("1.segment"), None);
+    fn only_segment_file_names_parse() {
+        assert_eq!(parse_file_name(&file_name(0xabc)), Some(0xabc));
+        assert_eq!(parse_file_name("lock"), None);
+        assert_eq!(parse_file_name("1.segment"), None);
     }
 }

@@ -9,8 +9,8 @@ use std::{
 use hashbrown::DefaultHashBuilder;
 
 use super::{
-    entry::{self, Origin2, PlainEnd, Standing},
-    format::{ENTRY_HEADER, Place, SegmentId},
+    entry::{self, IngestorSnapshot, PlainEnd, StoredOrigin},
+    format::{ENTRY_HEADER, EntryLocation, SegmentId},
     options::Options,
 };
 use crate::{End, Items, Tally, changes::Changes};
@@ -30,11 +30,11 @@ mod tenants;
 
 use keys::{KeySlot, Keys, NewKey};
 use queue::{Queue, Slot};
-use tally::{balance, count_end};
+use tally::{count_end, reconcile_after_loss};
 use tenants::Tenants;
 
 /// A map whose keys no sender of events can choose, so that they need no slow hash that resists attacks.
-pub(super) type OwnMap<K, V> = HashMap<K, V, DefaultHashBuilder>;
+pub(super) type FastMap<K, V> = HashMap<K, V, DefaultHashBuilder>;
 
 /// Time, in milliseconds, for which a decision spec (settings of an Ingestor) is still kept when no event and no
 /// Ingestor uses it any more. A request that began before may still bring an event for it: its body may take 10 s.
@@ -58,7 +58,7 @@ pub(super) struct Ingestor {
 pub(super) struct Spec {
     pub(super) digest: SpecDigest,
     pub(super) text: Arc<str>,
-    pub(super) place: Place,
+    pub(super) location: EntryLocation,
     pub(super) ingestor: u32,
     /// Number of unfinished events that must be processed by this decision spec (settings of an Ingestor).
     records: u64,
@@ -72,7 +72,7 @@ pub(super) struct Spec {
 /// Dead letters of one event: one for each part (item) of the event that could not be processed.
 #[derive(Clone, Debug)]
 pub(super) struct Letters {
-    pub(super) place: Place,
+    pub(super) location: EntryLocation,
     pub(super) at: Millis,
     pub(super) ingestor: u32,
     /// For each dead letter, the index of the part (item) of the event that could not be processed, and whether the
@@ -97,9 +97,9 @@ pub(super) struct NewRecord {
     pub(super) ingestor: u32,
     pub(super) spec: SpecDigest,
     pub(super) accepted_at: Millis,
-    pub(super) origin: Origin2,
+    pub(super) origin: StoredOrigin,
     pub(super) key: Option<RecordKey>,
-    pub(super) place: Place,
+    pub(super) location: EntryLocation,
     /// Whether the event was copied from an old journal file, so that the file can be removed. The event counts
     /// contain such an event already.
     pub(super) carried: bool,
@@ -117,13 +117,13 @@ pub(super) struct RecordKey {
 pub(super) struct Index {
     log: LogId,
     pub(super) ingestors: Vec<Ingestor>,
-    numbers: OwnMap<IngestorUid, u32>,
+    numbers: FastMap<IngestorUid, u32>,
     /// Ingestors whose event counts may have changed, by their indexes in `ingestors`.
     changed: Changes<u32>,
     pub(super) specs: Vec<Option<Spec>>,
     /// Indexes of the free places in `specs`. New decision specs (settings of Ingestors) are put there first.
     free_specs: Vec<u32>,
-    spec_numbers: OwnMap<SpecDigest, u32>,
+    spec_numbers: FastMap<SpecDigest, u32>,
     pub(super) keys: Keys,
     pub(super) tenants: Tenants,
     pub(super) letters: BTreeMap<u64, Letters>,
@@ -145,11 +145,11 @@ impl Index {
         Self {
             log,
             ingestors: Vec::new(),
-            numbers: OwnMap::default(),
+            numbers: FastMap::default(),
             changed: Changes::default(),
             specs: Vec::new(),
             free_specs: Vec::new(),
-            spec_numbers: OwnMap::default(),
+            spec_numbers: FastMap::default(),
             keys: Keys::new(options.keys, options.keys_per_ingestor),
             tenants: Tenants::default(),
             letters: BTreeMap::new(),
@@ -174,7 +174,7 @@ impl Index {
     }
 
     /// Returns the index of an Ingestor in `ingestors`, and adds the Ingestor if it was never seen.
-    pub(super) fn number(&mut self, uid: &IngestorUid) -> u32 {
+    pub(super) fn number_or_insert(&mut self, uid: &IngestorUid) -> u32 {
         if let Some(number) = self.numbers.get(uid) {
             return *number;
         }
@@ -193,7 +193,7 @@ impl Index {
     }
 
     pub(super) fn number_by_name(&mut self, uid: &str) -> u32 {
-        self.number(&IngestorUid(uid.into()))
+        self.number_or_insert(&IngestorUid(uid.into()))
     }
 
     pub(super) fn ingestor(&self, number: u32) -> Option<&Ingestor> {
@@ -210,12 +210,12 @@ impl Index {
 
     // === Live bytes ===
 
-    fn gain(&mut self, segment: SegmentId, bytes: u32) {
+    fn add_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
         self.segments.entry(segment).or_default().live += 1;
     }
 
-    fn lose(&mut self, segment: SegmentId, bytes: u32) {
+    fn remove_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
         if let Some(segment) = self.segments.get_mut(&segment) {
             segment.live = segment.live.saturating_sub(1);
@@ -224,72 +224,78 @@ impl Index {
 
     // === Events ===
 
-    pub(super) fn record(&mut self, new: &NewRecord) {
+    pub(super) fn add_record(&mut self, new: &NewRecord) {
         let known = self
             .ingestor(new.ingestor)
             .and_then(|ingestor| ingestor.queue.get(new.position).copied());
         if let Some(slot) = known {
             // Trimming wrote the record again, and its old segment still exists.
-            self.relocate_record(new.ingestor, new.position, &slot, new.place);
+            self.relocate_record(new.ingestor, new.position, &slot, new.location);
             return;
         }
-        let spec = self.hold_spec(new.spec);
-        let place = new.place;
+        let spec = self.reference_spec(new.spec);
+        let location = new.location;
         let Some(ingestor) = self.ingestor_mut(new.ingestor) else {
             return;
         };
         ingestor
             .queue
-            .push(Slot::new(new.position, new.accepted_at, place, spec));
+            .push(Slot::new(new.position, new.accepted_at, location, spec));
         let tally = &mut ingestor.tally;
-        tally.backlog_bytes += u64::from(place.len);
+        tally.backlog_bytes += u64::from(location.len);
         if !new.carried {
             match new.origin {
-                Origin2::Request => {
+                StoredOrigin::Request => {
                     tally.requests += 1;
                     tally.last_accepted_at = tally.last_accepted_at.max(Some(new.accepted_at));
                 }
-                Origin2::Replay(_) => tally.replays += 1,
+                StoredOrigin::Replay(_) => tally.replays += 1,
             }
         }
         self.backlog += 1;
-        self.gain(place.segment, place.len);
-        if let Origin2::Replay(letter) = new.origin {
+        self.add_live(location.segment, location.len);
+        if let StoredOrigin::Replay(letter) = new.origin {
             self.mark_replayed(letter);
         }
         if let Some(key) = &new.key {
-            self.key(&NewKey {
+            self.add_key(&NewKey {
                 hash: key.hash,
                 payload: key.payload,
                 position: new.position,
                 accepted_at: new.accepted_at,
                 window: key.window,
                 ingestor: new.ingestor,
-                place,
+                location,
                 size: key.size,
                 end: None,
             });
         }
     }
 
-    fn relocate_record(&mut self, number: u32, position: u64, slot: &Slot, place: Place) {
-        self.lose(slot.place().segment, slot.place().len);
-        self.gain(place.segment, place.len);
+    fn relocate_record(
+        &mut self,
+        number: u32,
+        position: u64,
+        slot: &Slot,
+        location: EntryLocation,
+    ) {
+        self.remove_live(slot.location().segment, slot.location().len);
+        self.add_live(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(number) {
-            ingestor.queue.relocate(position, place);
+            ingestor.queue.relocate(position, location);
         }
         if self
             .keys
             .by_position(position)
-            .is_some_and(|key| !key.alone())
+            .is_some_and(|key| !key.is_ended())
         {
-            self.keys.relocate(position, place);
+            self.keys.relocate(position, location);
         }
     }
 
     /// Stores the outcome of an event. Returns false and changes nothing if it is unknown or has one already.
-    pub(super) fn end(&mut self, number: u32, ended: &PlainEnd) -> bool {
-        let Some(slot) = self.take_out(number, ended.position) else {
+    pub(super) fn end_record(&mut self, number: u32, ended: &PlainEnd) -> bool {
+        let Some(slot) = self.remove_from_queue(number, ended.position) else {
             return false;
         };
         if let Some(ingestor) = self.ingestor_mut(number) {
@@ -302,8 +308,8 @@ impl Index {
     /// Adds the outcome of an event to the index, when the journal is read at start. The event itself may no longer
     /// be on disk. Its outcome is counted all the same, and only once, because a journal holds only one outcome of
     /// each event.
-    pub(super) fn end_read(&mut self, number: u32, ended: &PlainEnd) {
-        if !self.end(number, ended) {
+    pub(super) fn recover_end(&mut self, number: u32, ended: &PlainEnd) {
+        if !self.end_record(number, ended) {
             if let Some(ingestor) = self.ingestor_mut(number) {
                 count_end(&mut ingestor.tally, ended.end, &ended.items);
             }
@@ -315,16 +321,16 @@ impl Index {
         if self
             .keys
             .by_position(position)
-            .is_some_and(|key| !key.alone())
+            .is_some_and(|key| !key.is_ended())
             && let Some(key) = self.keys.set_end(position, end, items)
         {
-            self.gain(key.place().segment, key.size);
+            self.add_live(key.location().segment, key.size);
         }
     }
 
     /// Counts an event that can't be read as damaged and takes it out of its queue, so that nobody waits for it.
-    pub(super) fn damage(&mut self, number: u32, position: u64) {
-        if self.take_out(number, position).is_none() {
+    pub(super) fn mark_damaged(&mut self, number: u32, position: u64) {
+        if self.remove_from_queue(number, position).is_none() {
             return;
         }
         self.damaged += 1;
@@ -335,16 +341,16 @@ impl Index {
         self.lose_key(position);
     }
 
-    fn take_out(&mut self, number: u32, position: u64) -> Option<Slot> {
+    fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
         let ingestor = self.ingestor_mut(number)?;
         let slot = ingestor.queue.end(position)?;
-        let place = slot.place();
+        let location = slot.location();
         ingestor.tally.backlog_bytes = ingestor
             .tally
             .backlog_bytes
-            .saturating_sub(u64::from(place.len));
+            .saturating_sub(u64::from(location.len));
         self.backlog = self.backlog.saturating_sub(1);
-        self.lose(place.segment, place.len);
+        self.remove_live(location.segment, location.len);
         if let Some(spec) = self.spec_mut(slot.spec) {
             spec.records = spec.records.saturating_sub(1);
         }
@@ -354,45 +360,45 @@ impl Index {
     // === Keys ===
 
     /// Remembers an idempotency key, dropping an expired one with the same hash.
-    pub(super) fn key(&mut self, key: &NewKey) {
+    pub(super) fn add_key(&mut self, key: &NewKey) {
         if let Some(known) = self.keys.by_position(key.position).copied() {
             // Trimming wrote the key again.
-            if known.alone() {
-                self.lose(known.place().segment, known.size);
-                self.gain(key.place.segment, known.size);
+            if known.is_ended() {
+                self.remove_live(known.location().segment, known.size);
+                self.add_live(key.location.segment, known.size);
             } else if let Some((end, items)) = key.end {
                 self.keys.set_end(key.position, end, items);
-                self.gain(key.place.segment, known.size);
+                self.add_live(key.location.segment, known.size);
             }
-            self.keys.relocate(key.position, key.place);
+            self.keys.relocate(key.position, key.location);
             return;
         }
         if let Some(left) = self.keys.insert(key) {
-            self.key_left(&left);
+            self.release_key(&left);
         }
         if key.end.is_some() && self.keys.by_position(key.position).is_some() {
-            self.gain(key.place.segment, key.size);
+            self.add_live(key.location.segment, key.size);
         }
     }
 
     /// Forgets an idempotency key whose entry on disk can't be read.
     pub(super) fn lose_key(&mut self, position: u64) {
-        if let Some(key) = self.keys.lose(position) {
-            self.key_left(&key);
+        if let Some(key) = self.keys.forget(position) {
+            self.release_key(&key);
         }
     }
 
-    fn key_left(&mut self, key: &KeySlot) {
-        if key.alone() {
-            self.lose(key.place().segment, key.size);
+    fn release_key(&mut self, key: &KeySlot) {
+        if key.is_ended() {
+            self.remove_live(key.location().segment, key.size);
         }
     }
 
     /// Drops the oldest idempotency keys while there are too many. Not called while the journal is read at start,
     /// because their order isn't known then.
-    pub(super) fn bound_keys(&mut self, number: u32) {
+    pub(super) fn evict_excess_keys(&mut self, number: u32) {
         while let Some(left) = self.keys.evict(number, &self.tenants) {
-            self.key_left(&left);
+            self.release_key(&left);
         }
     }
 
@@ -406,14 +412,14 @@ impl Index {
             let index = usize::try_from(number).unwrap_or(usize::MAX);
             ingestors.get(index).is_some_and(|it| !Self::is_gone(it))
         });
-        for holder in self.keys.holders() {
+        for holder in self.keys.ingestors() {
             while let Some(left) = self.keys.expire(holder, now) {
-                self.key_left(&left);
+                self.release_key(&left);
             }
         }
-        self.bound_letters(now);
+        self.evict_excess_letters(now);
         for index in 0..self.specs.len() {
-            let place = self
+            let location = self
                 .specs
                 .get(index)
                 .and_then(Option::as_ref)
@@ -422,10 +428,10 @@ impl Index {
                         && spec.in_force == 0
                         && now.0.saturating_sub(spec.last_used.0) > SPEC_GRACE_MS
                 });
-            let Some((digest, place)) = place.map(|spec| (spec.digest, spec.place)) else {
+            let Some((digest, location)) = location.map(|spec| (spec.digest, spec.location)) else {
                 continue;
             };
-            self.lose(place.segment, place.len);
+            self.remove_live(location.segment, location.len);
             self.spec_numbers.remove(&digest);
             if let Some(spec) = self.specs.get_mut(index) {
                 *spec = None;
@@ -439,13 +445,13 @@ impl Index {
     /// Takes over an Ingestor's counters from the snapshot at the beginning of a segment (journal file). They
     /// replace the counters that were computed from older segments, which are incomplete if some of those were
     /// removed.
-    pub(super) fn stand(&mut self, standing: &Standing<'_>, now: Millis) {
-        let number = self.number_by_name(standing.ingestor);
-        if let Some(digest) = standing.in_force
+    pub(super) fn restore_snapshot(&mut self, snapshot: &IngestorSnapshot<'_>, now: Millis) {
+        let number = self.number_by_name(snapshot.ingestor);
+        if let Some(digest) = snapshot.in_force
             && self.spec_number(&digest).is_none()
         {
             // The text may come further on in the log.
-            self.hold_spec(digest);
+            self.reference_spec(digest);
             if let Some(spec) = self
                 .spec_number(&digest)
                 .and_then(|spec| self.spec_mut(spec))
@@ -453,30 +459,30 @@ impl Index {
                 spec.records = 0;
             }
         }
-        self.put_in_force(number, standing.in_force, now);
+        self.put_in_force(number, snapshot.in_force, now);
         if let Some(ingestor) = self.ingestor_mut(number) {
             let backlog_bytes = ingestor.tally.backlog_bytes;
             ingestor.tally = Tally {
                 backlog_bytes,
-                ..standing.tally
+                ..snapshot.tally
             };
-            ingestor.forgotten = standing.forgotten;
+            ingestor.forgotten = snapshot.forgotten;
         }
     }
 
     /// Finishes the index after the journal was read at start: sorts entries that were read out of order, drops
     /// idempotency keys that are too old or too many, and corrects the event counts if events are missing.
-    pub(super) fn settle(&mut self, now: Millis) {
-        self.keys.settle();
+    pub(super) fn finish_recovery(&mut self, now: Millis) {
+        self.keys.sort_after_recovery();
         self.expire(now);
-        for number in self.keys.holders() {
-            self.bound_keys(number);
+        for number in self.keys.ingestors() {
+            self.evict_excess_keys(number);
         }
         let mut damaged = 0;
         self.changed.note_all();
         for ingestor in &mut self.ingestors {
-            ingestor.queue.settle();
-            damaged += balance(&mut ingestor.tally, count(ingestor.queue.len()));
+            ingestor.queue.sort_after_recovery();
+            damaged += reconcile_after_loss(&mut ingestor.tally, count(ingestor.queue.len()));
         }
         self.damaged += damaged;
     }

@@ -35,7 +35,7 @@ impl Log for Wal {
         ingestor: &IngestorUid,
         text: Arc<str>,
     ) -> BoxFuture<'_, Result<SpecDigest, AppendError>> {
-        self.put(ingestor.clone(), text).boxed()
+        self.store_spec(ingestor.clone(), text).boxed()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
@@ -64,8 +64,8 @@ impl Log for Wal {
         match admitted {
             Err(error) => future::ready(Err(error)).boxed(),
             // The usual case. Its future holds nothing of the event, since many requests wait for one commit.
-            Ok((_, Admission::Staged(flight, id))) => async move {
-                flight.landed().await?;
+            Ok((_, Admission::Staged(commit, id))) => async move {
+                commit.wait().await?;
                 Ok(Appended::Accepted(id))
             }
             .boxed(),
@@ -154,7 +154,7 @@ impl Endpoints for Wal {
             return Share { used: 0, limit };
         };
         let used = state.used_share(number);
-        let full = engine.is_for_others(&state, number, engine.room(&state));
+        let full = engine.is_reserved_for_others(&state, number, engine.room(&state));
         Share {
             used,
             limit: if full { used } else { limit },

@@ -10,7 +10,7 @@ use super::{
     disk::DiskFile,
     engine::Engine,
     entry,
-    format::{self, ENTRY_HEADER, Kind, Place, Seed},
+    format::{self, ENTRY_HEADER, EntryLocation, Kind, Seed},
     stage::State,
 };
 use crate::{DeadLetter, LetterSummary, Seen};
@@ -27,17 +27,17 @@ const READ_MAX: u64 = 1024 * 1024;
 #[derive(Clone, Debug)]
 pub(super) enum Source {
     Memory(Bytes),
-    File(Arc<dyn DiskFile>, Place),
+    File(Arc<dyn DiskFile>, EntryLocation),
     Gone,
 }
 
 impl State {
-    pub(super) fn source(&self, place: Place) -> Source {
-        if let Some(bytes) = self.cache.get(place) {
+    pub(super) fn source(&self, location: EntryLocation) -> Source {
+        if let Some(bytes) = self.cache.get(location) {
             return Source::Memory(bytes);
         }
-        match self.files.get(&place.segment) {
-            Some(file) => Source::File(Arc::clone(file), place),
+        match self.files.get(&location.segment) {
+            Some(file) => Source::File(Arc::clone(file), location),
             None => Source::Gone,
         }
     }
@@ -52,7 +52,7 @@ pub(super) enum Entry {
     Failed(std::io::Error),
 }
 
-fn check(bytes: &Bytes, seed: Seed) -> Entry {
+fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
     match format::decode_entry(bytes, seed) {
         Some((header, payload)) => {
             let end = ENTRY_HEADER + payload.len();
@@ -70,17 +70,17 @@ pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
     while let Some((source, after)) = rest.split_first() {
         match source {
             Source::Memory(bytes) => {
-                entries.push(check(bytes, seed));
+                entries.push(verify_entry(bytes, seed));
                 rest = after;
             }
             Source::Gone => {
                 entries.push(Entry::Damaged);
                 rest = after;
             }
-            Source::File(file, place) => {
-                let run = run(*place, after);
+            Source::File(file, location) => {
+                let run = run_length(*location, after);
                 let (batch, after) = rest.split_at(run);
-                read_run(file.as_ref(), *place, batch, seed, &mut entries);
+                read_run(file.as_ref(), *location, batch, seed, &mut entries);
                 rest = after;
             }
         }
@@ -89,20 +89,22 @@ pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
 }
 
 /// Returns how many entries of the journal, counted from `first`, are read in one go.
-fn run(first: Place, after: &[Source]) -> usize {
+fn run_length(first: EntryLocation, after: &[Source]) -> usize {
     let mut end = first.offset.saturating_add(first.len);
     let mut run = 1;
     for source in after {
-        let Source::File(_, place) = source else {
+        let Source::File(_, location) = source else {
             break;
         };
-        let near =
-            place.segment == first.segment && place.offset >= end && place.offset - end <= GAP;
-        let total = u64::from(place.offset.saturating_sub(first.offset)) + u64::from(place.len);
+        let near = location.segment == first.segment
+            && location.offset >= end
+            && location.offset - end <= GAP;
+        let total =
+            u64::from(location.offset.saturating_sub(first.offset)) + u64::from(location.len);
         if !near || total > READ_MAX {
             break;
         }
-        end = place.offset.saturating_add(place.len);
+        end = location.offset.saturating_add(location.len);
         run += 1;
     }
     run
@@ -110,16 +112,16 @@ fn run(first: Place, after: &[Source]) -> usize {
 
 fn read_run(
     file: &dyn DiskFile,
-    first: Place,
+    first: EntryLocation,
     run: &[Source],
     seed: Seed,
     entries: &mut Vec<Entry>,
 ) {
     let last = run.iter().rev().find_map(|source| match source {
-        Source::File(_, place) => Some(*place),
+        Source::File(_, location) => Some(*location),
         Source::Memory(_) | Source::Gone => None,
     });
-    let end = last.map_or(0, |place| place.offset.saturating_add(place.len));
+    let end = last.map_or(0, |location| location.offset.saturating_add(location.len));
     let len = usize::try_from(end.saturating_sub(first.offset)).unwrap_or_default();
     let mut bytes = vec![0; len];
     match file.read_at(u64::from(first.offset), &mut bytes) {
@@ -135,14 +137,15 @@ fn read_run(
     }
     let bytes = Bytes::from(bytes);
     for source in run {
-        let Source::File(_, place) = source else {
+        let Source::File(_, location) = source else {
             continue;
         };
-        let from = usize::try_from(place.offset.saturating_sub(first.offset)).unwrap_or(usize::MAX);
-        let to = from.saturating_add(usize::try_from(place.len).unwrap_or(usize::MAX));
+        let from =
+            usize::try_from(location.offset.saturating_sub(first.offset)).unwrap_or(usize::MAX);
+        let to = from.saturating_add(usize::try_from(location.len).unwrap_or(usize::MAX));
         let inside = to <= bytes.len();
         entries.push(if inside {
-            check(&bytes.slice(from..to), seed)
+            verify_entry(&bytes.slice(from..to), seed)
         } else {
             Entry::Damaged
         });
@@ -176,14 +179,14 @@ pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Ent
 impl Engine {
     /// Tries once more to read an event that seemed damaged. If it is, counts it as damaged, removes it from its
     /// Ingestor's queue and returns true. Returns false if the event may still be readable.
-    pub(super) fn lose(&self, number: u32, position: u64) -> bool {
+    pub(super) fn confirm_damaged(&self, number: u32, position: u64) -> bool {
         let mut state = self.state();
         let still = state
             .index
             .ingestor(number)
             .and_then(|ingestor| ingestor.queue.get(position).copied());
         let Some(slot) = still else { return true };
-        let again = read_all(&[state.source(slot.place())], self.seed);
+        let again = read_all(&[state.source(slot.location())], self.seed);
         // Trimming may have moved the record since, or the disk may have recovered.
         let lost = match again.first() {
             Some(Entry::Payload(_, payload)) => entry::read_event(payload).is_none(),
@@ -192,14 +195,14 @@ impl Engine {
         };
         if lost {
             warn!(position, "a record of the journal is damaged");
-            state.index.damage(number, position);
+            state.index.mark_damaged(number, position);
         }
         lost
     }
 
     /// Returns what the journal remembers of the first delivery with an idempotency key, such as the event's id.
     /// `entry` is the journal entry that has the key.
-    pub(super) fn seen(record: RecordId, entry: &Entry) -> Option<Seen> {
+    pub(super) fn earlier_delivery(record: RecordId, entry: &Entry) -> Option<Seen> {
         let Entry::Payload(kind, payload) = entry else {
             return None;
         };
@@ -235,8 +238,11 @@ impl Engine {
             let Some(position) = self.next_letter(from) else {
                 break;
             };
-            let kept = self.kept(position);
-            let summaries = kept.as_ref().and_then(Kept::summaries).unwrap_or_default();
+            let stored = self.read_letters(position);
+            let summaries = stored
+                .as_ref()
+                .and_then(StoredLetters::summaries)
+                .unwrap_or_default();
             let behind = |letter: &LetterSummary| after.is_none_or(|after| letter.id > after);
             letters.extend(summaries.into_iter().filter(behind));
             from = position.saturating_add(1);
@@ -255,18 +261,18 @@ impl Engine {
         if id.record.log != self.log {
             return None;
         }
-        self.kept(id.record.position.0)?.letter(id)
+        self.read_letters(id.record.position.0)?.letter(id)
     }
 
     /// Reads the dead letters of one event from the journal.
-    fn kept(&self, position: u64) -> Option<Kept> {
+    fn read_letters(&self, position: u64) -> Option<StoredLetters> {
         let (source, items) = {
             let state = self.state();
             let letters = state.index.letters.get(&position)?;
-            (state.source(letters.place), letters.items.clone())
+            (state.source(letters.location), letters.items.clone())
         };
         match read_all(&[source], self.seed).pop() {
-            Some(Entry::Payload(_, payload)) => Some(Kept {
+            Some(Entry::Payload(_, payload)) => Some(StoredLetters {
                 record: RecordId {
                     log: self.log,
                     position: base::Position(position),
@@ -280,7 +286,7 @@ impl Engine {
 }
 
 /// The dead letters of one event, as stored in the journal.
-struct Kept {
+struct StoredLetters {
     record: RecordId,
     payload: Bytes,
     /// For each dead letter, the index of the part (item) of the event that could not be processed, and whether the
@@ -288,7 +294,7 @@ struct Kept {
     items: Vec<(u32, bool)>,
 }
 
-impl Kept {
+impl StoredLetters {
     fn id(&self, index: u32) -> LetterId {
         LetterId {
             record: self.record,

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 
 use super::{
     disk::{Disk, DiskFile},
-    format::{self, Cut, FORMAT, SEGMENT_HEADER, Seed, SegmentHeader, SegmentId},
+    format::{self, FORMAT, SEGMENT_HEADER, Seed, SegmentEnd, SegmentHeader, SegmentId},
     index::{Index, Segment, count},
     options::Options,
     scan::{Item, Scanner, durable_mark, holds_entries},
@@ -20,7 +20,7 @@ use base::{LogId, Millis};
 use super::options::Mutant;
 
 use self::entries::apply;
-pub(super) use self::entries::{SPEC_IN_FORCE, half};
+pub(super) use self::entries::{SPEC_IN_FORCE, digest_prefix};
 
 /// Error of a journal that can't be read at start. Nothing that it holds was changed.
 #[derive(Debug, thiserror::Error)]
@@ -69,14 +69,14 @@ pub enum RecoverError {
 }
 
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct Recovered {
     pub(super) index: Index,
     pub(super) log: LogId,
     pub(super) salt: u64,
     pub(super) next_position: u64,
     pub(super) next_segment: SegmentId,
     /// Where the newest segment ends; `None` if there was no segment.
-    pub(super) previous: Option<Cut>,
+    pub(super) previous: Option<SegmentEnd>,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
     pub(super) torn_bytes: u64,
 }
@@ -87,14 +87,14 @@ struct Candidate {
 }
 
 /// A segment (journal file). `cut` is the offset at which it ends according to the next segment's header.
-struct Link {
+struct ChainedSegment {
     id: SegmentId,
     file: Arc<dyn DiskFile>,
     next_position: u64,
     cut: Option<u64>,
 }
 
-fn failed(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverError {
+fn disk_error(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverError {
     let attempt = attempt.into();
     move |source| RecoverError::Disk { attempt, source }
 }
@@ -106,19 +106,19 @@ pub(super) fn recover(
     options: &Options,
     now: Millis,
     fresh: (LogId, u64),
-) -> Result<Found, RecoverError> {
-    let candidates = candidates(disk)?;
+) -> Result<Recovered, RecoverError> {
+    let candidates = open_segments(disk)?;
     let next_segment = candidates.keys().next_back().map_or(1, |last| last + 1);
     let newest = candidates
         .values()
         .rev()
         .find_map(|candidate| candidate.header);
     let Some(newest) = newest else {
-        return empty(disk, options, candidates, next_segment, fresh);
+        return recover_empty(disk, options, candidates, next_segment, fresh);
     };
-    let seed = Seed::of_log(newest.salt);
-    unmixed(&candidates, newest.log)?;
-    let chain = chain(&candidates, newest, seed)?;
+    let seed = Seed::for_log(newest.salt);
+    check_single_log(&candidates, newest.log)?;
+    let chain = segment_chain(&candidates, newest, seed)?;
     let mut reader = LogReader {
         index: Index::new(newest.log, options),
         seed,
@@ -129,29 +129,30 @@ pub(super) fn recover(
     let mut files = BTreeMap::new();
     let mut tails = Vec::new();
     for link in &chain {
-        let read = reader
-            .read(link)
-            .map_err(failed(format!("reading {}", format::file_name(link.id))))?;
+        let read = reader.read(link).map_err(disk_error(format!(
+            "reading {}",
+            format::file_name(link.id)
+        )))?;
         if let Some(from) = read.unsure_from {
             tails.push((link, from, read.end));
         }
-        previous = Some(Cut {
+        previous = Some(SegmentEnd {
             segment: link.id,
             len: read.end,
         });
         files.insert(link.id, Arc::clone(&link.file));
     }
-    reader.index.settle(now);
-    settle(options, tails)?;
+    reader.index.finish_recovery(now);
+    make_tails_durable(options, tails)?;
     disk.sync_dir()
-        .map_err(failed("syncing the journal's directory"))?;
+        .map_err(disk_error("syncing the journal's directory"))?;
     for id in candidates.keys().filter(|id| !files.contains_key(id)) {
         info!(
             segment = id,
             "removing a segment that is not part of the log"
         );
         disk.remove(&format::file_name(*id))
-            .map_err(failed(format!("removing {}", format::file_name(*id))))?;
+            .map_err(disk_error(format!("removing {}", format::file_name(*id))))?;
     }
     if reader.torn_bytes > 0 {
         info!(
@@ -165,7 +166,7 @@ pub(super) fn recover(
             "records of the journal are damaged"
         );
     }
-    Ok(Found {
+    Ok(Recovered {
         index: reader.index,
         log: newest.log,
         salt: newest.salt,
@@ -178,7 +179,10 @@ pub(super) fn recover(
 }
 
 /// Checks that all segments in the directory belong to one journal.
-fn unmixed(candidates: &BTreeMap<SegmentId, Candidate>, log: LogId) -> Result<(), RecoverError> {
+fn check_single_log(
+    candidates: &BTreeMap<SegmentId, Candidate>,
+    log: LogId,
+) -> Result<(), RecoverError> {
     let foreign = |candidate: &Candidate| candidate.header.is_some_and(|header| header.log != log);
     match candidates.iter().find(|(_, candidate)| foreign(candidate)) {
         Some((id, _)) => Err(RecoverError::Mixed {
@@ -188,21 +192,21 @@ fn unmixed(candidates: &BTreeMap<SegmentId, Candidate>, log: LogId) -> Result<()
     }
 }
 
-fn candidates(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, RecoverError> {
+fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, RecoverError> {
     let mut candidates = BTreeMap::new();
     for name in disk
         .list()
-        .map_err(failed("listing the journal's directory"))?
+        .map_err(disk_error("listing the journal's directory"))?
     {
-        let Some(id) = format::segment_of(&name) else {
+        let Some(id) = format::parse_file_name(&name) else {
             continue;
         };
         let file = disk
             .open(&name)
-            .map_err(failed(format!("opening {name}")))?;
+            .map_err(disk_error(format!("opening {name}")))?;
         let mut bytes = [0; SEGMENT_HEADER];
         file.read_at(0, &mut bytes)
-            .map_err(failed(format!("reading {name}")))?;
+            .map_err(disk_error(format!("reading {name}")))?;
         if let Some(format) = SegmentHeader::format(&bytes).filter(|format| *format != FORMAT) {
             return Err(RecoverError::Newer { file: name, format });
         }
@@ -215,27 +219,27 @@ fn candidates(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, Recover
 /// Handles a directory in which no segment (journal file) has a readable header. If a segment has data behind its
 /// header, that is damage, because the header is synced before anything follows it. If none has, the journal was
 /// never begun, and the files are removed.
-fn empty(
+fn recover_empty(
     disk: &dyn Disk,
     options: &Options,
     candidates: BTreeMap<SegmentId, Candidate>,
     next_segment: SegmentId,
     (log, salt): (LogId, u64),
-) -> Result<Found, RecoverError> {
+) -> Result<Recovered, RecoverError> {
     for (id, candidate) in candidates {
         let file = format::file_name(id);
         let mut bytes = [0; 4096];
         let read = candidate
             .file
             .read_at(count(SEGMENT_HEADER), &mut bytes)
-            .map_err(failed(format!("reading {file}")))?;
+            .map_err(disk_error(format!("reading {file}")))?;
         if bytes.iter().take(read).any(|byte| *byte != 0) {
             return Err(RecoverError::Unreadable { file });
         }
         disk.remove(&file)
-            .map_err(failed(format!("removing {file}")))?;
+            .map_err(disk_error(format!("removing {file}")))?;
     }
-    Ok(Found {
+    Ok(Recovered {
         index: Index::new(log, options),
         log,
         salt,
@@ -249,19 +253,19 @@ fn empty(
 
 /// Returns the segments of the journal, oldest first. It follows them from the newest back, because each names the
 /// one before it.
-fn chain(
+fn segment_chain(
     candidates: &BTreeMap<SegmentId, Candidate>,
     newest: SegmentHeader,
     seed: Seed,
-) -> Result<Vec<Link>, RecoverError> {
+) -> Result<Vec<ChainedSegment>, RecoverError> {
     let mut chain = Vec::new();
     // A newer file without a readable header was being created when a crash came,
     // unless it holds batches.
     for (id, candidate) in candidates.range(newest.id + 1..).rev() {
         let mark = durable_mark(candidate.file.as_ref(), seed, *id)
-            .map_err(failed(format!("reading {}", format::file_name(*id))))?;
+            .map_err(disk_error(format!("reading {}", format::file_name(*id))))?;
         if mark.is_some() {
-            chain.push(Link {
+            chain.push(ChainedSegment {
                 id: *id,
                 file: Arc::clone(&candidate.file),
                 next_position: 0,
@@ -272,10 +276,10 @@ fn chain(
     let mut next = Some((newest.id, None));
     while let Some((id, cut)) = next {
         let Some(candidate) = candidates.get(&id) else {
-            unbroken(candidates, id, seed)?;
+            check_no_gap(candidates, id, seed)?;
             break;
         };
-        chain.push(Link {
+        chain.push(ChainedSegment {
             id,
             file: Arc::clone(&candidate.file),
             next_position: candidate.header.map_or(0, |header| header.next_position),
@@ -297,7 +301,7 @@ fn chain(
 /// the one before it. The journal removes its oldest segment first, and each removal is durable before the next
 /// one. So if an even older segment is still there and holds entries, `missing` was not removed but lost, and this
 /// fails.
-fn unbroken(
+fn check_no_gap(
     candidates: &BTreeMap<SegmentId, Candidate>,
     missing: SegmentId,
     seed: Seed,
@@ -305,7 +309,7 @@ fn unbroken(
     for (id, candidate) in candidates.range(..missing).rev() {
         let older = format::file_name(*id);
         let holds = holds_entries(candidate.file.as_ref(), seed, *id)
-            .map_err(failed(format!("reading {older}")))?;
+            .map_err(disk_error(format!("reading {older}")))?;
         if holds {
             return Err(RecoverError::Missing {
                 file: format::file_name(missing),
@@ -321,7 +325,10 @@ fn unbroken(
     not(feature = "testing"),
     expect(unused_variables, reason = "for a planted mistake")
 )]
-fn settle(options: &Options, tails: Vec<(&Link, u64, u64)>) -> Result<(), RecoverError> {
+fn make_tails_durable(
+    options: &Options,
+    tails: Vec<(&ChainedSegment, u64, u64)>,
+) -> Result<(), RecoverError> {
     for (link, from, end) in tails {
         #[cfg(feature = "testing")]
         let from = if options.is(Mutant::TrustCleanPages) {
@@ -329,7 +336,7 @@ fn settle(options: &Options, tails: Vec<(&Link, u64, u64)>) -> Result<(), Recove
         } else {
             from
         };
-        make_durable(link.file.as_ref(), from, end).map_err(failed(format!(
+        make_durable(link.file.as_ref(), from, end).map_err(disk_error(format!(
             "making {} durable",
             format::file_name(link.id)
         )))?;
@@ -357,7 +364,7 @@ fn make_durable(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
 }
 
 /// Offset at which a segment (journal file) ends, and how much of it is surely durable.
-struct Read {
+struct SegmentExtent {
     end: u64,
     /// Offset from which on a crash may have left the segment unsynced. `None`: the next segment says where this
     /// one ends, so all of it was synced.
@@ -373,7 +380,7 @@ struct LogReader {
 
 impl LogReader {
     /// Reads one segment into the index, and returns where it ends.
-    fn read(&mut self, link: &Link) -> io::Result<Read> {
+    fn read(&mut self, link: &ChainedSegment) -> io::Result<SegmentExtent> {
         self.next_position = self.next_position.max(link.next_position);
         let file = link.file.as_ref();
         let len = file.len()?;
@@ -392,12 +399,12 @@ impl LogReader {
                 Some(Item::Batch(header)) => written_at = Millis(header.written_at),
                 Some(Item::Entry {
                     header,
-                    place,
+                    location,
                     payload,
                 }) => {
-                    read_to = u64::from(place.offset) + u64::from(place.len);
+                    read_to = u64::from(location.offset) + u64::from(location.len);
                     self.next_position = self.next_position.max(header.position + 1);
-                    if apply(&mut self.index, &header, place, payload, written_at).is_none() {
+                    if apply(&mut self.index, &header, location, payload, written_at).is_none() {
                         damaged += 1;
                     }
                 }
@@ -438,6 +445,6 @@ impl LogReader {
             0
         };
         let unsure_from = link.cut.is_none().then_some(sure);
-        Ok(Read { end, unsure_from })
+        Ok(SegmentExtent { end, unsure_from })
     }
 }

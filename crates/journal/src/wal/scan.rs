@@ -5,7 +5,7 @@ use std::io;
 use super::{
     disk::DiskFile,
     format::{
-        BATCH_HEADER, BatchHeader, ENTRY_HEADER, EntryHeader, Place, SEGMENT_HEADER, Seed,
+        BATCH_HEADER, BatchHeader, ENTRY_HEADER, EntryHeader, EntryLocation, SEGMENT_HEADER, Seed,
         SegmentId,
     },
     index::count,
@@ -22,7 +22,7 @@ pub(super) enum Item<'a> {
     Batch(BatchHeader),
     Entry {
         header: EntryHeader,
-        place: Place,
+        location: EntryLocation,
         payload: &'a [u8],
     },
     /// Damage: data that was durable can't be read. Scanning goes on behind it.
@@ -137,13 +137,13 @@ impl<'f> Scanner<'f> {
             return Ok(None);
         }
         if self.offset >= self.batch_end {
-            self.batch()
+            self.next_batch()
         } else {
-            self.entry()
+            self.next_entry()
         }
     }
 
-    fn batch(&mut self) -> io::Result<Option<Item<'_>>> {
+    fn next_batch(&mut self) -> io::Result<Option<Item<'_>>> {
         let at = self.offset;
         let header = if at + count(BATCH_HEADER) <= self.end {
             let bytes = self.window.at(at, BATCH_HEADER)?;
@@ -173,16 +173,16 @@ impl<'f> Scanner<'f> {
         Ok(Some(Item::Damage))
     }
 
-    fn entry(&mut self) -> io::Result<Option<Item<'_>>> {
+    fn next_entry(&mut self) -> io::Result<Option<Item<'_>>> {
         let at = self.offset;
         let room = usize::try_from(self.batch_end - at).unwrap_or(usize::MAX);
         let header = EntryHeader::decode(self.window.at(at, ENTRY_HEADER.min(room))?, self.seed);
         let Some(header) = header else {
-            return self.bad_entry(None);
+            return self.skip_bad_entry(None);
         };
         let len = ENTRY_HEADER + usize::try_from(header.len).unwrap_or(usize::MAX - ENTRY_HEADER);
         if len > room {
-            return self.bad_entry(None);
+            return self.skip_bad_entry(None);
         }
         let after = at + count(len);
         let payload = self
@@ -191,9 +191,9 @@ impl<'f> Scanner<'f> {
             .get(ENTRY_HEADER..)
             .unwrap_or_default();
         if crc32c::crc32c(payload) != header.payload_crc || payload.len() + ENTRY_HEADER != len {
-            return self.bad_entry(Some(after));
+            return self.skip_bad_entry(Some(after));
         }
-        let place = Place {
+        let location = EntryLocation {
             segment: self.segment,
             offset: u32::try_from(at).unwrap_or(u32::MAX),
             len: u32::try_from(len).unwrap_or(u32::MAX),
@@ -207,14 +207,14 @@ impl<'f> Scanner<'f> {
             .unwrap_or_default();
         Ok(Some(Item::Entry {
             header,
-            place,
+            location,
             payload,
         }))
     }
 
     /// Reports an invalid entry of the journal and skips it. `next` is where the following entry begins, if the
     /// header could be read.
-    fn bad_entry(&mut self, next: Option<u64>) -> io::Result<Option<Item<'_>>> {
+    fn skip_bad_entry(&mut self, next: Option<u64>) -> io::Result<Option<Item<'_>>> {
         let at = self.offset;
         if at >= self.durable {
             self.done = true;

@@ -6,9 +6,9 @@ use tracing::warn;
 
 use super::{
     disk::DiskFile,
-    engine::{Active, Engine, Io},
-    entry::{self, Standing},
-    format::{self, BatchHeader, Cut, Kind, SegmentHeader, SegmentId},
+    engine::{ActiveSegment, Engine, Io},
+    entry::{self, IngestorSnapshot},
+    format::{self, BatchHeader, Kind, SegmentEnd, SegmentHeader, SegmentId},
     index::{Index, Segment, count},
 };
 use base::Millis;
@@ -23,7 +23,7 @@ impl Engine {
         let id = io.next_segment;
         io.next_segment = id.saturating_add(1);
         let previous = io.active.as_ref().map_or(io.previous, |active| {
-            Some(Cut {
+            Some(SegmentEnd {
                 segment: active.id,
                 len: active.used,
             })
@@ -52,8 +52,8 @@ impl Engine {
         let file = self
             .disk
             .create(&name, self.options.segment_bytes.max(count(bytes.len())))?;
-        if let Err(error) = self.begin(file.as_ref(), &bytes) {
-            self.take_back(io, &name, file.as_ref(), previous);
+        if let Err(error) = self.write_header(file.as_ref(), &bytes) {
+            self.discard_failed_segment(io, &name, file.as_ref(), previous);
             return Err(error);
         }
         // The directory was synced for the new file, which made all earlier removals durable too.
@@ -72,11 +72,11 @@ impl Engine {
             );
         }
         io.previous = None;
-        io.active = Some(Active { id, file, used });
+        io.active = Some(ActiveSegment { id, file, used });
         Ok(())
     }
 
-    fn begin(&self, file: &dyn DiskFile, bytes: &[u8]) -> io::Result<()> {
+    fn write_header(&self, file: &dyn DiskFile, bytes: &[u8]) -> io::Result<()> {
         file.write_at(0, bytes)?;
         #[cfg(feature = "testing")]
         if !self.options.is(Mutant::NoDataSync) {
@@ -95,7 +95,13 @@ impl Engine {
     /// previous one. The new file's header says where the previous segment ends, so if a power cut left that header
     /// on disk, everything that was written to the previous segment later would be ignored. If the file can't be
     /// emptied durably, the previous segment is closed for good.
-    fn take_back(&self, io: &mut Io, name: &str, file: &dyn DiskFile, previous: Option<Cut>) {
+    fn discard_failed_segment(
+        &self,
+        io: &mut Io,
+        name: &str,
+        file: &dyn DiskFile,
+        previous: Option<SegmentEnd>,
+    ) {
         #[cfg(feature = "testing")]
         let emptied = self.options.is(Mutant::KeepHeaderAfterFailedSync)
             || file.truncate(0).and_then(|()| file.sync()).is_ok();
@@ -140,7 +146,7 @@ impl Engine {
             .iter()
             .filter(|ingestor| !Index::is_gone(ingestor))
         {
-            let standing = Standing {
+            let counters = IngestorSnapshot {
                 ingestor: &ingestor.uid.0,
                 tally: ingestor.tally,
                 in_force: ingestor.in_force.and_then(|number| {
@@ -152,7 +158,7 @@ impl Engine {
                 }),
                 forgotten: ingestor.forgotten,
             };
-            entry::put_standing(&mut payload, &standing);
+            entry::put_snapshot(&mut payload, &counters);
             push(Kind::Tally, &mut payload);
         }
         for ((epoch, holder), buckets) in index.holders() {
@@ -171,7 +177,7 @@ impl Engine {
     pub(super) fn remove_segment(&self, io: &mut Io, id: SegmentId, now: Millis) -> bool {
         let name = format::file_name(id);
         let removed = self
-            .settle_removals(io)
+            .sync_removals(io)
             .and_then(|()| match self.disk.remove(&name) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
@@ -189,7 +195,7 @@ impl Engine {
         true
     }
 
-    fn settle_removals(&self, io: &mut Io) -> io::Result<()> {
+    fn sync_removals(&self, io: &mut Io) -> io::Result<()> {
         #[cfg(feature = "testing")]
         if self.options.is(Mutant::UnorderedRemovals) {
             return Ok(());

@@ -18,11 +18,11 @@ use super::{
     cache::{Cache, Chunk},
     claims::Subscribers,
     disk::DiskFile,
-    engine::{Engine, Recent, Waiters},
-    entry::Origin2,
-    flight::{Failure, Flight},
-    format::{self, BATCH_HEADER, Kind, Place, SegmentId},
-    index::{Index, NewRecord, OwnMap, count},
+    engine::{Engine, RecentEvents, Waiters},
+    entry::StoredOrigin,
+    flight::{CommitFailure, CommitResult},
+    format::{self, BATCH_HEADER, EntryLocation, Kind, SegmentId},
+    index::{FastMap, Index, NewRecord, count},
 };
 use crate::{AppendError, Ended, Fenced, SpecText, SubscriptionError};
 use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
@@ -30,11 +30,11 @@ use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
 pub(super) type Reply = oneshot::Sender<Result<(), SubscriptionError>>;
 
 /// Channel that answers a core's claim with the buckets (shards) that could not be taken over.
-pub(super) type TakeReply = oneshot::Sender<Result<Vec<Fenced>, SubscriptionError>>;
+pub(super) type ClaimReply = oneshot::Sender<Result<Vec<Fenced>, SubscriptionError>>;
 
 /// Change in memory once an entry of the journal is durable, such as a new event in its Ingestor's queue.
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum Effect {
     Event(NewRecord),
     Spec {
         ingestor: u32,
@@ -61,14 +61,14 @@ pub(super) enum What {
         holder: Holder,
         epoch: Epoch,
         buckets: Vec<u16>,
-        reply: Option<TakeReply>,
+        reply: Option<ClaimReply>,
     },
     Forget {
         ingestor: u32,
     },
     /// An entry was copied from an old journal file, so that the file can be removed. It was at `from` before.
     Moved {
-        from: Place,
+        from: EntryLocation,
         kind: Moved,
     },
 }
@@ -86,18 +86,18 @@ pub(super) enum Moved {
 pub(super) struct Op {
     offset: usize,
     len: u32,
-    pub(super) what: What,
+    pub(super) effect: Effect,
 }
 
 /// Entries that are written to the journal as one batch. `bytes` begins with room for the batch's header.
 #[derive(Debug, Default)]
-pub(super) struct Part {
+pub(super) struct StagedBatch {
     pub(super) bytes: Vec<u8>,
     pub(super) ops: Vec<Op>,
-    place: (SegmentId, u64),
+    written_at: (SegmentId, u64),
 }
 
-impl Part {
+impl StagedBatch {
     /// Creates an empty batch that writes its entries into `buffer`. Reserves memory for `ops` entries with `bytes`
     /// bytes in all.
     fn with_capacity(mut buffer: Vec<u8>, bytes: usize, ops: usize) -> Self {
@@ -107,12 +107,12 @@ impl Part {
         Self {
             bytes: buffer,
             ops: Vec::with_capacity(ops),
-            place: (0, 0),
+            written_at: (0, 0),
         }
     }
 
     /// Returns the offset at which the next entry begins, after making room for the batch's header if need be.
-    fn begin(&mut self) -> usize {
+    fn next_offset(&mut self) -> usize {
         if self.bytes.is_empty() {
             self.bytes.resize(BATCH_HEADER, 0);
         }
@@ -125,9 +125,9 @@ impl Part {
         kind: Kind,
         position: u64,
         payload: &[u8],
-        what: What,
+        effect: Effect,
     ) {
-        let offset = self.begin();
+        let offset = self.next_offset();
         let len = format::push_entry(
             &mut self.bytes,
             engine.seed,
@@ -136,36 +136,40 @@ impl Part {
             payload,
             crc32c::crc32c(payload),
         );
-        self.ops.push(Op { offset, len, what });
+        self.ops.push(Op {
+            offset,
+            len,
+            effect,
+        });
     }
 
     /// Sets the segment (journal file) and offset at which the batch was written.
-    pub(super) fn place(&mut self, segment: SegmentId, offset: u64) {
-        self.place = (segment, offset);
+    pub(super) fn set_written_at(&mut self, segment: SegmentId, offset: u64) {
+        self.written_at = (segment, offset);
     }
 
     /// Removes the entries from the batch and returns them, each with the place where it was written.
-    pub(super) fn take_ops(&mut self) -> Vec<(Place, Op)> {
-        let at = self.place;
+    pub(super) fn take_ops(&mut self) -> Vec<(EntryLocation, Op)> {
+        let at = self.written_at;
         std::mem::take(&mut self.ops)
             .into_iter()
-            .map(|op| (place_of(at, &op), op))
+            .map(|op| (location_of(at, &op), op))
             .collect()
     }
 
     pub(super) fn into_chunk(self) -> Option<Chunk> {
-        let start = u32::try_from(self.place.1).ok()?;
+        let start = u32::try_from(self.written_at.1).ok()?;
         (!self.bytes.is_empty()).then(|| Chunk {
-            segment: self.place.0,
+            segment: self.written_at.0,
             start,
             bytes: Bytes::from(self.bytes),
         })
     }
 }
 
-fn place_of((segment, at): (SegmentId, u64), op: &Op) -> Place {
+fn location_of((segment, at): (SegmentId, u64), op: &Op) -> EntryLocation {
     let offset = u32::try_from(at + count(op.offset)).unwrap_or(u32::MAX);
-    Place {
+    EntryLocation {
         segment,
         offset,
         len: op.len,
@@ -178,13 +182,13 @@ pub(super) struct Staged {
     /// Entries that are no events: outcomes of events, cores' claims of buckets (shards), and decision specs
     /// (settings). They may also use the last sixteenth of a segment (journal file), which takes no events: an
     /// event with an outcome isn't needed any more, so outcomes help to free room.
-    pub(super) control: Part,
-    pub(super) events: Part,
+    pub(super) control: StagedBatch,
+    pub(super) events: StagedBatch,
     /// Result of the group commit for the callers that store events. Callers that store other entries, such as
-    /// outcomes, wait for `control_flight`. The results may differ: if the disk has no room for another segment
+    /// outcomes, wait for `control_result`. The results may differ: if the disk has no room for another segment
     /// (journal file), events fail, but other entries may succeed.
-    pub(super) flight: Arc<Flight>,
-    pub(super) control_flight: Arc<Flight>,
+    pub(super) events_result: Arc<CommitResult>,
+    pub(super) control_result: Arc<CommitResult>,
 }
 
 impl Staged {
@@ -200,7 +204,7 @@ impl Staged {
 /// An idempotency key whose event is being written.
 #[derive(Debug)]
 struct PendingKey {
-    flight: Arc<Flight>,
+    events_result: Arc<CommitResult>,
 }
 
 /// Everything that the journal has in memory, behind one lock.
@@ -211,20 +215,20 @@ pub(super) struct State {
     /// Empty buffer of an earlier group commit, which the next one uses again.
     pub(super) spare: Vec<u8>,
     pending_keys: HashMap<(u32, KeyHash), PendingKey>,
-    pending_bytes: OwnMap<u32, u64>,
+    pending_bytes: FastMap<u32, u64>,
     pending_total: u64,
     pending_replays: HashSet<LetterId>,
-    pending_ends: HashMap<u64, Arc<Flight>>,
+    pending_ends: HashMap<u64, Arc<CommitResult>>,
     pub(super) next_position: u64,
     last_epoch: u64,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
     pub(super) cache: Cache,
-    pub(super) recent: Recent,
+    pub(super) recent: RecentEvents,
     pub(super) waiters: Waiters,
     pub(super) next_waiter: u64,
     pub(super) subscribers: Subscribers,
     /// Why the journal refuses events now; `None` while it accepts them.
-    pub(super) refusal: Option<Failure>,
+    pub(super) refusal: Option<CommitFailure>,
     pub(super) closing: bool,
     /// Whether the thread that writes the journal is asleep and must be woken.
     pub(super) committer_idle: bool,
@@ -259,7 +263,7 @@ impl State {
             staged: Staged::default(),
             spare: Vec::new(),
             pending_keys: HashMap::new(),
-            pending_bytes: OwnMap::default(),
+            pending_bytes: FastMap::default(),
             pending_total: 0,
             pending_replays: HashSet::new(),
             pending_ends: HashMap::new(),
@@ -267,7 +271,7 @@ impl State {
             last_epoch: 0,
             files,
             cache,
-            recent: Recent::default(),
+            recent: RecentEvents::default(),
             waiters: Waiters::new(),
             next_waiter: 0,
             subscribers: Subscribers::default(),
@@ -284,7 +288,7 @@ impl State {
     }
 
     /// Returns everything that waits to be written, for a group commit. Later additions belong to the next commit.
-    pub(super) fn take(&mut self) -> Staged {
+    pub(super) fn take_staged(&mut self) -> Staged {
         self.last_events = self.staged.events.ops.len();
         if self.staged.is_empty() {
             return Staged::default();
@@ -292,14 +296,14 @@ impl State {
         // The next commit is likely as large; without this its buffers would be copied several
         // times as they grow.
         let next = Staged {
-            control: Part::default(),
-            events: Part::with_capacity(
+            control: StagedBatch::default(),
+            events: StagedBatch::with_capacity(
                 std::mem::take(&mut self.spare),
                 self.staged.events.bytes.len(),
                 self.staged.events.ops.len(),
             ),
-            flight: Arc::default(),
-            control_flight: Arc::default(),
+            events_result: Arc::default(),
+            control_result: Arc::default(),
         };
         std::mem::replace(&mut self.staged, next)
     }
@@ -312,7 +316,7 @@ impl State {
             .specs
             .get(spec)?
             .as_ref()
-            .filter(|spec| spec.place.len > 0)?;
+            .filter(|spec| spec.location.len > 0)?;
         Some(SpecText {
             digest: spec.digest,
             text: Arc::clone(&spec.text),
@@ -341,7 +345,7 @@ impl State {
 
     /// Releases what was reserved for an event while it was being written: its room in the journal, its idempotency
     /// key, and, if it replays a dead letter, that letter.
-    pub(super) fn release(&mut self, record: &NewRecord, len: u32) {
+    pub(super) fn release_reservation(&mut self, record: &NewRecord, len: u32) {
         let bytes = u64::from(len);
         self.pending_total = self.pending_total.saturating_sub(bytes);
         if let Some(pending) = self.pending_bytes.get_mut(&record.ingestor) {
@@ -353,51 +357,54 @@ impl State {
         if let Some(key) = &record.key {
             self.pending_keys.remove(&(record.ingestor, key.hash));
         }
-        if let Origin2::Replay(letter) = record.origin {
+        if let StoredOrigin::Replay(letter) = record.origin {
             self.pending_replays.remove(&letter);
         }
     }
 
     /// Fails a whole group commit: every caller that waits for it gets the error, and nothing of it is applied.
-    pub(super) fn fail(&mut self, staged: &mut Staged, failure: &Failure) {
+    pub(super) fn fail(&mut self, staged: &mut Staged, failure: &CommitFailure) {
         self.fail_events(staged, failure);
         for (_, op) in staged.control.take_ops() {
-            match op.what {
-                What::Commit { reply, ends, .. } => {
-                    self.settle_ends(ends.iter());
+            match op.effect {
+                Effect::Commit { reply, ends, .. } => {
+                    self.release_ends(ends.iter());
                     answer(reply, Err(failure.clone().into()));
                 }
-                What::Letter { reply, ended, .. } => {
-                    self.settle_ends([ended.as_ref()].into_iter());
+                Effect::Letter { reply, ended, .. } => {
+                    self.release_ends([ended.as_ref()].into_iter());
                     answer(reply, Err(failure.clone().into()));
                 }
-                What::Take { reply, .. } => answer(reply, Err(failure.clone().into())),
-                What::Event(_) | What::Spec { .. } | What::Forget { .. } | What::Moved { .. } => {}
+                Effect::Take { reply, .. } => answer(reply, Err(failure.clone().into())),
+                Effect::Event(_)
+                | Effect::Spec { .. }
+                | Effect::Forget { .. }
+                | Effect::Moved { .. } => {}
             }
         }
-        staged.control_flight.land(Err(failure.clone()));
+        staged.control_result.complete(Err(failure.clone()));
     }
 
     /// Tells the callers whose events wait for a group commit that the events can't be stored. The commit's other
     /// entries, such as outcomes of earlier events, may still be written.
-    pub(super) fn fail_events(&mut self, staged: &mut Staged, failure: &Failure) {
-        for (place, op) in std::mem::take(&mut staged.events).take_ops() {
-            if let What::Event(record) = &op.what {
-                self.release(record, place.len);
+    pub(super) fn fail_events(&mut self, staged: &mut Staged, failure: &CommitFailure) {
+        for (location, op) in std::mem::take(&mut staged.events).take_ops() {
+            if let Effect::Event(record) = &op.effect {
+                self.release_reservation(record, location.len);
             }
         }
-        staged.flight.land(Err(failure.clone()));
+        staged.events_result.complete(Err(failure.clone()));
     }
 
     /// Records that the outcomes of these events wait to be written, so that no event gets a second outcome.
     pub(super) fn reserve_ends(&mut self, positions: impl Iterator<Item = u64>) {
         for position in positions {
             self.pending_ends
-                .insert(position, Arc::clone(&self.staged.control_flight));
+                .insert(position, Arc::clone(&self.staged.control_result));
         }
     }
 
-    pub(super) fn settle_ends<'a>(&mut self, ends: impl Iterator<Item = &'a Ended>) {
+    pub(super) fn release_ends<'a>(&mut self, ends: impl Iterator<Item = &'a Ended>) {
         for ended in ends {
             self.pending_ends.remove(&ended.position.0);
         }
@@ -408,11 +415,11 @@ impl State {
     pub(super) fn pending_end(
         &self,
         mut positions: impl Iterator<Item = u64>,
-    ) -> Option<Arc<Flight>> {
+    ) -> Option<Arc<CommitResult>> {
         positions.find_map(|position| self.pending_ends.get(&position).map(Arc::clone))
     }
 
-    pub(super) fn refused(&self) -> Result<(), AppendError> {
+    pub(super) fn check_accepting(&self) -> Result<(), AppendError> {
         if self.closing {
             return Err(AppendError::Closing);
         }
@@ -434,7 +441,7 @@ impl State {
 
     /// Remembers an epoch (number of a bucket's ownership) that is about to be stored. If a core later claims a
     /// bucket without naming an epoch, the journal gives it a higher one.
-    pub(super) fn seen_epoch(&mut self, epoch: Epoch) {
+    pub(super) fn note_epoch(&mut self, epoch: Epoch) {
         self.last_epoch = self.last_epoch.max(epoch.0);
     }
 }

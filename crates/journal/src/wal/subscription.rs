@@ -10,11 +10,11 @@ use super::{
     claims,
     engine::Engine,
     entry::{self, LetterEntry},
-    flight::Flight,
+    flight::CommitResult,
     format::Kind,
     index::count,
     read::{Entry, read_off_thread},
-    stage::{State, What},
+    stage::{Effect, State},
 };
 use crate::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, Record, SpecDigest};
@@ -27,9 +27,9 @@ pub(super) struct WalSubscription {
 
 /// Text of the error if an event could not be read from the journal at first, and then could. It may have been
 /// moved meanwhile, or the disk has recovered.
-const FICKLE: &str = "a record could not be read at first, and then could";
+const FLAKY_READ: &str = "a record could not be read at first, and then could";
 
-fn lost<E>(_: E) -> SubscriptionError {
+fn commit_lost<E>(_: E) -> SubscriptionError {
     SubscriptionError::Disk("the commit was lost".to_owned())
 }
 
@@ -60,11 +60,11 @@ enum Staging {
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
     /// The outcome of one of these events is already being written. The core's call waits until that is done, and
     /// then tries again.
-    After(Arc<Flight>),
+    After(Arc<CommitResult>),
 }
 
 /// Events that a fetch reads next, and where they are.
-struct Chosen {
+struct FetchPlan {
     number: u32,
     positions: Vec<u64>,
     sources: Vec<super::read::Source>,
@@ -72,14 +72,14 @@ struct Chosen {
 
 /// An Ingestor's queue of events in a bucket (shard) that this core has claimed, with the epoch of the claim.
 #[derive(Clone, Copy)]
-struct Held {
+struct ClaimedQueue {
     epoch: Epoch,
     /// Index of the queue's Ingestor in the journal; `None` if the journal knows nothing of it.
     number: Option<u32>,
 }
 
 impl WalSubscription {
-    fn is_open(state: &State) -> Result<(), SubscriptionError> {
+    fn ensure_open(state: &State) -> Result<(), SubscriptionError> {
         if state.closing {
             return Err(SubscriptionError::Closing);
         }
@@ -92,8 +92,12 @@ impl WalSubscription {
 
     /// Finds the queue of an Ingestor's events. Fails if the core that has this subscription doesn't own the
     /// Ingestor's bucket (shard).
-    fn held(&self, state: &State, ingestor: &IngestorUid) -> Result<Held, SubscriptionError> {
-        Self::is_open(state)?;
+    fn claimed_queue(
+        &self,
+        state: &State,
+        ingestor: &IngestorUid,
+    ) -> Result<ClaimedQueue, SubscriptionError> {
+        Self::ensure_open(state)?;
         let bucket = Bucket::of(ingestor);
         let Some(epoch) = self.epoch_in(state, bucket) else {
             let stored = state.index.epoch(bucket.0).cloned();
@@ -105,7 +109,7 @@ impl WalSubscription {
             }
             .into());
         };
-        Ok(Held {
+        Ok(ClaimedQueue {
             epoch,
             number: state.index.number_of(ingestor),
         })
@@ -114,7 +118,11 @@ impl WalSubscription {
     /// Returns whether to try again to store outcomes of events that the journal has refused, because they came
     /// under an outdated claim to the Ingestor's bucket (shard). A new attempt helps if this core itself has
     /// claimed the bucket again, under a higher epoch, and so still has it.
-    fn rose(&self, ingestor: &IngestorUid, result: &Result<(), SubscriptionError>) -> bool {
+    fn should_retry_commit(
+        &self,
+        ingestor: &IngestorUid,
+        result: &Result<(), SubscriptionError>,
+    ) -> bool {
         matches!(result, Err(SubscriptionError::Fenced(_)))
             && self
                 .epoch_in(&self.engine.state(), Bucket::of(ingestor))
@@ -139,7 +147,7 @@ impl WalSubscription {
             {
                 let mut guard = self.engine.state();
                 let state = &mut *guard;
-                Self::is_open(state)?;
+                Self::ensure_open(state)?;
                 let Some(subscriber) = state.subscribers.all.get_mut(&self.id) else {
                     return Err(SubscriptionError::Closing);
                 };
@@ -162,20 +170,20 @@ impl WalSubscription {
         }
     }
 
-    fn choose(
+    fn next_to_fetch(
         &self,
         ingestor: &IngestorUid,
         after: Option<u64>,
         limit: FetchLimit,
-    ) -> Result<Option<Chosen>, SubscriptionError> {
+    ) -> Result<Option<FetchPlan>, SubscriptionError> {
         let state = self.engine.state();
-        let Some(number) = self.held(&state, ingestor)?.number else {
+        let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
             return Ok(None);
         };
         let Some(queue) = state.index.ingestor(number).map(|ingestor| &ingestor.queue) else {
             return Ok(None);
         };
-        let mut chosen = Chosen {
+        let mut chosen = FetchPlan {
             number,
             positions: Vec::new(),
             sources: Vec::new(),
@@ -184,10 +192,10 @@ impl WalSubscription {
         let records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
         for slot in queue.after(after).take(records) {
             chosen.positions.push(slot.position);
-            chosen.sources.push(state.source(slot.place()));
+            chosen.sources.push(state.source(slot.location()));
             // An entry is a little longer than its body, so this may stop early; the next round
             // fetches the rest.
-            bytes += u64::from(slot.place().len);
+            bytes += u64::from(slot.location().len);
             if bytes > count(limit.bytes) {
                 break;
             }
@@ -229,7 +237,7 @@ impl WalSubscription {
                 records: left,
                 bytes: limit.bytes.saturating_sub(bytes),
             };
-            let Some(chosen) = self.choose(&ingestor, after, round)? else {
+            let Some(chosen) = self.next_to_fetch(&ingestor, after, round)? else {
                 return Ok(Fetched { records, end: true });
             };
             let entries = read_off_thread(chosen.sources, self.engine.seed).await;
@@ -238,10 +246,10 @@ impl WalSubscription {
                 match entry {
                     Entry::Payload(_, payload) => {
                         let Some(event) = entry::read_event(&payload) else {
-                            if self.engine.lose(chosen.number, position) {
+                            if self.engine.confirm_damaged(chosen.number, position) {
                                 continue;
                             }
-                            return later(records, FICKLE);
+                            return later(records, FLAKY_READ);
                         };
                         bytes += event.body.len();
                         records.push(Record {
@@ -249,8 +257,8 @@ impl WalSubscription {
                             event,
                         });
                     }
-                    Entry::Damaged if self.engine.lose(chosen.number, position) => {}
-                    Entry::Damaged => return later(records, FICKLE),
+                    Entry::Damaged if self.engine.confirm_damaged(chosen.number, position) => {}
+                    Entry::Damaged => return later(records, FLAKY_READ),
                     Entry::Failed(error) => return later(records, &error.to_string()),
                 }
                 if bytes > limit.bytes {
@@ -262,15 +270,15 @@ impl WalSubscription {
 
     fn spec_text(&self, digest: SpecDigest) -> Result<Option<Arc<str>>, SubscriptionError> {
         let state = self.engine.state();
-        Self::is_open(&state)?;
+        Self::ensure_open(&state)?;
         let spec = state.index.spec(&digest);
-        let kept = spec.filter(|spec| spec.place.len > 0);
+        let kept = spec.filter(|spec| spec.location.len > 0);
         Ok(kept.map(|spec| Arc::clone(&spec.text)))
     }
 
     fn oldest_in(&self, ingestor: &IngestorUid) -> Result<Option<Millis>, SubscriptionError> {
         let mut state = self.engine.state();
-        let number = self.held(&state, ingestor)?.number;
+        let number = self.claimed_queue(&state, ingestor)?.number;
         let queue = number.and_then(|number| state.index.ingestor_mut(number));
         Ok(queue.and_then(|ingestor| ingestor.queue.oldest()))
     }
@@ -289,13 +297,13 @@ impl WalSubscription {
             match self.stage_ends(&ingestor, &plain)? {
                 Staging::Nothing => return Ok(()),
                 Staging::Staged(answer) => {
-                    let result = answer.await.map_err(lost)?;
-                    if !self.rose(&ingestor, &result) {
+                    let result = answer.await.map_err(commit_lost)?;
+                    if !self.should_retry_commit(&ingestor, &result) {
                         return result;
                     }
                 }
                 // Whether that commit failed or not, the next try sees what became of the ends.
-                Staging::After(flight) => drop(flight.landed().await),
+                Staging::After(commit) => drop(commit.wait().await),
             }
         }
     }
@@ -308,12 +316,12 @@ impl WalSubscription {
         ends: &[Ended],
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
-        let held = self.held(&state, ingestor)?;
+        let held = self.claimed_queue(&state, ingestor)?;
         let Some(number) = held.number else {
             return Ok(Staging::Nothing);
         };
-        if let Some(flight) = state.pending_end(ends.iter().map(|ended| ended.position.0)) {
-            return Ok(Staging::After(flight));
+        if let Some(commit) = state.pending_end(ends.iter().map(|ended| ended.position.0)) {
+            return Ok(Staging::After(commit));
         }
         let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
         let mut taken = HashSet::new();
@@ -332,14 +340,14 @@ impl WalSubscription {
         let mut payload = Vec::with_capacity(64 + 32 * ends.len());
         entry::put_commit(&mut payload, ingestor, held.epoch, ends.iter());
         let (reply, answer) = oneshot::channel();
-        let what = What::Commit {
+        let effect = Effect::Commit {
             ingestor: number,
             epoch: held.epoch,
             ends,
             reply: Some(reply),
         };
         self.engine
-            .stage(&mut state, Kind::Commit, 0, &payload, what);
+            .stage(&mut state, Kind::Commit, 0, &payload, effect);
         Ok(Staging::Staged(answer))
     }
 
@@ -353,7 +361,7 @@ impl WalSubscription {
         let position = ended.position.0;
         let source = {
             let state = self.engine.state();
-            let Some(number) = self.held(&state, ingestor)?.number else {
+            let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
                 return Ok(());
             };
             let Some(slot) = state
@@ -363,29 +371,29 @@ impl WalSubscription {
             else {
                 return Ok(());
             };
-            (number, state.source(slot.place()))
+            (number, state.source(slot.location()))
         };
         let (number, source) = source;
         let event = match read_off_thread(vec![source], self.engine.seed).await.pop() {
             Some(Entry::Payload(_, payload)) => payload,
             Some(Entry::Failed(error)) => return Err(SubscriptionError::Disk(error.to_string())),
             Some(Entry::Damaged) | None => {
-                if self.engine.lose(number, position) {
+                if self.engine.confirm_damaged(number, position) {
                     return Ok(());
                 }
-                return Err(SubscriptionError::Disk(FICKLE.to_owned()));
+                return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
         loop {
             match self.stage_letter(ingestor, number, &ended, &event)? {
                 Staging::Nothing => return Ok(()),
                 Staging::Staged(answer) => {
-                    let result = answer.await.map_err(lost)?;
-                    if !self.rose(ingestor, &result) {
+                    let result = answer.await.map_err(commit_lost)?;
+                    if !self.should_retry_commit(ingestor, &result) {
                         return result;
                     }
                 }
-                Staging::After(flight) => drop(flight.landed().await),
+                Staging::After(commit) => drop(commit.wait().await),
             }
         }
     }
@@ -399,9 +407,9 @@ impl WalSubscription {
     ) -> Result<Staging, SubscriptionError> {
         let position = ended.position.0;
         let mut state = self.engine.state();
-        let held = self.held(&state, ingestor)?;
-        if let Some(flight) = state.pending_end([position].into_iter()) {
-            return Ok(Staging::After(flight));
+        let held = self.claimed_queue(&state, ingestor)?;
+        if let Some(commit) = state.pending_end([position].into_iter()) {
+            return Ok(Staging::After(commit));
         }
         let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
         if queue.is_none_or(|queue| queue.get(position).is_none()) {
@@ -425,7 +433,7 @@ impl WalSubscription {
         let mut payload = Vec::with_capacity(event.len() + 1024);
         entry::put_letter(&mut payload, &entry);
         let (reply, answer) = oneshot::channel();
-        let what = What::Letter {
+        let effect = Effect::Letter {
             ingestor: number,
             epoch: held.epoch,
             ended: Box::new(ended.clone()),
@@ -434,7 +442,7 @@ impl WalSubscription {
             reply: Some(reply),
         };
         self.engine
-            .stage(&mut state, Kind::Letter, position, &payload, what);
+            .stage(&mut state, Kind::Letter, position, &payload, effect);
         Ok(Staging::Staged(answer))
     }
 }

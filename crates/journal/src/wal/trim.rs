@@ -13,10 +13,10 @@ use tracing::{debug, warn};
 use super::{
     engine::{Engine, Io},
     entry::{self, CompactKey, LetterEntry},
-    flight::Failure,
-    format::{EntryHeader, Kind, Place, SegmentId},
+    flight::CommitFailure,
+    format::{EntryHeader, EntryLocation, Kind, SegmentId},
     scan::{Item, Scanner},
-    stage::{Moved, Part, Staged, State, What},
+    stage::{Effect, Moved, Staged, StagedBatch, State},
 };
 use base::{IngestorUid, Millis};
 
@@ -91,17 +91,19 @@ impl Engine {
         io.churn += io.live_before.saturating_sub(live);
         io.live_before = live;
         if io.trim_failed.is_none() {
-            self.finish(io, now);
-            self.drop_dead(io, now);
+            self.remove_trimmed_segment(io, now);
+            self.remove_dead_segments(io, now);
         }
-        let budget = self.trim_budget(io).or_else(|| self.starved(io));
+        let budget = self
+            .trim_budget(io)
+            .or_else(|| self.budget_when_disk_full(io));
         io.churn = 0;
         let Some(mut budget) = budget else {
             return Staged::default();
         };
         let mut carried = Staged::default();
         while budget > 0 && carried.control.bytes.len() < CARRY_MAX {
-            let Some((id, _)) = self.oldest(io) else {
+            let Some((id, _)) = self.oldest_closed_segment(io) else {
                 break;
             };
             let trim = io.trim.filter(|trim| trim.segment == id).unwrap_or(Trim {
@@ -114,7 +116,7 @@ impl Engine {
                 // removed in the next one.
                 break;
             }
-            match self.carry(trim, &mut carried.control, budget) {
+            match self.copy_live_entries(trim, &mut carried.control, budget) {
                 Ok((next, read)) => {
                     io.trim = Some(next);
                     budget = budget.saturating_sub(read.max(1));
@@ -134,8 +136,8 @@ impl Engine {
 
     /// Removes the oldest segments as long as no entry in them is needed, even if the journal has enough disk
     /// space.
-    fn drop_dead(&self, io: &mut Io, now: Millis) {
-        while let Some((id, true)) = self.oldest(io)
+    fn remove_dead_segments(&self, io: &mut Io, now: Millis) {
+        while let Some((id, true)) = self.oldest_closed_segment(io)
             && self.remove_segment(io, id, now)
         {
             if io.trim.is_some_and(|trim| trim.segment == id) {
@@ -147,21 +149,21 @@ impl Engine {
     /// Returns how many bytes of old segments (journal files) to read if the disk has no room for another one: the
     /// size of one segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has
     /// room, or nothing can be freed now.
-    fn starved(&self, io: &Io) -> Option<u64> {
+    fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
         io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
         let refusal = self.state().refusal.clone();
-        (refusal == Some(Failure::NoSpace)).then_some(self.options.segment_bytes)
+        (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
 
     /// Returns the oldest closed segment, and whether no entry in it is needed any more.
-    fn oldest(&self, io: &Io) -> Option<(SegmentId, bool)> {
+    fn oldest_closed_segment(&self, io: &Io) -> Option<(SegmentId, bool)> {
         let state = self.state();
         let (id, segment) = state.index.segments.first_key_value()?;
         (*id != io.newest()?).then_some((*id, segment.live == 0))
     }
 
     /// Removes the segment that was read completely, once its entries that are still needed are durable elsewhere.
-    fn finish(&self, io: &mut Io, now: Millis) {
+    fn remove_trimmed_segment(&self, io: &mut Io, now: Millis) {
         let Some(trim) = io.trim.filter(|trim| trim.read) else {
             return;
         };
@@ -204,11 +206,11 @@ impl Engine {
             .specs
             .iter()
             .flatten()
-            .filter(|spec| spec.place.segment == segment)
+            .filter(|spec| spec.location.segment == segment)
             .map(|spec| {
                 (
                     spec.digest,
-                    spec.place,
+                    spec.location,
                     spec.ingestor,
                     Arc::clone(&spec.text),
                 )
@@ -226,20 +228,25 @@ impl Engine {
                 &uid.unwrap_or_else(|| IngestorUid("".into())),
                 &text,
             );
-            let what = What::Moved {
+            let effect = Effect::Moved {
                 from,
                 kind: Moved::Spec { digest },
             };
             state
                 .staged
                 .control
-                .push(self, Kind::Spec, 0, &payload, what);
+                .push(self, Kind::Spec, 0, &payload, effect);
         }
         any
     }
 
     /// Reads at most `budget` more bytes of an old segment, and writes the entries again that are still needed.
-    fn carry(&self, trim: Trim, out: &mut Part, budget: u64) -> io::Result<(Trim, u64)> {
+    fn copy_live_entries(
+        &self,
+        trim: Trim,
+        out: &mut StagedBatch,
+        budget: u64,
+    ) -> io::Result<(Trim, u64)> {
         let (file, end) = {
             let state = self.state();
             let file = state.files.get(&trim.segment).map(Arc::clone);
@@ -265,14 +272,14 @@ impl Engine {
             match scanner.next()? {
                 Some(Item::Entry {
                     header,
-                    place,
+                    location,
                     payload,
                 }) => {
-                    let carried = self.state().carried(&header, place, payload);
+                    let carried = self.state().entry_to_carry(&header, location, payload);
                     if let Some(entry) = carried {
-                        let (from, kind) = (place, entry.moved);
-                        let what = What::Moved { from, kind };
-                        out.push(self, entry.kind, entry.position, &entry.payload, what);
+                        let (from, kind) = (location, entry.moved);
+                        let effect = Effect::Moved { from, kind };
+                        out.push(self, entry.kind, entry.position, &entry.payload, effect);
                     }
                 }
                 Some(Item::Batch(_) | Item::Damage) => {}
@@ -307,10 +314,10 @@ struct Carried<'a> {
 impl State {
     /// Returns what must be copied of an old journal entry before its file is removed. `None`: the entry isn't
     /// needed any more, or was copied already.
-    fn carried<'a>(
+    fn entry_to_carry<'a>(
         &self,
         header: &EntryHeader,
-        place: Place,
+        location: EntryLocation,
         payload: &'a [u8],
     ) -> Option<Carried<'a>> {
         let position = header.position;
@@ -321,16 +328,16 @@ impl State {
             moved,
         };
         match header.kind {
-            Kind::Event | Kind::CarriedEvent => self.carried_event(position, place, payload),
+            Kind::Event | Kind::CarriedEvent => self.carried_event(position, location, payload),
             Kind::Key => {
-                let live = self.key_is_here(position, place);
+                let live = self.key_lives_at(position, location);
                 live.then(|| whole(Kind::Key, position, Moved::Key { position }))
             }
-            Kind::Letter => self.carried_letter(position, place, payload),
+            Kind::Letter => self.carried_letter(position, location, payload),
             Kind::Spec => {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
-                let live = self.index.spec(&digest)?.place == place;
+                let live = self.index.spec(&digest)?.location == location;
                 // Position 0 says that this entry doesn't put the spec in force: another may be in
                 // force by now.
                 live.then(|| whole(Kind::Spec, 0, Moved::Spec { digest }))
@@ -347,14 +354,14 @@ impl State {
     fn carried_event<'a>(
         &self,
         position: u64,
-        place: Place,
+        location: EntryLocation,
         payload: &'a [u8],
     ) -> Option<Carried<'a>> {
         let head = entry::read_event_head(payload)?;
         let uid = IngestorUid(head.ingestor.into());
         let ingestor = self.index.number_of(&uid)?;
         let slot = self.index.ingestor(ingestor)?.queue.get(position).copied();
-        if slot.is_some_and(|slot| slot.place() == place) {
+        if slot.is_some_and(|slot| slot.location() == location) {
             return Some(Carried {
                 kind: Kind::CarriedEvent,
                 position,
@@ -362,7 +369,7 @@ impl State {
                 moved: Moved::Record { ingestor, position },
             });
         }
-        if !self.key_is_here(position, place) {
+        if !self.key_lives_at(position, location) {
             return None;
         }
         let (hash, window) = head.key?;
@@ -392,11 +399,11 @@ impl State {
     fn carried_letter(
         &self,
         position: u64,
-        place: Place,
+        location: EntryLocation,
         payload: &[u8],
     ) -> Option<Carried<'static>> {
         let letters = self.index.letters.get(&position)?;
-        if letters.place != place {
+        if letters.location != location {
             return None;
         }
         let is_replayed = |index| {
@@ -423,10 +430,10 @@ impl State {
         })
     }
 
-    fn key_is_here(&self, position: u64, place: Place) -> bool {
+    fn key_lives_at(&self, position: u64, location: EntryLocation) -> bool {
         self.index
             .keys
             .by_position(position)
-            .is_some_and(|key| key.alone() && key.place() == place)
+            .is_some_and(|key| key.is_ended() && key.location() == location)
     }
 }

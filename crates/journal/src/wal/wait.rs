@@ -18,20 +18,20 @@ impl Wal {
             }
             match state.known_end(position) {
                 Some(ended) => return Some(ended),
-                None if state.closing || !state.is_open(position) => return None,
+                None if state.closing || !state.is_unfinished(position) => return None,
                 None => {}
             }
             let token = state.next_waiter;
             state.next_waiter += 1;
-            let (tell, answer) = oneshot::channel();
+            let (sender, answer) = oneshot::channel();
             state
                 .waiters
                 .entry(position)
                 .or_default()
-                .push((token, tell));
+                .push((token, sender));
             (token, answer)
         };
-        let guard = Waiting {
+        let guard = WaiterGuard {
             engine: &self.engine,
             position,
             token,
@@ -43,13 +43,13 @@ impl Wal {
 }
 
 /// Guard that removes a caller from those that wait for an event's outcome when the guard is dropped.
-struct Waiting<'a> {
+struct WaiterGuard<'a> {
     engine: &'a Engine,
     position: u64,
     token: u64,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.engine.state();
         if let Some(waiters) = state.waiters.get_mut(&self.position) {
@@ -74,7 +74,7 @@ impl State {
         })
     }
 
-    fn is_open(&self, position: u64) -> bool {
+    fn is_unfinished(&self, position: u64) -> bool {
         let holds = |number| {
             self.index
                 .ingestor(number)

@@ -165,7 +165,7 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
         certificates: &[],
     };
     let query = target.split_once('?').map_or("", |(_, query)| query);
-    let stored = judge::stored(&endpoint, &request);
+    let stored = judge::stored_parts(&endpoint, &request);
     Some(match stored {
         Ok((headers, body)) => Ok(Event {
             accepted_at: Millis(now.saturating_mul(1_000)),

@@ -10,7 +10,7 @@ use super::{
     verifier,
 };
 use api::ingestor::Auth;
-use judge::signed;
+use judge::verify_any_body;
 use verify::{Bad, Place, Rejected, Request, SecretBytes, Verifier};
 
 /// Everything with which a request is verified, to find out why its signature doesn't fit.
@@ -65,7 +65,9 @@ impl Diagnosis<'_> {
     /// no usual change explains why it doesn't.
     pub(super) fn signed_body(&self, request: &Request<'_>) -> Option<(String, Vec<u8>)> {
         let request = self.at_signing_time(request);
-        let fits = |body: &[u8]| signed(self.verifiers, &Request { body, ..request }, &[]).is_ok();
+        let fits = |body: &[u8]| {
+            verify_any_body(self.verifiers, &Request { body, ..request }, &[]).is_ok()
+        };
         if fits(request.body) {
             return None;
         }
@@ -74,7 +76,7 @@ impl Diagnosis<'_> {
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
     fn at_signing_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
-        let age = signed(self.verifiers, request, &[])
+        let age = verify_any_body(self.verifiers, request, &[])
             .err()
             .and_then(|refused| refused.age);
         Request {
@@ -86,7 +88,7 @@ impl Diagnosis<'_> {
     /// Returns the first usual mistake whose correction makes the signature fit.
     pub(super) fn find(&self, request: &Request<'_>) -> Option<Cause> {
         let fresh = self.at_signing_time(request);
-        let Err(refused) = signed(self.verifiers, &fresh, &[]) else {
+        let Err(refused) = verify_any_body(self.verifiers, &fresh, &[]) else {
             return Some(Cause::Time(request.now.saturating_sub(fresh.now)));
         };
         if refused.why != Rejected::BadSignature {
@@ -102,7 +104,9 @@ impl Diagnosis<'_> {
         if !self.verifiers.iter().any(covers) {
             return None;
         }
-        let fits = |body: &[u8]| signed(self.verifiers, &Request { body, ..*request }, &[]).is_ok();
+        let fits = |body: &[u8]| {
+            verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
+        };
         body_changes::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
     }
 
@@ -145,5 +149,5 @@ impl Diagnosis<'_> {
 }
 
 fn fits(place: Place<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
-    verifier(place, auth, keys).is_ok_and(|made| signed(&[made], request, &[]).is_ok())
+    verifier(place, auth, keys).is_ok_and(|made| verify_any_body(&[made], request, &[]).is_ok())
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::*;
-use crate::health::{ASK_EVERY, Health, SILENT, STEADY};
+use crate::health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RECOVERY_TIME};
 use base::{
     testing::seeded::Seeded,
     time::{Clock as _, SystemClock},
@@ -21,8 +21,8 @@ struct Plan {
     keep: bool,
 }
 
-fn plan(order: &[&'static str], own: &str, stand: impl Fn(&str) -> Stand) -> Plan {
-    let steps = steps(order, own, stand);
+fn plan(order: &[&'static str], own: &str, health: impl Fn(&str) -> RegionHealth) -> Plan {
+    let steps = steps(order, own, health);
     let before = steps.iter().take_while(|step| **step != Step::Keep);
     let name = |step: &Step<'static>| match step {
         Step::Ask(region) => *region,
@@ -34,82 +34,89 @@ fn plan(order: &[&'static str], own: &str, stand: impl Fn(&str) -> Stand) -> Pla
     }
 }
 
-fn of(order: &[&'static str], own: &str, stands: &[(&str, Stand)]) -> (Vec<&'static str>, bool) {
-    let known: BTreeMap<_, _> = stands.iter().copied().collect();
-    let stand = |region: &str| known.get(region).copied().unwrap_or(Stand::Takes);
-    let Plan { ask, keep } = plan(order, own, stand);
+fn choice(
+    order: &[&'static str],
+    own: &str,
+    states: &[(&str, RegionHealth)],
+) -> (Vec<&'static str>, bool) {
+    let known: BTreeMap<_, _> = states.iter().copied().collect();
+    let health = |region: &str| known.get(region).copied().unwrap_or(RegionHealth::Takes);
+    let Plan { ask, keep } = plan(order, own, health);
     (ask, keep)
 }
 
 #[test]
-fn a_second_copy_goes_to_the_next_region() {
-    let takes = |_: &str| Stand::Takes;
+fn second_copy_goes_to_next_region() {
+    let takes = |_: &str| RegionHealth::Takes;
     let order = ["eu", "us", "ap"];
     let all = steps(&order, "us", takes);
     assert_eq!(all, [Step::Ask("eu"), Step::Keep, Step::Ask("ap")]);
-    let none = steps(&order, "us", |_| Stand::Silent);
+    let none = steps(&order, "us", |_| RegionHealth::Silent);
     assert_eq!(none, [Step::Keep]);
     let drained = steps(&order[..2], "us", |region| match region {
-        "eu" => Stand::Refuses,
-        _ => Stand::Takes,
+        "eu" => RegionHealth::Refuses,
+        _ => RegionHealth::Takes,
     });
     assert_eq!(drained, [Step::Keep, Step::Ask("eu")]);
 }
 
 #[test]
-fn there_are_too_few_regions_since_one_more_went_than_can_be_spared() {
+fn shortage_begins_when_spares_run_out() {
     let seconds = |all: &[u64]| all.iter().map(|one| Duration::from_secs(*one)).collect();
-    assert_eq!(lacking(2, 2, seconds(&[])), None);
-    assert_eq!(lacking(2, 2, seconds(&[7])), Some(Duration::from_secs(7)));
-    assert_eq!(lacking(3, 2, seconds(&[7])), None);
+    assert_eq!(too_few_regions_for(2, 2, seconds(&[])), None);
     assert_eq!(
-        lacking(3, 2, seconds(&[7, 99])),
+        too_few_regions_for(2, 2, seconds(&[7])),
         Some(Duration::from_secs(7))
     );
-    assert_eq!(lacking(1, 2, seconds(&[])), Some(Duration::MAX));
+    assert_eq!(too_few_regions_for(3, 2, seconds(&[7])), None);
+    assert_eq!(
+        too_few_regions_for(3, 2, seconds(&[7, 99])),
+        Some(Duration::from_secs(7))
+    );
+    assert_eq!(too_few_regions_for(1, 2, seconds(&[])), Some(Duration::MAX));
 }
 
 #[test]
-fn the_first_region_that_takes_events_is_home() {
-    use Stand::{Refuses, Returning};
+fn first_accepting_region_is_home() {
+    use RegionHealth::{Refuses, Returning};
     let order = ["eu", "us", "ap"];
-    assert_eq!(of(&order, "eu", &[]), (vec![], true));
-    assert_eq!(of(&order, "us", &[]), (vec!["eu"], true));
-    assert_eq!(of(&order, "ap", &[]), (vec!["eu", "us"], true));
-    assert_eq!(of(&order, "ap", &[("eu", Refuses)]), (vec!["us"], true));
-    assert_eq!(of(&order, "us", &[("eu", Returning)]), (vec![], true));
+    assert_eq!(choice(&order, "eu", &[]), (vec![], true));
+    assert_eq!(choice(&order, "us", &[]), (vec!["eu"], true));
+    assert_eq!(choice(&order, "ap", &[]), (vec!["eu", "us"], true));
+    assert_eq!(choice(&order, "ap", &[("eu", Refuses)]), (vec!["us"], true));
+    assert_eq!(choice(&order, "us", &[("eu", Returning)]), (vec![], true));
     assert_eq!(
-        of(&order, "eu", &[("eu", Refuses)]),
+        choice(&order, "eu", &[("eu", Refuses)]),
         (vec!["us", "ap"], true)
     );
 }
 
 #[test]
-fn a_region_outside_the_list_stores_nothing() {
-    use Stand::{Returning, Silent};
+fn unlisted_region_stores_nothing() {
+    use RegionHealth::{Returning, Silent};
     let order = ["eu", "us"];
-    assert_eq!(of(&order, "ap", &[]), (vec!["eu", "us"], false));
+    assert_eq!(choice(&order, "ap", &[]), (vec!["eu", "us"], false));
     let returning = [("eu", Returning), ("us", Silent)];
-    assert_eq!(of(&order, "ap", &returning), (vec!["eu"], false));
+    assert_eq!(choice(&order, "ap", &returning), (vec!["eu"], false));
     let away = [("eu", Silent), ("us", Silent)];
-    assert_eq!(of(&order, "ap", &away), (vec![], false));
+    assert_eq!(choice(&order, "ap", &away), (vec![], false));
 }
 
 #[test]
-fn where_every_listed_region_says_no_one_that_answers_is_asked_all_the_same() {
-    use Stand::{Refuses, Returning, Silent};
+fn refusing_region_is_last_resort() {
+    use RegionHealth::{Refuses, Returning, Silent};
     let order = ["eu", "us"];
     let drained = [("eu", Silent), ("us", Refuses)];
-    assert_eq!(of(&order, "ap", &drained), (vec!["us"], false));
+    assert_eq!(choice(&order, "ap", &drained), (vec!["us"], false));
     let another = [("eu", Refuses), ("us", Returning)];
-    assert_eq!(of(&order, "ap", &another), (vec!["us", "eu"], false));
+    assert_eq!(choice(&order, "ap", &another), (vec!["us", "eu"], false));
 }
 
 #[test]
-fn where_every_region_says_no_a_listed_one_keeps_the_event() {
-    let no = Stand::Refuses;
+fn listed_region_keeps_event_that_all_refuse() {
+    let no = RegionHealth::Refuses;
     let all = [("eu", no), ("us", no)];
-    assert_eq!(of(&["eu", "us"], "us", &all), (vec![], true));
+    assert_eq!(choice(&["eu", "us"], "us", &all), (vec![], true));
 }
 
 const REGIONS: [&str; 4] = ["a", "b", "c", "d"];
@@ -123,10 +130,10 @@ struct World {
     up: [bool; 4],
     /// Time at which a simulated region last went up or down, in milliseconds since the start.
     calm: u64,
-    known: BTreeMap<(usize, usize), Health>,
+    known: BTreeMap<(usize, usize), HealthTracker>,
     /// For each gateway and each region that it asks: when the region last answered, and since when it has answered
     /// without a gap.
-    heard: BTreeMap<(usize, usize), (u64, u64)>,
+    answers: BTreeMap<(usize, usize), (u64, u64)>,
 }
 
 impl World {
@@ -138,7 +145,7 @@ impl World {
             up: [true; 4],
             calm: 0,
             known: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            answers: BTreeMap::new(),
         }
     }
 
@@ -159,14 +166,17 @@ impl World {
         for from in 0..REGIONS.len() {
             for to in (0..REGIONS.len()).filter(|to| *to != from) {
                 let health = self.known.entry((from, to)).or_default();
-                if self.now.is_multiple_of(millis(ASK_EVERY)) {
-                    health.asked(at);
+                if self.now.is_multiple_of(millis(PROBE_INTERVAL)) {
+                    health.record_probe(at);
                 }
                 if self.up[to] {
-                    health.heard(at, Ok(()));
-                    let known = self.heard.entry((from, to)).or_insert((self.now, self.now));
+                    health.record_answer(at, Ok(()));
+                    let known = self
+                        .answers
+                        .entry((from, to))
+                        .or_insert((self.now, self.now));
                     // The first question without an answer may come half a second after the last answer.
-                    if self.now - known.0 > millis(SILENT) + millis(ASK_EVERY) + 100 {
+                    if self.now - known.0 > millis(PROBE_TIMEOUT) + millis(PROBE_INTERVAL) + 100 {
                         known.1 = self.now;
                     }
                     known.0 = self.now;
@@ -179,9 +189,9 @@ impl World {
         plan(order, REGIONS[from], |region| {
             let to = index(region);
             if to == from {
-                return Stand::Takes;
+                return RegionHealth::Takes;
             }
-            self.known[&(from, to)].stand(self.at())
+            self.known[&(from, to)].health(self.at())
         })
     }
 }
@@ -204,32 +214,37 @@ fn order(chance: &mut Seeded) -> Vec<&'static str> {
 }
 
 #[test]
-fn in_random_histories_events_have_one_home_and_a_way_out() {
-    let slack = millis(ASK_EVERY) + 100;
+fn random_histories_agree_on_one_home() {
+    let slack = millis(PROBE_INTERVAL) + 100;
     let mut agreed = 0;
     for seed in 0..40 {
         let mut world = World::new(seed);
         let order = order(&mut world.chance);
         while world.now < 180_000 {
             world.step();
-            let settled = world.now - world.calm > millis(STEADY) + millis(SILENT) + slack;
+            let settled =
+                world.now - world.calm > millis(RECOVERY_TIME) + millis(PROBE_TIMEOUT) + slack;
             let home = order.iter().copied().find(|region| world.up[index(region)]);
             for from in (0..REGIONS.len()).filter(|from| world.up[*from]) {
                 let own = REGIONS[from];
                 let plan = world.plan(from, &order);
-                let told = format!(
+                let context = format!(
                     "seed {seed}, {} ms, {own} of {order:?}: {plan:?}",
                     world.now
                 );
-                assert_eq!(plan.keep, order.contains(&own), "{told}");
-                assert!(!plan.ask.contains(&own), "{told}");
+                assert_eq!(plan.keep, order.contains(&own), "{context}");
+                assert!(!plan.ask.contains(&own), "{context}");
                 for region in &plan.ask {
-                    let (last, since) = world.heard[&(from, index(region))];
-                    assert!(world.now - last <= millis(SILENT) + slack, "{told}: silent");
-                    let steady = since < 1_000 || world.now - since + slack >= millis(STEADY);
+                    let (last, since) = world.answers[&(from, index(region))];
+                    assert!(
+                        world.now - last <= millis(PROBE_TIMEOUT) + slack,
+                        "{context}: silent"
+                    );
+                    let steady =
+                        since < 1_000 || world.now - since + slack >= millis(RECOVERY_TIME);
                     assert!(
                         steady || !plan.keep,
-                        "{told}: {region} has only just come back"
+                        "{context}: {region} has only just come back"
                     );
                 }
                 if settled {
@@ -238,7 +253,7 @@ fn in_random_histories_events_have_one_home_and_a_way_out() {
                         .first()
                         .copied()
                         .or_else(|| plan.keep.then_some(own));
-                    assert_eq!(chosen, home, "{told}");
+                    assert_eq!(chosen, home, "{context}");
                     agreed += 1;
                 }
             }

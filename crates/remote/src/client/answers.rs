@@ -29,7 +29,7 @@ pub(super) type Reply = oneshot::Sender<Result<Answer, SubscriptionError>>;
 /// Request of a core for events, whose answer arrives in several messages: the limits of the request, and the
 /// events that have arrived so far.
 #[derive(Debug)]
-pub(super) struct Fetching {
+pub(super) struct PartialFetch {
     log: LogId,
     ingestor: IngestorUid,
     records: usize,
@@ -42,7 +42,7 @@ pub(super) struct Fetching {
     parts: Vec<u8>,
 }
 
-impl Fetching {
+impl PartialFetch {
     pub(super) fn new(log: LogId, ingestor: IngestorUid, limit: FetchLimit) -> Self {
         Self {
             log,
@@ -56,7 +56,7 @@ impl Fetching {
         }
     }
 
-    fn take(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
+    fn add_records(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
         for record in records {
             // Only the record that passes the limit may lie beyond it.
             if self.gathered.len() >= self.records || self.size > self.bytes {
@@ -77,7 +77,7 @@ impl Fetching {
         Ok(())
     }
 
-    fn add(&mut self, body: &[u8]) -> Result<(), Malformed> {
+    fn add_body_part(&mut self, body: &[u8]) -> Result<(), Malformed> {
         let Some(last) = self.gathered.last_mut() else {
             return Err(Malformed("a part of no body"));
         };
@@ -97,29 +97,29 @@ impl Fetching {
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct PendingCall {
     reply: Reply,
-    fetching: Option<Fetching>,
+    fetching: Option<PartialFetch>,
 }
 
 /// All requests of a core to a gateway that wait for an answer.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
-    waiting: HashMap<u64, Waiting>,
+pub(super) struct PendingCalls {
+    waiting: HashMap<u64, PendingCall>,
     next: u64,
 }
 
-impl Answers {
+impl PendingCalls {
     /// Adds a request to those that wait for an answer from the gateway, and returns its number. The answer will
     /// have the same number.
-    pub(super) fn expect(&mut self, reply: Reply, fetching: Option<Fetching>) -> u64 {
+    pub(super) fn register(&mut self, reply: Reply, fetching: Option<PartialFetch>) -> u64 {
         let call = self.next;
         self.next += 1;
-        self.waiting.insert(call, Waiting { reply, fetching });
+        self.waiting.insert(call, PendingCall { reply, fetching });
         call
     }
 
-    pub(super) fn expects(&self, call: u64) -> bool {
+    pub(super) fn is_pending(&self, call: u64) -> bool {
         self.waiting.contains_key(&call)
     }
 
@@ -129,63 +129,63 @@ impl Answers {
     }
 
     /// Ends all requests that wait for an answer from the gateway with this error.
-    pub(super) fn fail(&mut self, error: &SubscriptionError) {
+    pub(super) fn fail_all(&mut self, error: &SubscriptionError) {
         for (_, waiting) in self.waiting.drain() {
             // The caller may have stopped waiting.
             drop(waiting.reply.send(Err(error.clone())));
         }
     }
 
-    pub(super) fn answer(&mut self, call: u64, answer: Result<Answer, SubscriptionError>) {
+    pub(super) fn complete(&mut self, call: u64, answer: Result<Answer, SubscriptionError>) {
         // The caller may have stopped waiting.
         if let Some(waiting) = self.waiting.remove(&call) {
             drop(waiting.reply.send(answer));
         }
     }
 
-    fn fetching(&mut self, call: u64) -> Option<&mut Fetching> {
+    fn partial_fetch(&mut self, call: u64) -> Option<&mut PartialFetch> {
         self.waiting.get_mut(&call)?.fetching.as_mut()
     }
 
-    fn fetched(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
-        if let Some(fetching) = self.fetching(call) {
+    fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
+        if let Some(fetching) = self.partial_fetch(call) {
             if fetching.missing > 0 {
                 return Err(Malformed("a body ends early"));
             }
             let records = mem::take(&mut fetching.gathered);
-            self.answer(call, Ok(Answer::Fetched(Fetched { records, end })));
+            self.complete(call, Ok(Answer::Fetched(Fetched { records, end })));
         }
         Ok(())
     }
 
     /// Processes a message from the gateway. Ignores the answer to a request if nobody waits for it any more.
-    pub(super) fn take(&mut self, told: Told) -> Result<(), Malformed> {
-        match told {
+    pub(super) fn handle(&mut self, message: Told) -> Result<(), Malformed> {
+        match message {
             Told::Records(records) => {
-                if let Some(fetching) = self.fetching(records.call) {
-                    fetching.take(records.records)?;
+                if let Some(fetching) = self.partial_fetch(records.call) {
+                    fetching.add_records(records.records)?;
                 }
                 if records.last {
-                    self.fetched(records.call, records.end)?;
+                    self.complete_fetch(records.call, records.end)?;
                 }
             }
             Told::Part(part) => {
-                if let Some(fetching) = self.fetching(part.call) {
-                    fetching.add(&part.body)?;
+                if let Some(fetching) = self.partial_fetch(part.call) {
+                    fetching.add_body_part(&part.body)?;
                 }
                 if part.last {
-                    self.fetched(part.call, part.end)?;
+                    self.complete_fetch(part.call, part.end)?;
                 }
             }
-            Told::Committed(committed) => self.answer(committed.call, Ok(Answer::Committed)),
-            Told::Spec(spec) => self.answer(spec.call, Ok(Answer::Spec(spec.text))),
+            Told::Committed(committed) => self.complete(committed.call, Ok(Answer::Committed)),
+            Told::Spec(spec) => self.complete(spec.call, Ok(Answer::Spec(spec.text))),
             Told::Oldest(oldest) => {
                 let at = oldest.accepted_at.map(Millis);
-                self.answer(oldest.call, Ok(Answer::Oldest(at)));
+                self.complete(oldest.call, Ok(Answer::Oldest(at)));
             }
             Told::Failed(failed) => {
                 let error = codec::error(failed.why)?;
-                self.answer(failed.call, Err(error));
+                self.complete(failed.call, Err(error));
             }
             Told::Opened(_) | Told::Ready(_) | Told::Lost(_) | Told::Claimed(_) => {
                 return Err(Malformed("it is told out of place"));
@@ -220,14 +220,14 @@ mod tests {
     fn fetching(
         limit: FetchLimit,
     ) -> (
-        Answers,
+        PendingCalls,
         u64,
         oneshot::Receiver<Result<Answer, SubscriptionError>>,
     ) {
-        let mut answers = Answers::default();
+        let mut answers = PendingCalls::default();
         let (reply, answer) = oneshot::channel();
-        let expected = Fetching::new(LOG, IngestorUid("uid".into()), limit);
-        let call = answers.expect(reply, Some(expected));
+        let expected = PartialFetch::new(LOG, IngestorUid("uid".into()), limit);
+        let call = answers.register(reply, Some(expected));
         (answers, call, answer)
     }
 
@@ -243,10 +243,10 @@ mod tests {
     }
 
     /// Accepts any result of processing a message. The test only requires that nothing panics.
-    fn strange(_: Result<(), Malformed>) {}
+    fn ignore(_: Result<(), Malformed>) {}
 
     /// Encodes and decodes a message, as if it had crossed the network.
-    fn sent(what: Told) -> Told {
+    fn round_trip(what: Told) -> Told {
         let bytes = pb::Tell { what: Some(what) }.encode_to_vec();
         assert!(bytes.len() <= ANSWER);
         pb::Tell::decode(bytes.as_slice()).unwrap().what.unwrap()
@@ -258,7 +258,7 @@ mod tests {
         /// The core gets events unchanged, however large their bodies are and however the gateway has split them
         /// into messages.
         #[test]
-        fn a_fetch_is_put_together_again(
+        fn split_fetch_is_reassembled(
             events in vec((arbitrary(), 0..4_usize, 0..PIECE), 0..12),
             end: bool,
         ) {
@@ -271,9 +271,9 @@ mod tests {
             let all = records(grown.collect());
             let all = Fetched { records: all, end };
             let (mut answers, call, mut answer) = fetching(limit(all.records.len(), usize::MAX));
-            for piece in pieces::records(call, all.clone()) {
+            for piece in pieces::split_records(call, all.clone()) {
                 prop_assert!(answer.try_recv().is_err(), "only the last piece answers");
-                answers.take(sent(piece)).unwrap();
+                answers.handle(round_trip(piece)).unwrap();
             }
             let Ok(Ok(Answer::Fetched(read))) = answer.try_recv() else {
                 panic!("no answer");
@@ -283,10 +283,10 @@ mod tests {
 
         /// If random bytes arrive instead of an answer, they are refused or ignored, and nothing panics.
         #[test]
-        fn a_strange_answer_does_no_harm(bytes in vec(any::<u8>(), 0..200), cut in 0..64_usize) {
+        fn garbage_does_not_panic(bytes in vec(any::<u8>(), 0..200), cut in 0..64_usize) {
             let (mut answers, call, _answer) = fetching(limit(3, 1_000));
             if let Ok(pb::Tell { what: Some(what) }) = pb::Tell::decode(bytes.as_slice()) {
-                strange(answers.take(what));
+                ignore(answers.handle(what));
             }
             let record = pb::Record { spec: bytes.into(), ..Default::default() };
             let one = Told::Records(pb::Records { call, records: vec![record], last: false, end: false });
@@ -295,7 +295,7 @@ mod tests {
                 *byte ^= 0xff;
             }
             if let Ok(pb::Tell { what: Some(what) }) = pb::Tell::decode(spoilt.as_slice()) {
-                strange(answers.take(what));
+                ignore(answers.handle(what));
             }
         }
     }
@@ -331,11 +331,14 @@ mod tests {
     }
 
     #[test]
-    fn more_than_was_asked_for_is_refused() {
+    fn answer_beyond_limits_is_refused() {
         let whole = |n| head(n, b"1234567890", 10);
-        let refused = |told: Vec<Told>, limit| {
+        let refused = |message: Vec<Told>, limit| {
             let (mut answers, _, _answer) = fetching(limit);
-            let results: Vec<_> = told.into_iter().map(|told| answers.take(told)).collect();
+            let results: Vec<_> = message
+                .into_iter()
+                .map(|message| answers.handle(message))
+                .collect();
             results.last().unwrap().is_err()
         };
         let (two, bytes) = (limit(2, 1_000), limit(10, 15));

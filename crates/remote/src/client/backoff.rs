@@ -5,10 +5,10 @@ use std::time::Duration;
 
 /// First wait before connecting to a gateway again. It is short because a broken connection can be replaced at
 /// once; a gateway that restarts takes longer anyway.
-const FIRST: Duration = Duration::from_millis(20);
+const FIRST_WAIT: Duration = Duration::from_millis(20);
 
 /// Longest wait before connecting to a gateway again, so that one that is back is noticed within a second.
-const LONGEST: Duration = Duration::from_secs(1);
+const MAX_WAIT: Duration = Duration::from_secs(1);
 
 /// Computes the wait before each new attempt to connect to a gateway. It is short at first and doubles with each
 /// failure.
@@ -18,14 +18,14 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Returns the wait before the next attempt to connect. `chance` is a random number from 0 to 1 that changes
+    /// Returns the wait before the next attempt to connect. `jitter` is a random number from 0 to 1 that changes
     /// the wait, so that many cores don't connect at the same moment.
-    pub(super) fn next(&mut self, chance: f64) -> Duration {
-        let doubled = FIRST.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
+    pub(super) fn next(&mut self, jitter: f64) -> Duration {
+        let doubled = FIRST_WAIT.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
         self.failures = self.failures.saturating_add(1);
         doubled
-            .min(LONGEST)
-            .mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
+            .min(MAX_WAIT)
+            .mul_f64(0.5 + 0.5 * jitter.clamp(0.0, 1.0))
     }
 }
 
@@ -38,8 +38,8 @@ mod tests {
         let mut backoff = Backoff::default();
         let waits: Vec<u128> = (0..10).map(|_| backoff.next(1.0).as_millis()).collect();
         assert_eq!(waits, [20, 40, 80, 160, 320, 640, 1000, 1000, 1000, 1000]);
-        assert_eq!(Backoff::default().next(0.0), FIRST / 2);
+        assert_eq!(Backoff::default().next(0.0), FIRST_WAIT / 2);
         let mut worn = Backoff { failures: u32::MAX };
-        assert_eq!(worn.next(2.0), LONGEST);
+        assert_eq!(worn.next(2.0), MAX_WAIT);
     }
 }

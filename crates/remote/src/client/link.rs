@@ -15,8 +15,8 @@ use tracing::debug;
 
 use self::state::State;
 use super::{
-    Backoff, PATIENCE, Shared, malformed,
-    queue::{Ending, Queue},
+    Backoff, CALL_TIMEOUT, Shared, malformed,
+    queue::{EndOnDrop, Queue},
     stopped, stream_ended, unreachable,
 };
 use crate::{
@@ -29,12 +29,12 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, Subscript
 
 /// Maximum number of Ingestors with new events that a core remembers until it fetches the events. No gateway has so
 /// many Ingestors, so the connection to one that reports more is closed.
-const DIRTY: usize = 100_000;
+const MAX_DIRTY: usize = 100_000;
 
 /// Subscription by which a core gets the events of its buckets from a gateway's journal. Dropping it ends the
 /// connection.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct RemoteSubscription {
     inner: Arc<Inner>,
     _ended: DropGuard,
     /// Keeps the connection to the gateway open as long as this subscription exists.
@@ -50,14 +50,14 @@ struct Inner {
     fetches: Semaphore,
     calls: Semaphore,
     /// Notified when the gateway has not answered a request in time. The connection is then replaced by a new one.
-    given_up: Notify,
+    timed_out: Notify,
     stop: CancellationToken,
 }
 
 /// Result of the first attempt to connect to the gateway; `None` while the attempt lasts.
 type Opening = Option<Result<(), SubscriptionError>>;
 
-impl Link {
+impl RemoteSubscription {
     /// Opens a subscription to the gateway's journal, and waits for the first attempt to connect.
     pub(super) async fn open(
         shared: Arc<Shared>,
@@ -71,7 +71,7 @@ impl Link {
             news: Notify::new(),
             fetches: Semaphore::new(FETCHES),
             calls: Semaphore::new(CALLS - FETCHES),
-            given_up: Notify::new(),
+            timed_out: Notify::new(),
             stop: stop.clone(),
             shared,
         });
@@ -84,7 +84,8 @@ impl Link {
         let tasks = inner.shared.tasks.clone();
         tasks.spawn("journal link", async move {
             let stop = inner.stop.clone();
-            stop.run_until_cancelled(inner.keep(&opening)).await;
+            stop.run_until_cancelled(inner.keep_connected(&opening))
+                .await;
             inner.disconnect(&stopped());
         });
         let first = opened.wait_for(Option::is_some).await;
@@ -99,16 +100,16 @@ impl Link {
 impl Inner {
     /// Connects to the gateway and processes its messages. Connects again whenever the connection ends, until the
     /// subscription is dropped.
-    async fn keep(&self, opening: &watch::Sender<Opening>) {
+    async fn keep_connected(&self, opening: &watch::Sender<Opening>) {
         let mut backoff = Backoff::default();
         while !self.stop.is_cancelled() {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
-            let queue = Ending(Arc::default());
+            let queue = EndOnDrop(Arc::default());
             let ended = match self.connect(&queue.0).await {
-                Ok(tells) => {
+                Ok(messages) => {
                     backoff = Backoff::default();
                     opening.send_if_modified(|first| first.replace(Ok(())).is_none());
-                    self.listen(tells).await
+                    self.receive(messages).await
                 }
                 Err(status) => status,
             };
@@ -127,33 +128,33 @@ impl Inner {
 
     fn disconnect(&self, error: &SubscriptionError) {
         let mut state = self.state.lock();
-        state.out = None;
-        state.again = None;
-        state.answers.fail(error);
+        state.outbox = None;
+        state.reclaim = None;
+        state.pending.fail_all(error);
     }
 
     /// Opens a new connection to the gateway, and asks on it for the events of every bucket (shard) that the core
     /// owns.
     async fn connect(&self, queue: &Arc<Queue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
-        queue.put(Asked::Open(pb::Open { holder }));
+        queue.try_push(Asked::Open(pb::Open { holder }));
         let connecting = async {
             let mut client = self.shared.client.clone();
-            let mut tells = client
+            let mut messages = client
                 .follow(Arc::clone(queue).stream())
                 .await?
                 .into_inner();
-            let Some(Told::Opened(opened)) = next(&mut tells).await? else {
+            let Some(Told::Opened(opened)) = next_message(&mut messages).await? else {
                 return Err(malformed(Malformed("a subscription begins with `opened`")));
             };
             if LogId(opened.log) != self.shared.log {
-                self.shared.succeeded_by(LogId(opened.log));
+                self.shared.record_successor(LogId(opened.log));
                 return Err(Status::unavailable("the gateway has another log"));
             }
-            self.claim_again(queue, &mut tells).await?;
-            Ok(tells)
+            self.claim_again(queue, &mut messages).await?;
+            Ok(messages)
         };
-        tokio::time::timeout(PATIENCE, connecting)
+        tokio::time::timeout(CALL_TIMEOUT, connecting)
             .await
             .map_err(|_elapsed| Status::deadline_exceeded("no answer"))?
     }
@@ -161,13 +162,13 @@ impl Inner {
     async fn claim_again(
         &self,
         queue: &Arc<Queue>,
-        tells: &mut Streaming<pb::Tell>,
+        messages: &mut Streaming<pb::Tell>,
     ) -> Result<(), Status> {
         let (reply, mut answer) = oneshot::channel();
         let message = {
             let mut state = self.state.lock();
-            let call = state.answers.expect(reply, None);
-            state.again = Some((call, Arc::clone(queue)));
+            let call = state.pending.register(reply, None);
+            state.reclaim = Some((call, Arc::clone(queue)));
             let held = state.buckets.iter().map(|(bucket, epoch)| pb::Claim {
                 bucket: u32::from(bucket.0),
                 epoch: Some(epoch.0),
@@ -177,10 +178,10 @@ impl Inner {
                 claims: held.collect(),
             }
         };
-        queue.put(Asked::Claim(message));
+        queue.try_push(Asked::Claim(message));
         loop {
-            let told = next(tells).await?.ok_or_else(stream_ended)?;
-            self.take(told).map_err(malformed)?;
+            let told = next_message(messages).await?.ok_or_else(stream_ended)?;
+            self.handle(told).map_err(malformed)?;
             match answer.try_recv() {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => return Err(Status::unavailable(error.to_string())),
@@ -190,17 +191,17 @@ impl Inner {
         }
     }
 
-    async fn listen(&self, mut tells: Streaming<pb::Tell>) -> Status {
+    async fn receive(&self, mut messages: Streaming<pb::Tell>) -> Status {
         loop {
             let next = tokio::select! {
-                next = next(&mut tells) => next,
-                () = self.given_up.notified() => {
-                    let why = format!("no answer to a call within {} s", PATIENCE.as_secs());
+                next = next_message(&mut messages) => next,
+                () = self.timed_out.notified() => {
+                    let why = format!("no answer to a call within {} s", CALL_TIMEOUT.as_secs());
                     return Status::deadline_exceeded(why);
                 }
             };
             let taken = match next {
-                Ok(Some(told)) => self.take(told),
+                Ok(Some(message)) => self.handle(message),
                 Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
@@ -210,26 +211,26 @@ impl Inner {
         }
     }
 
-    fn take(&self, told: Told) -> Result<(), Malformed> {
+    fn handle(&self, message: Told) -> Result<(), Malformed> {
         let mut state = self.state.lock();
-        match told {
+        match message {
             Told::Ready(ready) => {
                 for uid in ready.ingestors {
                     state.dirty.insert(codec::ingestor(uid)?);
                 }
-                if state.dirty.len() > DIRTY {
+                if state.dirty.len() > MAX_DIRTY {
                     return Err(Malformed("more queues than any gateway has"));
                 }
             }
-            Told::Lost(fenced) => state.lose(codec::fenced(fenced)?, &self.holder),
-            Told::Claimed(claimed) => state.claimed(claimed, &self.holder)?,
+            Told::Lost(fenced) => state.handle_lost(codec::fenced(fenced)?, &self.holder),
+            Told::Claimed(claimed) => state.handle_claimed(claimed, &self.holder)?,
             answer @ (Told::Opened(_)
             | Told::Records(_)
             | Told::Part(_)
             | Told::Committed(_)
             | Told::Spec(_)
             | Told::Oldest(_)
-            | Told::Failed(_)) => return state.answers.take(answer),
+            | Told::Failed(_)) => return state.pending.handle(answer),
         }
         drop(state);
         self.news.notify_waiters();
@@ -237,8 +238,8 @@ impl Inner {
     }
 }
 
-async fn next(tells: &mut Streaming<pb::Tell>) -> Result<Option<Told>, Status> {
-    match tells.message().await? {
+async fn next_message(messages: &mut Streaming<pb::Tell>) -> Result<Option<Told>, Status> {
+    match messages.message().await? {
         None => Ok(None),
         Some(tell) => tell
             .what
@@ -247,7 +248,7 @@ async fn next(tells: &mut Streaming<pb::Tell>) -> Result<Option<Told>, Status> {
     }
 }
 
-impl Subscription for Link {
+impl Subscription for RemoteSubscription {
     fn log(&self) -> LogId {
         self.inner.shared.log
     }
@@ -265,13 +266,13 @@ impl Subscription for Link {
                     epoch,
                     holder: self.inner.holder.clone(),
                 };
-                state.others.insert(*bucket, own);
+                state.owned_by_others.insert(*bucket, own);
             }
         }
         state
             .dirty
             .retain(|uid| !buckets.contains(&Bucket::of(uid)));
-        if let Some(out) = &state.out {
+        if let Some(out) = &state.outbox {
             out.release(buckets);
         }
     }

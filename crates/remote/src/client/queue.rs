@@ -1,4 +1,4 @@
-//! Queue of messages from a core to a gateway, which refuses further calls while [`MOST`] messages wait. Messages
+//! Queue of messages from a core to a gateway, which refuses further calls while [`CAPACITY`] messages wait. Messages
 //! that release buckets can't be refused; neighbouring ones are merged, so that there is at most one for each call.
 
 use std::{collections::VecDeque, sync::Arc, task::Poll};
@@ -15,7 +15,7 @@ use base::Bucket;
 
 /// Maximum number of messages that wait to be sent to the gateway. It is higher than `CALLS`, the limit for
 /// requests in progress, because messages of abandoned requests stay here until they are sent.
-const MOST: usize = 4 * CALLS;
+const CAPACITY: usize = 4 * CALLS;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
@@ -31,9 +31,9 @@ struct Waiting {
 
 /// Ends the queue of messages to the gateway when it is dropped. The gateway then sends this core no more events.
 #[derive(Debug)]
-pub(super) struct Ending(pub(super) Arc<Queue>);
+pub(super) struct EndOnDrop(pub(super) Arc<Queue>);
 
-impl Drop for Ending {
+impl Drop for EndOnDrop {
     fn drop(&mut self) {
         self.0.end();
     }
@@ -42,9 +42,9 @@ impl Drop for Ending {
 impl Queue {
     /// Adds a message for the gateway to the queue. Returns `false` if the queue is full, because the gateway reads
     /// no messages.
-    pub(super) fn put(&self, ask: Asked) -> bool {
+    pub(super) fn try_push(&self, ask: Asked) -> bool {
         let mut waiting = self.waiting.lock();
-        if waiting.asks.len() >= MOST {
+        if waiting.asks.len() >= CAPACITY {
             return false;
         }
         waiting.asks.push_back(ask);

@@ -11,7 +11,7 @@ use journal::{Tally, changes::Changes, facts::Facts};
 
 /// Maximum number of Ingestors of one gateway about which a core accepts data. It is ten times the number for which
 /// the product is built.
-const MOST: usize = 100_000;
+const MAX_INGESTORS: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
@@ -24,8 +24,8 @@ pub(super) struct Table {
 impl Table {
     /// Stores the event counts and states of Ingestors from a gateway's message. Returns `true` if the message is
     /// the last one of an update.
-    pub(super) fn take(&mut self, standing: pb::Standing) -> Result<bool, Malformed> {
-        for ingestor in standing.ingestors {
+    pub(super) fn apply(&mut self, update: pb::Standing) -> Result<bool, Malformed> {
+        for ingestor in update.ingestors {
             let uid = codec::ingestor(ingestor.uid)?;
             self.changes.note(&uid);
             if let Some(tally) = &ingestor.tally {
@@ -35,20 +35,20 @@ impl Table {
                 self.facts.insert(uid, codec::facts(facts)?);
             }
         }
-        for uid in standing.without_tally {
+        for uid in update.without_tally {
             let uid = codec::ingestor(uid)?;
             self.changes.note(&uid);
             self.tallies.remove(&uid);
         }
-        for uid in standing.without_facts {
+        for uid in update.without_facts {
             let uid = codec::ingestor(uid)?;
             self.changes.note(&uid);
             self.facts.remove(&uid);
         }
-        if self.tallies.len() > MOST || self.facts.len() > MOST {
+        if self.tallies.len() > MAX_INGESTORS || self.facts.len() > MAX_INGESTORS {
             return Err(Malformed("more Ingestors than any gateway has"));
         }
-        Ok(standing.complete)
+        Ok(update.complete)
     }
 
     /// Replaces the event counts and states of all Ingestors after a reconnect. Readers must then look at all of
@@ -59,8 +59,8 @@ impl Table {
     }
 
     /// Returns whether a message from the gateway changes the state ([`Facts`]) of an Ingestor.
-    pub(super) fn tells_facts(standing: &pb::Standing) -> bool {
-        let told = |one: &pb::Ingestor| one.facts.is_some();
-        !standing.without_facts.is_empty() || standing.ingestors.iter().any(told)
+    pub(super) fn changes_facts(update: &pb::Standing) -> bool {
+        let has_facts = |one: &pb::Ingestor| one.facts.is_some();
+        !update.without_facts.is_empty() || update.ingestors.iter().any(has_facts)
     }
 }

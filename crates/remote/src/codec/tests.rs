@@ -145,21 +145,21 @@ fn some_facts() -> impl Strategy<Value = Facts> {
 }
 
 /// Accepts any result of parsing a message. The tests only require that nothing panics.
-fn read<T>(_: Result<T, Malformed>) {}
+fn ignore<T>(_: Result<T, Malformed>) {}
 
 /// Encodes and decodes a message, as if it had crossed the network.
-fn sent<M: Message + Default>(message: &M) -> M {
+fn round_trip<M: Message + Default>(message: &M) -> M {
     M::decode(message.encode_to_vec().as_slice()).unwrap()
 }
 
 proptest! {
     #[test]
-    fn a_record_comes_as_it_was(event in event(), position in 0..=MOST, most in 0..3_000_usize) {
+    fn record_round_trips(event in event(), position in 0..=MOST, most in 0..3_000_usize) {
         let id = RecordId { log: LOG, position: Position(position) };
         let whole = Record { id, event };
         let (message, rest) = from_record(whole.clone(), most);
         let uid = whole.event.ingestor.clone();
-        let (mut read, missing) = record(LOG, &uid, sent(&message)).unwrap();
+        let (mut read, missing) = record(LOG, &uid, round_trip(&message)).unwrap();
         prop_assert_eq!(missing, rest.len());
         let body = [read.event.body.clone(), rest].concat();
         read.event.body = body.into();
@@ -167,72 +167,72 @@ proptest! {
     }
 
     #[test]
-    fn an_end_comes_as_it_was(end in an_end()) {
-        prop_assert_eq!(ended(sent(&from_ended(end.clone()))).unwrap(), end);
+    fn end_round_trips(end in an_end()) {
+        prop_assert_eq!(ended(round_trip(&from_ended(end.clone()))).unwrap(), end);
     }
 
     #[test]
-    fn claims_and_holders_come_as_they_were(
+    fn claims_and_holders_round_trip(
         number in 0..BUCKETS, at in option::of(0..=MOST), pod in "[a-z][a-z0-9-]{0,20}", life in 1..1_000_u64,
     ) {
         let claim = Claim { bucket: Bucket(number), epoch: at.map(Epoch) };
-        prop_assert_eq!(claims(vec![sent(&from_claim(&claim))]).unwrap(), [claim]);
+        prop_assert_eq!(claims(vec![round_trip(&from_claim(&claim))]).unwrap(), [claim]);
         let held = Fenced {
             bucket: Bucket(number),
             epoch: Epoch(at.unwrap_or_default()),
             holder: Holder(format!("{pod}#{life}").into()),
         };
-        prop_assert_eq!(fenced(sent(&from_fenced(&held))).unwrap(), held);
+        prop_assert_eq!(fenced(round_trip(&from_fenced(&held))).unwrap(), held);
     }
 
     #[test]
-    fn a_standing_comes_as_it_was(it in some_facts(), n in any::<[u64; 13]>(), at in option::of(any::<i64>())) {
-        prop_assert_eq!(facts(sent(&from_facts(&it))).unwrap(), it);
+    fn facts_and_tally_round_trip(it in some_facts(), n in any::<[u64; 13]>(), at in option::of(any::<i64>())) {
+        prop_assert_eq!(facts(round_trip(&from_facts(&it))).unwrap(), it);
         let all = Tally {
             requests: n[0], replays: n[1], observed: n[2], filtered: n[3], deduplicated: n[4],
             dead_lettered: n[5], damaged: n[6],
             items: ItemTally { observed: n[7], filtered: n[8], deduplicated: n[9], dead_lettered: n[10] },
             backlog: n[11], backlog_bytes: n[12], last_accepted_at: at.map(Millis),
         };
-        prop_assert_eq!(tally(&sent(&from_tally(&all))), all);
+        prop_assert_eq!(tally(&round_trip(&from_tally(&all))), all);
     }
 
     /// Parsing a message never panics, whatever the message contains.
     #[test]
-    fn no_message_is_too_strange(
+    fn garbage_does_not_panic(
         bytes in vec(any::<u8>(), 0..300), big in any::<u64>(), long in ".{0,600}", short in vec(any::<u8>(), 0..40),
     ) {
         let strange = Bytes::from(short);
         let number = u32::try_from(big >> 32).unwrap();
-        read(digest(&strange));
-        read(ingestor(long.clone()));
-        read(holder(&long));
-        read(buckets(&[number]));
-        read(limit(number, big));
-        read(after(Some(big)));
-        read(claims(vec![pb::Claim { bucket: number, epoch: Some(big) }]));
+        ignore(digest(&strange));
+        ignore(ingestor(long.clone()));
+        ignore(holder(&long));
+        ignore(buckets(&[number]));
+        ignore(limit(number, big));
+        ignore(after(Some(big)));
+        ignore(claims(vec![pb::Claim { bucket: number, epoch: Some(big) }]));
         let strange_end = pb::Ended { position: big, end: i32::from_ne_bytes(number.to_ne_bytes()), ..Default::default() };
-        read(ended(strange_end));
+        ignore(ended(strange_end));
         let uid = IngestorUid("uid".into());
         let strange_record = pb::Record {
             position: big, spec: strange.clone(), payload: strange.clone(), body: strange, body_length: big,
             key: Some(pb::Key { window_ms: big, ..Default::default() }), ..Default::default()
         };
-        read(record(LOG, &uid, strange_record));
+        ignore(record(LOG, &uid, strange_record));
         if let Ok(message) = pb::Record::decode(bytes.as_slice()) {
-            read(record(LOG, &uid, message));
+            ignore(record(LOG, &uid, message));
         }
         if let Ok(message) = pb::Facts::decode(bytes.as_slice()) {
-            read(facts(message));
+            ignore(facts(message));
         }
         if let Ok(message) = pb::Failed::decode(bytes.as_slice()) {
-            read(error(message.why));
+            ignore(error(message.why));
         }
     }
 }
 
 #[test]
-fn what_breaks_a_rule_is_refused() {
+fn malformed_values_are_refused() {
     let claim = |bucket, epoch| vec![pb::Claim { bucket, epoch }];
     assert!(claims(claim(1023, Some(MOST))).is_ok());
     claims(claim(1024, None)).unwrap_err();
@@ -282,7 +282,7 @@ fn what_breaks_a_rule_is_refused() {
 }
 
 #[test]
-fn an_event_of_many_dead_items_fits_into_a_message() {
+fn many_dead_letters_fit_one_message() {
     let letter = |index| Letter {
         index,
         reason: "FieldMissing".into(),

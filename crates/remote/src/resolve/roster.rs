@@ -13,7 +13,7 @@ use base::LogId;
 
 /// Addresses that the last successful lookup of each entry of `--gateways` returned.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct ResolvedAddresses {
     by_entry: BTreeMap<usize, BTreeSet<SocketAddr>>,
 }
 
@@ -24,10 +24,10 @@ pub(super) struct Diff {
     pub(super) left: Vec<SocketAddr>,
 }
 
-impl Found {
+impl ResolvedAddresses {
     /// Stores the results of looking up each entry of `--gateways`, and returns which addresses are new or gone.
     /// `None`: the lookup failed, and the entry keeps its addresses.
-    pub(super) fn look(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
+    pub(super) fn update(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
         let before = self.all();
         for (entry, answer) in answers.into_iter().enumerate() {
             if let Some(addresses) = answer {
@@ -59,11 +59,11 @@ pub(super) enum Step {
 /// same journal.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
-    logs: BTreeMap<LogId, Places>,
+    logs: BTreeMap<LogId, JournalAddresses>,
 }
 
 #[derive(Debug)]
-struct Places {
+struct JournalAddresses {
     attached: SocketAddr,
     spare: BTreeSet<SocketAddr>,
 }
@@ -71,35 +71,35 @@ struct Places {
 impl Roster {
     /// Records that the journal `log` can be reached at `address`. Returns the instruction to read it there, or
     /// `None` if the core already reads it through another address.
-    pub(super) fn met(&mut self, address: SocketAddr, log: LogId) -> Option<Step> {
-        if let Some(places) = self.logs.get_mut(&log) {
-            if places.attached != address {
-                places.spare.insert(address);
+    pub(super) fn add_address(&mut self, address: SocketAddr, log: LogId) -> Option<Step> {
+        if let Some(addresses) = self.logs.get_mut(&log) {
+            if addresses.attached != address {
+                addresses.spare.insert(address);
             }
             return None;
         }
-        let places = Places {
+        let addresses = JournalAddresses {
             attached: address,
             spare: BTreeSet::new(),
         };
-        self.logs.insert(log, places);
+        self.logs.insert(log, addresses);
         Some(Step::Attach(log, address))
     }
 
     /// Records that an address does not lead to its journal any more. Returns the instructions to stop reading
     /// there, and to continue at another address of the journal if it has one.
-    pub(super) fn gone(&mut self, address: SocketAddr) -> Vec<Step> {
+    pub(super) fn remove_address(&mut self, address: SocketAddr) -> Vec<Step> {
         let mut steps = Vec::new();
-        self.logs.retain(|log, places| {
-            places.spare.remove(&address);
-            if places.attached != address {
+        self.logs.retain(|log, addresses| {
+            addresses.spare.remove(&address);
+            if addresses.attached != address {
                 return true;
             }
             steps.push(Step::Detach(*log));
-            let Some(next) = places.spare.pop_first() else {
+            let Some(next) = addresses.spare.pop_first() else {
                 return false;
             };
-            places.attached = next;
+            addresses.attached = next;
             steps.push(Step::Attach(*log, next));
             true
         });
@@ -108,18 +108,23 @@ impl Roster {
 
     /// Returns the instructions to read a journal through another of its addresses, if the current one does not
     /// answer and the other one does.
-    pub(super) fn prefer(&mut self, answers: impl Fn(SocketAddr) -> bool) -> Vec<Step> {
+    pub(super) fn prefer_reachable(&mut self, answers: impl Fn(SocketAddr) -> bool) -> Vec<Step> {
         let mut steps = Vec::new();
-        for (log, places) in &mut self.logs {
-            if answers(places.attached) {
+        for (log, addresses) in &mut self.logs {
+            if answers(addresses.attached) {
                 continue;
             }
-            let Some(better) = places.spare.iter().copied().find(|spare| answers(*spare)) else {
+            let Some(better) = addresses
+                .spare
+                .iter()
+                .copied()
+                .find(|spare| answers(*spare))
+            else {
                 continue;
             };
-            places.spare.remove(&better);
-            places.spare.insert(places.attached);
-            places.attached = better;
+            addresses.spare.remove(&better);
+            addresses.spare.insert(addresses.attached);
+            addresses.attached = better;
             steps.extend([Step::Detach(*log), Step::Attach(*log, better)]);
         }
         steps
@@ -135,48 +140,57 @@ mod tests {
     }
 
     #[test]
-    fn addresses_appear_and_leave_and_a_failed_lookup_changes_nothing() {
-        let mut found = Found::default();
-        let diff = found.look(vec![Some(vec![at(1), at(2)]), None]);
+    fn failed_lookup_keeps_addresses() {
+        let mut found = ResolvedAddresses::default();
+        let diff = found.update(vec![Some(vec![at(1), at(2)]), None]);
         assert_eq!((diff.appeared, diff.left), (vec![at(1), at(2)], vec![]));
-        assert_eq!(found.look(vec![None, None]), Diff::default());
-        let diff = found.look(vec![Some(vec![at(2)]), Some(vec![at(3), at(2)])]);
+        assert_eq!(found.update(vec![None, None]), Diff::default());
+        let diff = found.update(vec![Some(vec![at(2)]), Some(vec![at(3), at(2)])]);
         assert_eq!((diff.appeared, diff.left), (vec![at(3)], vec![at(1)]));
-        let diff = found.look(vec![Some(vec![]), None]);
+        let diff = found.update(vec![Some(vec![]), None]);
         assert_eq!(diff, Diff::default(), "the other entry names it too");
-        let diff = found.look(vec![Some(vec![]), Some(vec![])]);
+        let diff = found.update(vec![Some(vec![]), Some(vec![])]);
         assert_eq!((diff.appeared, diff.left), (vec![], vec![at(2), at(3)]));
     }
 
     #[test]
-    fn a_log_is_attached_once() {
+    fn journal_is_attached_once() {
         let mut roster = Roster::default();
         let (one, two) = (LogId(1), LogId(2));
-        assert_eq!(roster.met(at(1), one), Some(Step::Attach(one, at(1))));
-        assert_eq!(roster.met(at(1), one), None, "again");
-        assert_eq!(roster.met(at(2), one), None, "an alias");
-        assert_eq!(roster.met(at(3), two), Some(Step::Attach(two, at(3))));
+        assert_eq!(
+            roster.add_address(at(1), one),
+            Some(Step::Attach(one, at(1)))
+        );
+        assert_eq!(roster.add_address(at(1), one), None, "again");
+        assert_eq!(roster.add_address(at(2), one), None, "an alias");
+        assert_eq!(
+            roster.add_address(at(3), two),
+            Some(Step::Attach(two, at(3)))
+        );
         let over = [Step::Detach(one), Step::Attach(one, at(2))];
-        assert_eq!(roster.gone(at(1)), over);
-        assert_eq!(roster.gone(at(1)), []);
-        assert_eq!(roster.gone(at(2)), [Step::Detach(one)]);
-        assert_eq!(roster.met(at(2), one), Some(Step::Attach(one, at(2))));
+        assert_eq!(roster.remove_address(at(1)), over);
+        assert_eq!(roster.remove_address(at(1)), []);
+        assert_eq!(roster.remove_address(at(2)), [Step::Detach(one)]);
+        assert_eq!(
+            roster.add_address(at(2), one),
+            Some(Step::Attach(one, at(2)))
+        );
     }
 
     #[test]
-    fn an_address_that_answers_is_preferred() {
+    fn reachable_address_is_preferred() {
         let mut roster = Roster::default();
         let log = LogId(1);
-        roster.met(at(1), log);
-        assert_eq!(roster.prefer(|_| false), []);
-        roster.met(at(2), log);
-        assert_eq!(roster.prefer(|_| false), [], "none is better");
-        assert_eq!(roster.prefer(|_| true), [], "it answers");
+        roster.add_address(at(1), log);
+        assert_eq!(roster.prefer_reachable(|_| false), []);
+        roster.add_address(at(2), log);
+        assert_eq!(roster.prefer_reachable(|_| false), [], "none is better");
+        assert_eq!(roster.prefer_reachable(|_| true), [], "it answers");
         let over = [Step::Detach(log), Step::Attach(log, at(2))];
-        assert_eq!(roster.prefer(|address| address == at(2)), over);
-        assert_eq!(roster.prefer(|address| address == at(2)), []);
+        assert_eq!(roster.prefer_reachable(|address| address == at(2)), over);
+        assert_eq!(roster.prefer_reachable(|address| address == at(2)), []);
         assert_eq!(
-            roster.gone(at(2)),
+            roster.remove_address(at(2)),
             [Step::Detach(log), Step::Attach(log, at(1))]
         );
     }

@@ -19,11 +19,11 @@ use peer::PeerIdentity;
 
 /// Maximum time between two messages of a core that sends events from inside the cluster, such as changed objects,
 /// to be stored in the gateway's journal.
-const NEXT: Duration = Duration::from_secs(10);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of batches of events from cores that are stored at the same time; others wait. With an event of 8
 /// MiB each, these are 128 MiB.
-pub(super) const BATCHES: usize = 16;
+pub(super) const MAX_BATCHES: usize = 16;
 
 /// Stores a batch of events that a core sends from a source inside the cluster, and returns the result.
 pub(super) async fn run(
@@ -32,16 +32,16 @@ pub(super) async fn run(
     mut messages: Streaming<pb::AppendRequest>,
 ) -> Result<pb::AppendResponse, Status> {
     let malformed = |error| shared.malformed(peer, error);
-    let Some(What::Batch(head)) = next(&mut messages).await? else {
+    let Some(What::Batch(head)) = next_message(&mut messages).await? else {
         return Err(malformed(Malformed("a batch begins with `batch`")));
     };
     let batch = codec::batch(head).map_err(malformed)?;
-    shared.is_of(peer, &batch.holder)?;
+    shared.check_holder(peer, &batch.holder)?;
     // The semaphore is never closed.
     let _permit = shared.batches.acquire().await.ok();
     let mut taken = Taken::default();
     let mut incoming: Option<Incoming> = None;
-    while let Some(what) = next(&mut messages).await? {
+    while let Some(what) = next_message(&mut messages).await? {
         let mut events = Vec::new();
         match what {
             What::Batch(_) => return Err(malformed(Malformed("a batch begins once"))),
@@ -79,17 +79,17 @@ pub(super) async fn run(
                 taken.known += more.known;
                 taken.too_large += more.too_large;
             }
-            refused => return answer(refused),
+            refused => return to_response(refused),
         }
     }
     if incoming.is_some() {
         return Err(malformed(Malformed("a part of a body is missing")));
     }
-    answer(Ok(taken))
+    to_response(Ok(taken))
 }
 
-async fn next(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
-    let next = tokio::time::timeout(NEXT, messages.message()).await;
+async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
+    let next = tokio::time::timeout(MESSAGE_TIMEOUT, messages.message()).await;
     let next = next.map_err(|_elapsed| Status::deadline_exceeded("a batch was not finished"))??;
     next.map(|message| {
         message
@@ -101,8 +101,8 @@ async fn next(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What
 
 async fn append(shared: &Shared, batch: &Batch, events: Vec<Sourced>) -> Result<Taken, NotTaken> {
     let bucket = Bucket::of(&batch.ingestor);
-    let named = shared.map.bucket(bucket);
-    if let Some(fenced) = view::refusal(named, &batch.holder, bucket, batch.epoch) {
+    let owner = shared.map.bucket(bucket);
+    if let Some(fenced) = view::refusal(owner, &batch.holder, bucket, batch.epoch) {
         return Err(fenced.into());
     }
     let checked = shared.limit.check(&batch.ingestor);
@@ -116,6 +116,6 @@ async fn append(shared: &Shared, batch: &Batch, events: Vec<Sourced>) -> Result<
     Ok(taken)
 }
 
-fn answer(outcome: Result<Taken, NotTaken>) -> Result<pb::AppendResponse, Status> {
+fn to_response(outcome: Result<Taken, NotTaken>) -> Result<pb::AppendResponse, Status> {
     codec::from_outcome(outcome).ok_or_else(|| Status::unavailable("the log can't be reached"))
 }

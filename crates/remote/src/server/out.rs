@@ -7,12 +7,12 @@ use tonic::Status;
 
 /// Maximum time in which a core takes no message from the gateway before it is disconnected. Even at 70 kbit/s it
 /// can receive a message of 256 KiB in this time.
-const STALLED: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
-pub(super) struct Out<T>(mpsc::Sender<Result<T, Status>>);
+pub(super) struct Outbox<T>(mpsc::Sender<Result<T, Status>>);
 
-impl<T> Out<T> {
+impl<T> Outbox<T> {
     pub(super) const fn new(sender: mpsc::Sender<Result<T, Status>>) -> Self {
         Self(sender)
     }
@@ -20,9 +20,9 @@ impl<T> Out<T> {
     /// Sends a message to the core, waiting for room if need be.
     ///
     /// # Errors
-    /// The core is gone, or has taken no message for [`STALLED`].
+    /// The core is gone, or has taken no message for [`STALL_TIMEOUT`].
     pub(super) async fn send(&self, message: T) -> Result<(), Status> {
-        match tokio::time::timeout(STALLED, self.0.send(Ok(message))).await {
+        match tokio::time::timeout(STALL_TIMEOUT, self.0.send(Ok(message))).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_gone)) => Err(Status::cancelled("the peer is gone")),
             Err(_elapsed) => Err(Status::deadline_exceeded("the peer takes nothing")),

@@ -8,7 +8,7 @@ use prometheus::IntGauge;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tonic::{Status, Streaming};
 
-use super::{Out, Shared, status};
+use super::{Outbox, Shared, to_status};
 use crate::{
     CALLS, FETCHES, SPEC,
     codec::{self, Malformed},
@@ -21,19 +21,19 @@ use journal::{Claim, Fenced, Subscription, SubscriptionError};
 use peer::PeerIdentity;
 
 /// Maximum time for a core to send its name after it has opened a connection.
-const OPENING: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Wait after a disk failure before the journal is asked again which Ingestors have new events.
-const TROUBLED: Duration = Duration::from_secs(1);
+const DISK_RETRY: Duration = Duration::from_secs(1);
 
 /// Maximum number of attempts to claim a bucket (shard) for a core. If an attempt succeeds, but another core takes
 /// the bucket right after it, the gateway tries once more. That attempt is refused, and the refusal tells the core
 /// who the new owner is.
-const ASKED_AGAIN: usize = 3;
+const CLAIM_ATTEMPTS: usize = 3;
 
 /// Request of a core to get buckets or to give them up. Such requests are executed in the order in which they
 /// arrived.
-enum Change {
+enum BucketRequest {
     Claim { call: u64, claims: Vec<Claim> },
     Release(Vec<Bucket>),
 }
@@ -57,7 +57,7 @@ impl Drop for Counted<'_> {
 struct Session<'a> {
     shared: &'a Shared,
     peer: &'a PeerIdentity,
-    out: &'a Out<pb::Tell>,
+    out: &'a Outbox<pb::Tell>,
     holder: Holder,
     subscription: Arc<dyn Subscription>,
     /// Buckets that the core believes it owns, with their epochs (numbers of the assignment). The lock is kept
@@ -71,17 +71,17 @@ pub(super) async fn run(
     shared: &Shared,
     peer: &PeerIdentity,
     mut asks: Streaming<pb::Ask>,
-    out: &Out<pb::Tell>,
+    out: &Outbox<pb::Tell>,
 ) -> Result<(), Status> {
-    let opening = tokio::time::timeout(OPENING, asks.message()).await;
+    let opening = tokio::time::timeout(OPEN_TIMEOUT, asks.message()).await;
     let first = opening.map_err(|_elapsed| Status::deadline_exceeded("nothing was asked"))??;
     let Some(Asked::Open(open)) = first.and_then(|ask| ask.what) else {
         return Err(shared.malformed(peer, Malformed("a subscription begins with `open`")));
     };
     let holder = codec::holder(&open.holder).map_err(|error| shared.malformed(peer, error))?;
-    shared.is_of(peer, &holder)?;
+    shared.check_holder(peer, &holder)?;
     let pod = holder.0.split('#').next().unwrap_or_default().to_owned();
-    let Some((place, replaced)) = shared.sessions.enter(&pod) else {
+    let Some((slot, replaced)) = shared.sessions.admit(&pod) else {
         let why = "too many subscriptions stand";
         shared.metrics.refuse(peer, Refused::Sessions, why);
         return Err(Status::resource_exhausted(why));
@@ -96,15 +96,15 @@ pub(super) async fn run(
         peer,
         out,
         holder,
-        subscription: subscription.map_err(|error| status(&error))?,
+        subscription: subscription.map_err(|error| to_status(&error))?,
         held: Mutex::default(),
         fetches: Semaphore::new(FETCHES),
     };
     let log = session.subscription.log().0;
-    session.tell(Told::Opened(pb::Opened { log })).await?;
+    session.send(Told::Opened(pb::Opened { log })).await?;
     let _counted = Counted::new(&shared.metrics.sessions);
     let ended = tokio::select! {
-        () = place.ended.cancelled() => Err(Status::aborted("a newer subscription took the place")),
+        () = slot.ended.cancelled() => Err(Status::aborted("a newer subscription took the place")),
         ended = session.serve(asks) => ended,
     };
     if let Err(status) = &ended
@@ -121,14 +121,14 @@ impl Session<'_> {
     async fn serve(&self, asks: Streaming<pb::Ask>) -> Result<(), Status> {
         let (changes, changing) = mpsc::channel(CALLS);
         tokio::select! {
-            ended = self.listen(asks, changes) => ended,
-            ended = self.change(changing) => ended,
-            ended = self.tell_ready() => ended,
+            ended = self.receive_requests(asks, changes) => ended,
+            ended = self.apply_bucket_requests(changing) => ended,
+            ended = self.report_ready() => ended,
             ended = self.follow_map() => ended,
         }
     }
 
-    async fn tell(&self, what: Told) -> Result<(), Status> {
+    async fn send(&self, what: Told) -> Result<(), Status> {
         self.out.send(pb::Tell { what: Some(what) }).await
     }
 
@@ -137,10 +137,10 @@ impl Session<'_> {
     }
 
     /// Receives requests from the core. Takes no more while `CALLS` of them are in progress.
-    async fn listen(
+    async fn receive_requests(
         &self,
         mut asks: Streaming<pb::Ask>,
-        changes: mpsc::Sender<Change>,
+        changes: mpsc::Sender<BucketRequest>,
     ) -> Result<(), Status> {
         let mut calls: FuturesUnordered<BoxFuture<'_, Result<(), Status>>> =
             FuturesUnordered::new();
@@ -161,12 +161,12 @@ impl Session<'_> {
                     let call = claim.call;
                     // The queue is full only when one claim takes as long as `CALLS` others; then
                     // all messages wait.
-                    drop(changes.send(Change::Claim { call, claims }).await);
+                    drop(changes.send(BucketRequest::Claim { call, claims }).await);
                 }
                 Asked::Release(release) => {
                     let buckets = codec::buckets(&release.buckets);
                     let buckets = buckets.map_err(|error| self.malformed(error))?;
-                    drop(changes.send(Change::Release(buckets)).await);
+                    drop(changes.send(BucketRequest::Release(buckets)).await);
                 }
                 Asked::Open(_) => {
                     return Err(self.malformed(Malformed("a subscription is opened once")));
@@ -181,11 +181,14 @@ impl Session<'_> {
 
     // === buckets ===
 
-    async fn change(&self, mut changes: mpsc::Receiver<Change>) -> Result<(), Status> {
+    async fn apply_bucket_requests(
+        &self,
+        mut changes: mpsc::Receiver<BucketRequest>,
+    ) -> Result<(), Status> {
         while let Some(change) = changes.recv().await {
             match change {
-                Change::Claim { call, claims } => self.claim(call, claims).await?,
-                Change::Release(buckets) => {
+                BucketRequest::Claim { call, claims } => self.claim(call, claims).await?,
+                BucketRequest::Release(buckets) => {
                     let mut held = self.held.lock().await;
                     self.subscription.release(&buckets);
                     for bucket in buckets {
@@ -194,7 +197,7 @@ impl Session<'_> {
                 }
             }
         }
-        // The sender is dropped only when `listen` returns, and that ends the session.
+        // The sender is dropped only when `receive_requests` returns, and that ends the session.
         std::future::pending().await
     }
 
@@ -203,17 +206,17 @@ impl Session<'_> {
         for claim in claims {
             match claim
                 .epoch
-                .and_then(|epoch| self.map_refuses(claim.bucket, epoch))
+                .and_then(|epoch| self.fenced_by_map(claim.bucket, epoch))
             {
                 Some(fenced) => refused.push(fenced),
                 None => open.push(claim),
             }
         }
         let mut asking = open.clone();
-        for _ in 0..ASKED_AGAIN {
+        for _ in 0..CLAIM_ATTEMPTS {
             match self.subscription.claim(asking).await {
                 Ok(more) => refused.extend(more),
-                Err(error) => return self.failed(call, error).await,
+                Err(error) => return self.report_failure(call, error).await,
             }
             let lost = |claim: &Claim| {
                 self.subscription.epoch(claim.bucket).is_none()
@@ -232,7 +235,7 @@ impl Session<'_> {
             };
             // A newer map may have come since the first check. Maps that come from here on are
             // checked by `follow_map`, which sees this claim.
-            if let Some(fenced) = self.map_refuses(claim.bucket, epoch) {
+            if let Some(fenced) = self.fenced_by_map(claim.bucket, epoch) {
                 self.subscription.release(&[claim.bucket]);
                 held.remove(&claim.bucket);
                 refused.push(fenced);
@@ -249,12 +252,12 @@ impl Session<'_> {
             held: taken,
             refused: refused.iter().map(codec::from_fenced).collect(),
         };
-        self.tell(Told::Claimed(claimed)).await
+        self.send(Told::Claimed(claimed)).await
     }
 
     /// Tells the core that another one has taken over a bucket, unless the core has got the bucket again in the
     /// meantime.
-    async fn lost(&self, fenced: &Fenced, under: Option<Epoch>) -> Result<(), Status> {
+    async fn report_lost(&self, fenced: &Fenced, under: Option<Epoch>) -> Result<(), Status> {
         let mut held = self.held.lock().await;
         let stale = match (held.get(&fenced.bucket), under) {
             (None, _) => false,
@@ -268,12 +271,12 @@ impl Session<'_> {
             self.subscription.release(&[fenced.bucket]);
         }
         held.remove(&fenced.bucket);
-        self.tell(Told::Lost(codec::from_fenced(fenced))).await
+        self.send(Told::Lost(codec::from_fenced(fenced))).await
     }
 
-    fn map_refuses(&self, bucket: Bucket, epoch: Epoch) -> Option<Fenced> {
-        let named = self.shared.map.bucket(bucket);
-        let fenced = view::refusal(named, &self.holder, bucket, epoch)?;
+    fn fenced_by_map(&self, bucket: Bucket, epoch: Epoch) -> Option<Fenced> {
+        let owner = self.shared.map.bucket(bucket);
+        let fenced = view::refusal(owner, &self.holder, bucket, epoch)?;
         self.shared.metrics.refuse(
             self.peer,
             Refused::Map,
@@ -292,39 +295,39 @@ impl Session<'_> {
             }
             let held = self.held.lock().await.clone();
             for (bucket, epoch) in held {
-                if let Some(fenced) = self.map_refuses(bucket, epoch) {
-                    self.lost(&fenced, Some(epoch)).await?;
+                if let Some(fenced) = self.fenced_by_map(bucket, epoch) {
+                    self.report_lost(&fenced, Some(epoch)).await?;
                 }
             }
         }
     }
 
-    async fn tell_ready(&self) -> Result<(), Status> {
+    async fn report_ready(&self) -> Result<(), Status> {
         loop {
             match self.subscription.ready().await {
                 Ok(uids) => {
-                    for ingestors in pieces::names(uids) {
-                        self.tell(Told::Ready(pb::Ready { ingestors })).await?;
+                    for ingestors in pieces::split_uids(uids) {
+                        self.send(Told::Ready(pb::Ready { ingestors })).await?;
                     }
                 }
-                Err(SubscriptionError::Fenced(fenced)) => self.lost(&fenced, None).await?,
+                Err(SubscriptionError::Fenced(fenced)) => self.report_lost(&fenced, None).await?,
                 Err(SubscriptionError::Disk(_) | SubscriptionError::Unreachable(_)) => {
-                    tokio::time::sleep(TROUBLED).await;
+                    tokio::time::sleep(DISK_RETRY).await;
                 }
-                Err(error @ SubscriptionError::Closing) => return Err(status(&error)),
+                Err(error @ SubscriptionError::Closing) => return Err(to_status(&error)),
             }
         }
     }
 
     // === calls ===
 
-    async fn failed(&self, call: u64, error: SubscriptionError) -> Result<(), Status> {
-        let closing = status(&error);
+    async fn report_failure(&self, call: u64, error: SubscriptionError) -> Result<(), Status> {
+        let closing = to_status(&error);
         let Some(why) = codec::from_error(error) else {
             return Err(closing);
         };
         let why = Some(why);
-        self.tell(Told::Failed(pb::Failed { call, why })).await
+        self.send(Told::Failed(pb::Failed { call, why })).await
     }
 
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
@@ -342,13 +345,13 @@ impl Session<'_> {
         match self.subscription.fetch(&ingestor, after, limit).await {
             Ok(fetched) => {
                 let count = u64::try_from(fetched.records.len()).unwrap_or_default();
-                for piece in pieces::records(call, fetched) {
-                    self.tell(piece).await?;
+                for piece in pieces::split_records(call, fetched) {
+                    self.send(piece).await?;
                 }
                 self.shared.metrics.records.inc_by(count);
                 Ok(())
             }
-            Err(error) => self.failed(call, error).await,
+            Err(error) => self.report_failure(call, error).await,
         }
     }
 
@@ -360,8 +363,8 @@ impl Session<'_> {
         let ingestor = codec::ingestor(commit.ingestor);
         let ingestor = ingestor.map_err(|error| self.malformed(error))?;
         match self.subscription.commit(&ingestor, ends).await {
-            Ok(()) => self.tell(Told::Committed(pb::Committed { call })).await,
-            Err(error) => self.failed(call, error).await,
+            Ok(()) => self.send(Told::Committed(pb::Committed { call })).await,
+            Err(error) => self.report_failure(call, error).await,
         }
     }
 
@@ -371,13 +374,14 @@ impl Session<'_> {
         match self.subscription.spec(digest).await {
             Ok(Some(text)) if text.len() > SPEC => {
                 let error = format!("the text of the spec {digest:?} is too large to be sent");
-                self.failed(call, SubscriptionError::Disk(error)).await
+                self.report_failure(call, SubscriptionError::Disk(error))
+                    .await
             }
             Ok(text) => {
                 let text = text.map(|text| text.as_ref().to_owned());
-                self.tell(Told::Spec(pb::Spec { call, text })).await
+                self.send(Told::Spec(pb::Spec { call, text })).await
             }
-            Err(error) => self.failed(call, error).await,
+            Err(error) => self.report_failure(call, error).await,
         }
     }
 
@@ -388,10 +392,10 @@ impl Session<'_> {
         match self.subscription.oldest(&ingestor).await {
             Ok(oldest) => {
                 let accepted_at = oldest.map(|at| at.0);
-                self.tell(Told::Oldest(pb::Oldest { call, accepted_at }))
+                self.send(Told::Oldest(pb::Oldest { call, accepted_at }))
                     .await
             }
-            Err(error) => self.failed(call, error).await,
+            Err(error) => self.report_failure(call, error).await,
         }
     }
 }

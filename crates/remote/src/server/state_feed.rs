@@ -5,15 +5,15 @@ mod change_tracker;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use self::change_tracker::{ChangeTracker, Told};
-use super::{super::pieces, Out};
+use self::change_tracker::{ChangeTracker, WatcherPosition};
+use super::{super::pieces, Outbox};
 use crate::{codec, pb};
 use base::IngestorUid;
 use journal::{Heard, Source, Tally, facts::Facts};
 use parking_lot::Mutex;
 
 /// How often changed event counts and states of Ingestors are sent to each watching core.
-const EVERY: Duration = Duration::from_millis(200);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
 pub(super) struct StateFeed {
@@ -26,8 +26,8 @@ pub(super) struct StateFeed {
 struct Latest {
     /// Time until which `tallies` and `facts`, the Ingestors' event counts and states, are new enough to be sent to
     /// cores. After that, the journal is asked for newer ones. `None`: the journal was never asked.
-    fresh: Option<tokio::time::Instant>,
-    heard: Heard,
+    fresh_until: Option<tokio::time::Instant>,
+    cursor: Heard,
     tallies: ChangeTracker<Tally>,
     facts: ChangeTracker<Facts>,
 }
@@ -35,8 +35,8 @@ struct Latest {
 /// Event counts and states of Ingestors that one core has already received.
 #[derive(Debug, Default)]
 struct Watcher {
-    tallies: Told,
-    facts: Told,
+    tallies: WatcherPosition,
+    facts: WatcherPosition,
 }
 
 impl StateFeed {
@@ -48,9 +48,12 @@ impl StateFeed {
     }
 
     /// Sends the event counts and states of all Ingestors to a core, and then what changes, until the core is gone.
-    pub(super) async fn tell(&self, out: &Out<pb::Standing>) -> Result<(), tonic::Status> {
+    pub(super) async fn send_updates(
+        &self,
+        out: &Outbox<pb::Standing>,
+    ) -> Result<(), tonic::Status> {
         let log = self.source.log();
-        let mut ticks = tokio::time::interval(EVERY);
+        let mut ticks = tokio::time::interval(UPDATE_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut watcher, mut first) = (Watcher::default(), true);
         loop {
@@ -80,14 +83,14 @@ impl StateFeed {
     /// Returns the changed event counts and states of Ingestors that a watching core has not been sent yet.
     fn changes(&self, now: tokio::time::Instant, watcher: &mut Watcher) -> Vec<pb::Standing> {
         let mut latest = self.latest.lock();
-        if latest.fresh.is_none_or(|fresh| fresh <= now) {
-            latest.ask(&*self.source);
+        if latest.fresh_until.is_none_or(|fresh| fresh <= now) {
+            latest.refresh(&*self.source);
             // Watchers whose ticks come a little later get the same answer.
-            latest.fresh = Some(now + EVERY / 2);
+            latest.fresh_until = Some(now + UPDATE_INTERVAL / 2);
         }
         let Latest { tallies, facts, .. } = &mut *latest;
-        let (tallies, without_tally) = tallies.news(&mut watcher.tallies);
-        let (facts, without_facts) = facts.news(&mut watcher.facts);
+        let (tallies, without_tally) = tallies.unsent(&mut watcher.tallies);
+        let (facts, without_facts) = facts.unsent(&mut watcher.facts);
         let mut changed: HashMap<&IngestorUid, pb::Ingestor> = HashMap::new();
         for (uid, tally) in tallies {
             entry(&mut changed, uid).tally = Some(codec::from_tally(tally));
@@ -100,11 +103,11 @@ impl StateFeed {
 }
 
 impl Latest {
-    fn ask(&mut self, source: &dyn Source) {
-        let news = source.news(self.heard);
-        self.heard = news.heard;
-        self.tallies.take(news.tallies, || source.tallies());
-        self.facts.take(news.facts, || source.all_facts());
+    fn refresh(&mut self, source: &dyn Source) {
+        let news = source.news(self.cursor);
+        self.cursor = news.heard;
+        self.tallies.update(news.tallies, || source.tallies());
+        self.facts.update(news.facts, || source.all_facts());
     }
 }
 
@@ -113,17 +116,17 @@ fn messages(
     without_tally: Vec<IngestorUid>,
     without_facts: Vec<IngestorUid>,
 ) -> Vec<pb::Standing> {
-    let changed = pieces::cut(changed, prost::Message::encoded_len);
+    let changed = pieces::split_by_size(changed, prost::Message::encoded_len);
     let changed = changed.into_iter().map(|ingestors| pb::Standing {
         ingestors,
         ..pb::Standing::default()
     });
-    let without_tally = pieces::names(without_tally);
+    let without_tally = pieces::split_uids(without_tally);
     let without_tally = without_tally.into_iter().map(|names| pb::Standing {
         without_tally: names,
         ..pb::Standing::default()
     });
-    let without_facts = pieces::names(without_facts);
+    let without_facts = pieces::split_uids(without_facts);
     let without_facts = without_facts.into_iter().map(|names| pb::Standing {
         without_facts: names,
         ..pb::Standing::default()

@@ -34,7 +34,7 @@ fn token(case: &Value) -> Option<String> {
 }
 
 #[test]
-fn every_case_is_judged_as_the_other_library_judges_it() {
+fn vectors_get_the_same_verdict() {
     let text = include_str!("../../../../tests/data/vectors/jwt.json");
     let file: Value = serde_json::from_str(text).unwrap();
     let cases = file["cases"].as_array().unwrap();
@@ -45,7 +45,7 @@ fn every_case_is_judged_as_the_other_library_judges_it() {
         let names = names.iter().map(|name| name.as_str().unwrap());
         let rules = Rules {
             algorithms: names
-                .map(|name| Algorithm::of_jose(name).unwrap())
+                .map(|name| Algorithm::from_jose(name).unwrap())
                 .collect(),
             ..rules()
         };
@@ -124,7 +124,7 @@ fn claims(more: &Value) -> Value {
 }
 
 #[test]
-fn claims_and_type_are_asked_for() {
+fn claims_and_type_are_required() {
     let issuer = Issuer::new();
     let judged = |change: &dyn Fn(&mut Rules), typ: &str, more: Value| {
         let mut rules = rules();
@@ -201,7 +201,7 @@ fn claims_and_type_are_asked_for() {
 }
 
 #[test]
-fn a_known_token_ends_in_its_time() {
+fn cached_token_still_expires() {
     let issuer = Issuer::new();
     let judge = Judge::new(rules(), &[issuer.key()]);
     let token = issuer.sign(&json!({ "alg": "ES256" }), &claims(&json!({ "nbf": NOW })));
@@ -227,7 +227,7 @@ fn a_known_token_ends_in_its_time() {
 }
 
 #[test]
-fn a_key_without_an_algorithm_has_the_first_that_fits() {
+fn key_without_algorithm_takes_first_fitting() {
     let issuer = Issuer::new();
     let key = issuer.key();
     assert_eq!(
@@ -242,7 +242,7 @@ fn a_key_without_an_algorithm_has_the_first_that_fits() {
 
 proptest! {
     #[test]
-    fn no_text_is_a_token_by_chance(text in "[a-zA-Z0-9_.-]{0,200}", header in "\\PC{0,40}") {
+    fn arbitrary_text_is_no_token(text in "[a-zA-Z0-9_.-]{0,200}", header in "\\PC{0,40}") {
         let judge = Judge::new(rules(), &[Issuer::new().key()]);
         prop_assert!(judge.judge(&text, NOW).is_err());
         let dressed = format!("{}.{text}.", URL_SAFE_NO_PAD.encode(header));

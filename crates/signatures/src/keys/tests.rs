@@ -9,7 +9,7 @@ fn why(text: &str, source: Source) -> String {
 }
 
 #[test]
-fn what_is_no_key_says_why() {
+fn unreadable_key_is_explained() {
     let long = URL_SAFE_NO_PAD.encode([1; 40]);
     for (text, said) in [
         ("hello".to_owned(), "neither a JWKS nor"),
@@ -56,7 +56,7 @@ fn what_is_no_key_says_why() {
 }
 
 #[test]
-fn an_unusable_key_hides_no_other() {
+fn unusable_key_hides_no_other() {
     let set = json!({ "keys": [
         { "kty": "unheard-of" },
         { "kty": "OKP", "crv": "Ed25519", "kid": "a", "x": URL_SAFE_NO_PAD.encode([3; 32]) },
@@ -67,14 +67,14 @@ fn an_unusable_key_hides_no_other() {
 }
 
 #[test]
-fn a_certificate_gives_its_key() {
+fn certificate_gives_its_key() {
     let made = rcgen::generate_simple_self_signed(["a.example.test".to_owned()]).unwrap();
     let keys = read(made.cert.pem().as_bytes(), Some("a"), Source::Public).unwrap();
     assert_eq!(keys[0].pin(&[Algorithm::Es256]).unwrap().id(), Some("a"));
 }
 
 #[test]
-fn no_secret_is_shown() {
+fn debug_hides_secrets() {
     let secret = "a shared secret that nobody may see";
     let keys = read(format!("{secret}\n").as_bytes(), Some("a"), Source::Secret).unwrap();
     let pinned = keys[0].pin(&[Algorithm::Hs256]).unwrap();

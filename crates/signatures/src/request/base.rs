@@ -30,7 +30,7 @@ pub(super) struct Covered<'a>(Vec<&'a str>);
 impl<'a> Covered<'a> {
     /// Collects the names of the request's components that a signature covers, such as `@method`. Returns `None` if
     /// a component occurs twice, or if an item of the list isn't a name.
-    pub(super) fn of(items: &'a [Item]) -> Option<Self> {
+    pub(super) fn from_items(items: &'a [Item]) -> Option<Self> {
         let twice = |(position, item): (usize, &Item)| {
             let before = items.get(..position).unwrap_or_default();
             before.contains(item)
@@ -58,7 +58,7 @@ impl<'a> Covered<'a> {
 
     /// Returns whether the signature covers a component of the request, either by its name or by other components
     /// that have the same content.
-    pub(super) fn suffices(&self, name: &str, target: &str) -> bool {
+    pub(super) fn covers(&self, name: &str, target: &str) -> bool {
         let has = |name| self.has(name);
         let whole = has("@target-uri") || has("@request-target");
         let no_query = !target.contains('?');
@@ -82,12 +82,12 @@ pub(super) fn component(request: &Request<'_>, item: &Item) -> Option<String> {
         return None;
     };
     if name.starts_with('@') {
-        return derived(request, name, item);
+        return derived_component(request, name, item);
     }
     field(request.headers, name, item)
 }
 
-fn derived(request: &Request<'_>, name: &str, item: &Item) -> Option<String> {
+fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<String> {
     let (path, query) = match request.target.split_once('?') {
         Some((path, query)) => (path, Some(query)),
         None => (request.target, None),
@@ -209,7 +209,7 @@ fn field(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
         let Bare::Text(key) = key else {
             return None;
         };
-        let members = fields::dictionary(&text)?;
+        let members = fields::parse_dictionary(&text)?;
         let member = members.into_iter().find(|(known, _)| known == key)?.1;
         return Some(member.to_string());
     }
@@ -217,10 +217,10 @@ fn field(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
         return Some(text);
     }
     if DICTIONARIES.contains(&name) {
-        return fields::dictionary(&text).map(|members| fields::dictionary_text(&members));
+        return fields::parse_dictionary(&text).map(|members| fields::dictionary_text(&members));
     }
     // An item is a list of one, and is written alike.
-    let members = fields::list(&text)?;
+    let members = fields::parse_list(&text)?;
     let members: Vec<_> = members.iter().map(Member::to_string).collect();
     Some(members.join(", "))
 }

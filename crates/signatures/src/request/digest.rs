@@ -4,16 +4,16 @@ use aws_lc_rs::digest::{SHA256, SHA512, digest};
 use http::HeaderMap;
 
 use super::CONTENT_DIGEST;
-use crate::fields::{Bare, Item, Member, dictionary};
+use crate::fields::{Bare, Item, Member, parse_dictionary};
 
 /// Returns whether the request's `Content-Digest` matches the body. It must have at least one digest by a strong
 /// algorithm, and all of these must match.
-pub(super) fn fits(headers: &HeaderMap, body: &[u8]) -> bool {
+pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
     let mut values = headers.get_all(CONTENT_DIGEST).iter();
     let (Some(value), None) = (values.next(), values.next()) else {
         return false;
     };
-    let digests = value.to_str().ok().and_then(dictionary);
+    let digests = value.to_str().ok().and_then(parse_dictionary);
     let mut strong = 0;
     for (name, member) in digests.unwrap_or_default() {
         let algorithm = match name.as_str() {

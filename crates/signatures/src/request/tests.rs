@@ -56,7 +56,7 @@ fn keys(all: &Value) -> Vec<Key> {
 }
 
 #[test]
-fn every_case_is_judged_as_the_other_library_judges_it() {
+fn vectors_get_the_same_verdict() {
     let text = include_str!("../../../../tests/data/vectors/httpSignature.json");
     let file: Value = serde_json::from_str(text).unwrap();
     let cases = file["cases"].as_array().unwrap();
@@ -108,14 +108,14 @@ fn request<'a>(target: &'a str, headers: &'a HeaderMap, body: &'a [u8]) -> Reque
 
 fn value_of(request: &Request<'_>, identifier: &str) -> Option<String> {
     let text = format!("a=({identifier})");
-    let Some((_, Member::Inner(items, _))) = dictionary(&text).unwrap().pop() else {
+    let Some((_, Member::Inner(items, _))) = parse_dictionary(&text).unwrap().pop() else {
         panic!("{identifier}");
     };
     component(request, &items[0])
 }
 
 #[test]
-fn components_have_the_values_of_the_rfc() {
+fn components_match_rfc() {
     let headers = headers(&[
         ("x-ows", "  leading and trailing  "),
         ("cache-control", "max-age=60"),
@@ -193,13 +193,13 @@ fn signed(
 ) -> (HeaderMap, Vec<Key>, String) {
     let secret = [7; 32];
     let mut fields = headers(&[("content-digest", &content_digest(body))]);
-    let saying = Saying {
+    let parameters = SignatureParameters {
         created: NOW,
         key: Some("k"),
         algorithm: Algorithm::Hs256,
         nonce: "n-1",
     };
-    let (input, base) = prepare(&request(target, &fields, body), components, &saying).unwrap();
+    let (input, base) = prepare(&request(target, &fields, body), components, &parameters).unwrap();
     let key = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, &secret);
     let tag = aws_lc_rs::hmac::sign(&key, base.as_bytes());
     let signature = signature(tag.as_ref().to_vec());
@@ -214,7 +214,7 @@ fn signed(
 }
 
 #[test]
-fn other_components_may_say_the_same() {
+fn equivalent_components_suffice() {
     let wanted = rules(&["@method", "@target-uri"]);
     for (target, components, right) in [
         (
@@ -256,7 +256,7 @@ fn other_components_may_say_the_same() {
 }
 
 #[test]
-fn a_field_that_comes_twice_is_refused() {
+fn duplicate_field_is_refused() {
     let components = ["@method", "@target-uri", "content-digest"];
     for name in ["signature", "signature-input", "content-digest"] {
         let (fields, keys, _) = signed("/a", b"x", &components, |fields| {
@@ -270,7 +270,7 @@ fn a_field_that_comes_twice_is_refused() {
 }
 
 #[test]
-fn a_tag_and_a_nonce_can_be_asked_for() {
+fn tag_and_nonce_can_be_required() {
     let components = ["@method", "@target-uri", "content-digest"];
     let (fields, keys, _) = signed("/a", b"x", &components, |_| {});
     let request = request("/a", &fields, b"x");
@@ -291,7 +291,7 @@ fn a_tag_and_a_nonce_can_be_asked_for() {
 
 proptest! {
     #[test]
-    fn no_text_is_a_signature_by_chance(input in "[ -~]{0,80}", signature in "[ -~]{0,80}") {
+    fn arbitrary_text_is_no_signature(input in "[ -~]{0,80}", signature in "[ -~]{0,80}") {
         let judge = Judge::new(rules(&[]), &[Key::shared(&[7; 32], None).unwrap()]);
         let mut fields = headers(&[("content-digest", &content_digest(b"x"))]);
         for (name, value) in [(SIGNATURE_INPUT, input), (SIGNATURE, signature)] {

@@ -11,7 +11,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
-fn judged(case: &Value, certificates: &Value) -> Result<Message, Refused> {
+fn verdict(case: &Value, certificates: &Value) -> Result<Message, Refused> {
     let topics = case["config"]["topicArns"].as_array().unwrap().iter();
     let topics: Vec<Topic> = topics.map(|arn| text(arn).parse().unwrap()).collect();
     let message = Message::read(&STANDARD.decode(text(&case["body_b64"])).unwrap())?;
@@ -23,7 +23,7 @@ fn judged(case: &Value, certificates: &Value) -> Result<Message, Refused> {
 }
 
 #[test]
-fn every_case_is_judged_as_documented() {
+fn vectors_get_the_documented_verdict() {
     let file = include_str!("../../../../tests/data/vectors/sns.json");
     let file: Value = serde_json::from_str(file).unwrap();
     let cases = file["cases"].as_array().unwrap();
@@ -31,7 +31,7 @@ fn every_case_is_judged_as_documented() {
     let mut seen = HashSet::new();
     for case in cases {
         let id = &case["id"];
-        match (text(&case["expect"]), judged(case, &file["certificates"])) {
+        match (text(&case["expect"]), verdict(case, &file["certificates"])) {
             ("accept", Ok(message)) => assert!(seen.insert(message.message_id), "{id}"),
             ("duplicate", Ok(message)) => assert!(seen.contains(&message.message_id), "{id}"),
             ("reject", Err(why)) => assert_eq!(why.label(), text(&case["reason"]), "{id}"),
@@ -41,7 +41,7 @@ fn every_case_is_judged_as_documented() {
 }
 
 #[test]
-fn a_topic_names_its_host() {
+fn topic_names_its_host() {
     for (arn, host) in [
         (
             "arn:aws:sns:eu-west-1:123456789012:a-b_c",
@@ -74,7 +74,7 @@ fn a_topic_names_its_host() {
 }
 
 #[test]
-fn only_a_subscription_at_sns_is_confirmed() {
+fn only_sns_subscriptions_are_confirmed() {
     let topics: [Topic; 1] = ["arn:aws:sns:eu-west-1:123456789012:a".parse().unwrap()];
     let home = "https://sns.eu-west-1.amazonaws.com";
     let message = |kind: Kind, url: String| Message {

@@ -87,13 +87,13 @@ pub(super) static MUTUAL: LazyLock<(String, [CertificateDer<'static>; 1])> = Laz
 
 /// Only Amazon can sign for the scheme `sns`, so this test uses the signed messages of the test vectors.
 #[test]
-fn sns_tells_an_unsigned_a_stale_a_replayed_and_a_tampered_message() {
+fn sns_refuses_bad_messages() {
     let file = include_str!("../../../../tests/data/vectors/sns.json");
     let file: File = serde_json::from_str(file).unwrap();
     let verdict = |kind: &str| {
         let mut cases = file.cases.iter();
         let case = cases.find(|case| case.id.ends_with(kind)).unwrap();
-        judged(case, &file, &mut HashMap::new())
+        case_verdict(case, &file, &mut HashMap::new())
     };
     assert_eq!(verdict("-v2"), "accept");
     assert_eq!(verdict("-unsigned"), "missing_signature");
@@ -101,12 +101,14 @@ fn sns_tells_an_unsigned_a_stale_a_replayed_and_a_tampered_message() {
     assert_eq!(verdict("-message-changed"), "bad_signature");
     let mut seen = HashMap::new();
     let again = file.cases.iter().filter(|case| case.group.is_some());
-    let verdicts: Vec<_> = again.map(|case| judged(case, &file, &mut seen)).collect();
+    let verdicts: Vec<_> = again
+        .map(|case| case_verdict(case, &file, &mut seen))
+        .collect();
     assert_eq!(verdicts, ["accept", "duplicate"]);
 }
 
 #[test]
-fn a_request_that_names_a_new_key_says_where_it_may_be() {
+fn unknown_key_names_its_url() {
     let entry = json!({ "jwt": {
         "issuer": "https://issuer.example.test", "audiences": ["zen"],
         "keys": { "url": "https://issuer.example.test/jwks" },

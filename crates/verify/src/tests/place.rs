@@ -42,7 +42,7 @@ fn judge(auth: &Value, place: Place<'_>) -> Result<(), Refused> {
 }
 
 #[test]
-fn a_request_that_was_signed_for_another_host_is_refused() {
+fn signature_for_other_host_is_refused() {
     let auth = json!({ "httpSignature": { "keys": { "secretRef": { "name": "s" } } } });
     let at = |public_url, any_host| Place {
         public_url,
@@ -59,7 +59,7 @@ fn a_request_that_was_signed_for_another_host_is_refused() {
 /// token of `zen-fabric send` is valid for five minutes, and two more allow for different clocks, so events must be
 /// remembered for more than seven.
 #[test]
-fn a_token_for_one_event_is_not_good_for_longer_than_the_event_is_remembered() {
+fn single_use_token_must_expire_within_window() {
     let token = |single: bool, remembered| {
         let auth = json!({ "jwt": {
             "issuer": "https://issuer.example.test", "audiences": ["zen"], "singleUse": single,

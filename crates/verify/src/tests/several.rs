@@ -118,7 +118,7 @@ fn schemes() -> impl Iterator<Item = (Auth, fn(&str) -> String)> {
 }
 
 #[test]
-fn no_public_value_of_a_secret_signs_for_any_scheme() {
+fn public_values_never_sign() {
     for (auth, written) in schemes() {
         let key = written(KEY);
         let mut tried = 0;
@@ -134,7 +134,7 @@ fn no_public_value_of_a_secret_signs_for_any_scheme() {
 }
 
 #[test]
-fn keys_that_were_generated_are_a_rotation() {
+fn generated_keys_are_a_rotation() {
     let keys = [
         [KEY, OTHER],
         [KEY, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"],
@@ -158,7 +158,7 @@ fn keys_that_were_generated_are_a_rotation() {
 }
 
 #[test]
-fn a_list_of_users_and_a_key_that_people_chose_count() {
+fn user_lists_and_chosen_keys_count() {
     let users = held(&[("alice", "alice:wonderland"), ("bob", "bob:builder")]);
     assert_eq!(passes(&entry("basic"), &users, "bob:builder"), Some(true));
     let gitlab = held(&[("token", "a-key-that-somebody-chose"), ("username", "git")]);
@@ -168,7 +168,7 @@ fn a_list_of_users_and_a_key_that_people_chose_count() {
 }
 
 #[test]
-fn what_counts_is_told_and_key_decides() {
+fn keys_in_use_are_reported() {
     let app = held(&[
         ("webhook", KEY),
         ("installation-id", "48213377"),
@@ -209,7 +209,7 @@ fn what_counts_is_told_and_key_decides() {
 /// certificate of the server's authority follows. Such an authority is often public, and issues certificates to
 /// everybody.
 #[test]
-fn the_certificate_of_a_server_is_no_authority() {
+fn server_certificate_is_no_authority() {
     let (authority, _) = &*elsewhere::MUTUAL;
     let issuer = Issuer::new(CertificateParams::default(), KeyPair::generate().unwrap());
     let mut server = CertificateParams::default();

@@ -134,7 +134,7 @@ impl Served {
     }
 
     /// Asserts that the request is refused, and that the explanation contains nothing secret.
-    fn refused(&self, sent: &Sent) -> Refused {
+    fn assert_refused(&self, sent: &Sent) -> Refused {
         let refused = self.verifier.judge(sent.request()).unwrap_err();
         let told = &refused.detail;
         assert!(told.len() > 10, "{}: {refused:?}", self.scheme.about.name);
@@ -176,7 +176,7 @@ impl Served {
 }
 
 #[test]
-fn every_scheme_tells_bad_requests_unless_it_says_that_it_can_not() {
+fn schemes_refuse_bad_requests_as_documented() {
     for served in served() {
         let about = &served.scheme.about;
         let accepted = served.signed();
@@ -197,7 +197,7 @@ fn every_scheme_tells_bad_requests_unless_it_says_that_it_can_not() {
 }
 
 #[test]
-fn every_refusal_is_told_in_words_and_a_stale_one_with_its_age() {
+fn every_refusal_is_explained() {
     for served in served().filter(|served| served.scheme.about.secret.is_some()) {
         let (name, blind) = (served.scheme.about.name, served.scheme.about.blind);
         let mut unsigned = served.signed();
@@ -206,7 +206,7 @@ fn every_refusal_is_told_in_words_and_a_stale_one_with_its_age() {
         }
         unsigned.shown = false;
         assert_eq!(
-            served.refused(&unsigned).why,
+            served.assert_refused(&unsigned).why,
             Rejected::MissingSignature,
             "{name}"
         );
@@ -214,7 +214,7 @@ fn every_refusal_is_told_in_words_and_a_stale_one_with_its_age() {
             let mut tampered = served.signed();
             tampered.body.push(b'x');
             assert_eq!(
-                served.refused(&tampered).why,
+                served.assert_refused(&tampered).why,
                 Rejected::BadSignature,
                 "{name}"
             );
@@ -225,7 +225,7 @@ fn every_refusal_is_told_in_words_and_a_stale_one_with_its_age() {
         for off in [3_601, -3_601] {
             let mut sent = served.signed();
             sent.now = NOW + off;
-            let refused = served.refused(&sent);
+            let refused = served.assert_refused(&sent);
             assert_eq!(refused.why, Rejected::Stale, "{name}");
             sent.now -= refused.age.unwrap();
             assert!(served.verify(&sent).is_ok(), "{name}: {refused:?}");
@@ -234,7 +234,7 @@ fn every_refusal_is_told_in_words_and_a_stale_one_with_its_age() {
 }
 
 #[test]
-fn a_header_that_is_read_and_comes_twice_is_refused() {
+fn duplicate_header_is_refused() {
     for served in served() {
         let good = served.signed();
         let security = served.verifier.security_headers();
@@ -252,7 +252,7 @@ fn a_header_that_is_read_and_comes_twice_is_refused() {
 }
 
 #[test]
-fn what_signs_is_marked_as_sensitive_and_never_stored() {
+fn signature_headers_are_never_stored() {
     for served in served() {
         let sent = served.signed();
         let secret = served.secret;
@@ -274,7 +274,7 @@ fn what_signs_is_marked_as_sensitive_and_never_stored() {
 }
 
 #[test]
-fn every_field_of_auth_is_a_scheme() {
+fn every_auth_field_is_a_scheme() {
     let schema = serde_json::to_value(schemars::schema_for!(Auth)).unwrap();
     let mut fields: Vec<_> = schema["properties"].as_object().unwrap().keys().collect();
     fields.sort_unstable();
@@ -284,7 +284,7 @@ fn every_field_of_auth_is_a_scheme() {
 }
 
 #[test]
-fn the_manual_has_a_row_for_every_scheme() {
+fn manual_lists_every_scheme() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/schemes.md");
     let page = std::fs::read_to_string(page).unwrap();
     for Descriptor { about, .. } in SCHEMES {
@@ -300,7 +300,7 @@ fn the_manual_has_a_row_for_every_scheme() {
 }
 
 #[test]
-fn a_flag_is_the_name_as_command_lines_write_it() {
+fn flag_is_kebab_case_name() {
     for scheme in SCHEMES {
         let mut flag = String::new();
         for char in scheme.about.name.chars() {
@@ -320,7 +320,7 @@ proptest! {
     /// begin with a prefix that a scheme expects before its signature, such as `sha256=`, so that the code after
     /// that check is tested, too.
     #[test]
-    fn arbitrary_headers_are_refused_without_a_panic(
+    fn arbitrary_headers_do_not_panic(
         texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..80), 8),
         begins in prop::collection::vec(
             prop::sample::select(vec!["", "sha256=", "v0=", "v1=", "v1,", "Basic ", "t=1900000000,v1="]), 8),

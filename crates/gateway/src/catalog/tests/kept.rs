@@ -51,11 +51,11 @@ fn routes(catalog: &Catalog) -> impl Iterator<Item = (&Arc<str>, &Arc<Route>)> {
 }
 
 /// Returns whether any Ingestor's rules are still being stored in the journal, and which Secrets are unread.
-fn waits(catalog: &Catalog) -> (bool, BTreeSet<Name>) {
+fn pending_work(catalog: &Catalog) -> (bool, BTreeSet<Name>) {
     let journal = catalog.entries.values().any(Entry::waits_for_journal);
-    let secrets = catalog.entries.values().flat_map(Entry::references);
+    let secrets = catalog.entries.values().flat_map(Entry::key_references);
     let secrets = secrets.map(|(_, name)| name);
-    let read = &catalog.key_objects.of(Holder::Secret).read;
+    let read = &catalog.key_objects.for_kind(Holder::Secret).read;
     (
         journal,
         secrets.filter(|name| !read.contains_key(name)).collect(),
@@ -63,15 +63,16 @@ fn waits(catalog: &Catalog) -> (bool, BTreeSet<Name>) {
 }
 
 #[test]
-fn the_table_and_what_is_waited_for_are_those_of_all_entries() {
+fn incremental_state_equals_recomputed_state() {
     let mut random = StdRng::seed_from_u64(17);
     let mut world = World::new();
-    let mut told: Vec<(IngestorUid, SpecDigest)> = Vec::new();
+    let mut pending_specs: Vec<(IngestorUid, SpecDigest)> = Vec::new();
     let mut table = Table::default();
     for _ in 0..5_000 {
         world.catalog.apply(input(&mut random));
-        while !told.is_empty() && random.random_ratio(1, 2) {
-            let (ingestor, digest) = told.swap_remove(random.random_range(0..told.len()));
+        while !pending_specs.is_empty() && random.random_ratio(1, 2) {
+            let (ingestor, digest) =
+                pending_specs.swap_remove(random.random_range(0..pending_specs.len()));
             let put = random.random_ratio(4, 5).then_some(digest);
             world.catalog.apply(Input::SpecPut { ingestor, put });
         }
@@ -81,7 +82,7 @@ fn the_table_and_what_is_waited_for_are_those_of_all_entries() {
         let settled = world.catalog.settle();
         for action in settled.actions {
             if let Action::PutSpec { ingestor, text } = action {
-                told.push((ingestor, SpecDigest::of(&text)));
+                pending_specs.push((ingestor, SpecDigest::of(&text)));
             }
         }
         table = settled.table.unwrap_or(table);
@@ -89,9 +90,12 @@ fn the_table_and_what_is_waited_for_are_those_of_all_entries() {
             assert!(Arc::ptr_eq(table.find(path).unwrap(), route), "{path}");
         }
         assert_eq!(table.len(), routes(&world.catalog).count());
-        let (journal, unread) = waits(&world.catalog);
-        assert_eq!(!world.catalog.recording.is_empty(), journal);
-        assert_eq!(world.catalog.key_objects.of(Holder::Secret).unread, unread);
+        let (journal, unread) = pending_work(&world.catalog);
+        assert_eq!(!world.catalog.storing_spec.is_empty(), journal);
+        assert_eq!(
+            world.catalog.key_objects.for_kind(Holder::Secret).unread,
+            unread
+        );
         let living = world.catalog.entries.values().map(|entry| &entry.uid);
         let living = living.chain(world.catalog.unreadable.values());
         let living: BTreeSet<_> = living.collect();

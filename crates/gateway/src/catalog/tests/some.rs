@@ -27,15 +27,15 @@ fn route(world: &World) -> &Arc<Route> {
 }
 
 #[test]
-fn an_entry_without_its_keys_shuts_out_nobody_but_its_own_senders() {
+fn missing_key_affects_only_its_own_auth_entry() {
     let mut world = World::with_secret();
     world.apply(both());
     for read in [SecretRead::Missing, values("<the secret token>")] {
         world.apply(Input::Secret(other(), read));
         assert!(world.serves("first").is_ok());
         assert!(world.facts("first").serving);
-        let told = world.facts("first").secret.to_string();
-        assert!(told.contains("secret other"), "{told}");
+        let message = world.facts("first").secret.to_string();
+        assert!(message.contains("secret other"), "{message}");
         let State::Open { absent, .. } = &route(&world).state else {
             panic!("closed");
         };
@@ -50,7 +50,7 @@ fn an_entry_without_its_keys_shuts_out_nobody_but_its_own_senders() {
 }
 
 #[test]
-fn an_endpoint_goes_on_as_it_was_until_its_new_keys_are_read() {
+fn old_route_serves_until_new_keys_are_read() {
     let mut world = World::with_secret();
     let before = Arc::clone(route(&world));
     let next = verified_by(&json!([{ "github": { "secretRef": { "name": "other" } } }]));
@@ -64,7 +64,7 @@ fn an_endpoint_goes_on_as_it_was_until_its_new_keys_are_read() {
 }
 
 #[test]
-fn at_the_start_an_endpoint_serves_by_what_has_been_read_and_is_not_called_ready() {
+fn partly_read_keys_serve_but_are_not_ready() {
     let mut world = World::new();
     world.apply(both());
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));

@@ -26,7 +26,7 @@ fn tenant_of(world: &World, path: &str) -> Arc<Tenant> {
 }
 
 #[test]
-fn a_limit_is_shared_and_what_is_spent_of_it_stays_spent() {
+fn tenant_limit_is_shared_and_survives_updates() {
     let mut world = World::with_secret();
     let second = plain("second", "2026-01-02T00:00:00Z");
     world.apply(Input::IngestorApplied(found(second)));
@@ -46,7 +46,7 @@ fn a_limit_is_shared_and_what_is_spent_of_it_stays_spent() {
 }
 
 #[test]
-fn sources_of_a_namespace_share_a_limit_as_long_as_they_are_there() {
+fn sources_share_tenant_limit() {
     let inside = |name: &str| {
         let source =
             json!({ "webhook": null, "informer": { "version": "v1", "resource": "pods" } });
@@ -75,7 +75,7 @@ fn sources_of_a_namespace_share_a_limit_as_long_as_they_are_there() {
 }
 
 #[test]
-fn a_window_holds_for_all_endpoints_that_ask_for_less() {
+fn tenant_window_overrides_shorter_ones() {
     let mut world = World::with_secret();
     let window = |world: &World| {
         let route = world.table.find("/hooks/team/first");
@@ -92,7 +92,7 @@ fn a_window_holds_for_all_endpoints_that_ask_for_less() {
 }
 
 #[test]
-fn until_a_namespace_is_read_the_usual_holds() {
+fn default_allowance_applies_until_namespace_is_read() {
     let usual = read("", 1, 0).allowance;
     let mut world = World::new();
     world.catalog = Catalog::new("http://x", &[]).allowing(usual);

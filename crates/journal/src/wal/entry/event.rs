@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use super::{
     fields::{Fields, put_bytes, put_count, put_u64},
-    letter_id, put_letter_id,
+    put_letter_id, read_letter_id,
 };
 use base::{Event, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PayloadDigest, SpecDigest};
 
@@ -21,19 +21,19 @@ pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) key: Option<(KeyHash, u64)>,
     pub(in crate::wal) named: bool,
-    pub(in crate::wal) origin: Origin2,
+    pub(in crate::wal) origin: StoredOrigin,
     pub(in crate::wal) event_id: &'a str,
 }
 
 /// Origin of an event: a request, or the replay of a dead letter. Unlike [`Origin`], this type is `Copy`, for the
 /// journal's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::wal) enum Origin2 {
+pub(in crate::wal) enum StoredOrigin {
     Request,
     Replay(LetterId),
 }
 
-impl Origin2 {
+impl StoredOrigin {
     /// Returns the position of the earlier event whose dead letter was replayed as this event. `None`: this event
     /// is no replay.
     pub(in crate::wal) fn replays(self) -> Option<u64> {
@@ -117,7 +117,7 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
     u64::try_from(key.window.as_millis()).unwrap_or(u64::MAX)
 }
 
-pub(super) fn event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, u8)> {
+pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
     let spec = SpecDigest(fields.array()?);
     let payload = PayloadDigest(fields.array()?);
@@ -129,9 +129,9 @@ pub(super) fn event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, 
         Some((KeyHash(fields.array()?), fields.u64()?))
     };
     let origin = if flags & IS_REPLAY == 0 {
-        Origin2::Request
+        StoredOrigin::Request
     } else {
-        Origin2::Replay(letter_id(fields)?)
+        StoredOrigin::Replay(read_letter_id(fields)?)
     };
     let event_id = fields.text()?;
     let head = EventHead {
@@ -148,12 +148,12 @@ pub(super) fn event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, 
 }
 
 pub(in crate::wal) fn read_event_head(payload: &[u8]) -> Option<EventHead<'_>> {
-    event_head(&mut Fields(payload)).map(|(head, _)| head)
+    parse_event_head(&mut Fields(payload)).map(|(head, _)| head)
 }
 
 pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     let mut fields = Fields(payload);
-    let (head, flags) = event_head(&mut fields)?;
+    let (head, flags) = parse_event_head(&mut fields)?;
     let traceparent = if flags & HAS_TRACEPARENT == 0 {
         None
     } else {
@@ -176,8 +176,8 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
         payload: head.payload,
         accepted_at: head.accepted_at,
         origin: match head.origin {
-            Origin2::Request => Origin::Request,
-            Origin2::Replay(letter) => Origin::Replay { letter },
+            StoredOrigin::Request => Origin::Request,
+            StoredOrigin::Replay(letter) => Origin::Replay { letter },
         },
         traceparent,
         headers,

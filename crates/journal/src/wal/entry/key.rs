@@ -1,4 +1,4 @@
-use super::{Fields, end, put_bytes, put_end, put_u64};
+use super::{Fields, put_bytes, put_end, put_u64, read_end};
 use crate::{End, Items};
 use base::{KeyHash, Millis, PayloadDigest, SpecDigest};
 
@@ -53,7 +53,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
     let end = if flags & HAS_END == 0 {
         None
     } else {
-        Some(end(&mut fields)?)
+        Some(read_end(&mut fields)?)
     };
     Some(CompactKey {
         ingestor,
@@ -71,11 +71,11 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wal::entry::single;
+    use crate::wal::entry::single_item;
 
     #[test]
-    fn a_key_is_read_as_it_was_written() {
-        for end in [None, Some((End::Observed, single(End::Observed)))] {
+    fn key_round_trips() {
+        for end in [None, Some((End::Observed, single_item(End::Observed)))] {
             for named in [false, true] {
                 let key = CompactKey {
                     ingestor: "uid",

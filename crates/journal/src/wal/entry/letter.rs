@@ -1,7 +1,7 @@
 use super::{
-    Fields, end,
-    event::{EventHead, HAS_TRACEPARENT, event_head},
-    put_bytes, put_count, put_end, put_u32, put_u64,
+    Fields,
+    event::{EventHead, HAS_TRACEPARENT, parse_event_head},
+    put_bytes, put_count, put_end, put_u32, put_u64, read_end,
 };
 use crate::{End, Items};
 use base::{Epoch, Letter, Millis};
@@ -52,7 +52,7 @@ pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
 pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
     let mut fields = Fields(payload);
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
-    let (end, items) = end(&mut fields)?;
+    let (end, items) = read_end(&mut fields)?;
     let at = fields.millis()?;
     let count = fields.count(13)?;
     let mut letters = Vec::with_capacity(count);
@@ -83,7 +83,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
 /// Reads the head of an encoded event and the size of its body.
 pub(in crate::wal) fn read_event_outline(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
     let mut fields = Fields(payload);
-    let (head, flags) = event_head(&mut fields)?;
+    let (head, flags) = parse_event_head(&mut fields)?;
     if flags & HAS_TRACEPARENT != 0 {
         fields.text()?;
     }

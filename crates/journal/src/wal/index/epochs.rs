@@ -21,7 +21,7 @@ impl Index {
 
     /// Checks whether the core `holder` may take over the bucket (shard) under `epoch`, which must be higher than
     /// that of another owner.
-    pub(in crate::wal) fn may_take(
+    pub(in crate::wal) fn may_claim(
         &self,
         holder: &Holder,
         epoch: Epoch,
@@ -42,7 +42,7 @@ impl Index {
     /// Gives the core `holder` those of the buckets (shards) that it may take over, and returns the others. The
     /// result depends only on earlier entries of the journal, so that it is the same when the journal is read
     /// again.
-    pub(in crate::wal) fn take(
+    pub(in crate::wal) fn claim(
         &mut self,
         holder: &Holder,
         epoch: Epoch,
@@ -50,7 +50,7 @@ impl Index {
     ) -> Vec<Fenced> {
         let mut refused = Vec::new();
         for bucket in buckets {
-            if let Err(fenced) = self.may_take(holder, epoch, *bucket) {
+            if let Err(fenced) = self.may_claim(holder, epoch, *bucket) {
                 refused.push(fenced);
             } else if let Some(place) = self.epochs.get_mut(usize::from(*bucket)) {
                 *place = Some((epoch, holder.clone()));
@@ -65,10 +65,10 @@ impl Index {
         let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
             return Ok(());
         };
-        self.holds(bucket, epoch)
+        self.check_epoch(bucket, epoch)
     }
 
-    pub(in crate::wal) fn holds(&self, bucket: Bucket, epoch: Epoch) -> Result<(), Fenced> {
+    pub(in crate::wal) fn check_epoch(&self, bucket: Bucket, epoch: Epoch) -> Result<(), Fenced> {
         match self.epoch(bucket.0) {
             Some((stored, holder)) if *stored != epoch => Err(Fenced {
                 bucket,

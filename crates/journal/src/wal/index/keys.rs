@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    OwnMap,
+    FastMap,
     table::{Chunks, Table},
     tenants::Tenants,
 };
@@ -15,7 +15,7 @@ use crate::{
     End, Items,
     wal::{
         entry,
-        format::{Place, SegmentId},
+        format::{EntryLocation, SegmentId},
     },
 };
 use base::{KeyHash, Millis};
@@ -24,14 +24,14 @@ const NONE: u32 = u32::MAX;
 
 /// Hashes an event's position in the journal, for a hash table. This hash needs no secret, because senders can't
 /// choose positions. The hash of idempotency keys needs one, because senders choose these.
-const fn spread(position: u64) -> u64 {
+const fn position_hash(position: u64) -> u64 {
     // 2^64 divided by the golden ratio, which keeps neighbours far from each other.
     let product = position.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     product ^ (product >> 32)
 }
 
 /// A remembered idempotency key, by which a repeated event is recognized. The event's id and its decision spec
-/// (settings of the Ingestor) are on disk, at `place`.
+/// (settings of the Ingestor) are on disk, at `location`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct KeySlot {
     pub(in crate::wal) hash: KeyHash,
@@ -53,8 +53,8 @@ pub(in crate::wal) struct KeySlot {
 }
 
 impl KeySlot {
-    pub(in crate::wal) fn place(&self) -> Place {
-        Place {
+    pub(in crate::wal) fn location(&self) -> EntryLocation {
+        EntryLocation {
             segment: self.segment,
             offset: self.offset,
             len: self.len,
@@ -62,7 +62,7 @@ impl KeySlot {
     }
 
     /// Returns whether the event is processed, so that its entry on disk is kept only for the idempotency key.
-    pub(in crate::wal) fn alone(&self) -> bool {
+    pub(in crate::wal) fn is_ended(&self) -> bool {
         self.end != 255
     }
 }
@@ -75,7 +75,7 @@ pub(in crate::wal) struct NewKey {
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) window: u64,
     pub(in crate::wal) ingestor: u32,
-    pub(in crate::wal) place: Place,
+    pub(in crate::wal) location: EntryLocation,
     pub(in crate::wal) size: u32,
     pub(in crate::wal) end: Option<(End, Items)>,
 }
@@ -97,10 +97,10 @@ pub(in crate::wal) struct Keys {
     by_hash: Table,
     by_position: Table,
     hasher: RandomState,
-    lists: OwnMap<u32, List>,
+    lists: FastMap<u32, List>,
     /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
-    /// whose turn it is, and how many more keys it loses before [`Keys::largest`] looks for the next one.
-    leaving: Option<(u32, usize)>,
+    /// whose turn it is, and how many more keys it loses before [`Keys::largest_holder`] looks for the next one.
+    evicting: Option<(u32, usize)>,
     /// For each event, by its position in the journal: how many of its items (the parts into which it was split)
     /// had each outcome. Events with exactly one item are left out, because the event's own outcome says it.
     items: HashMap<u64, Items>,
@@ -117,8 +117,8 @@ impl Keys {
             by_hash: Table::new(),
             by_position: Table::new(),
             hasher: RandomState::new(),
-            lists: OwnMap::default(),
-            leaving: None,
+            lists: FastMap::default(),
+            evicting: None,
             items: HashMap::new(),
             per_ingestor,
             total,
@@ -150,7 +150,7 @@ impl Keys {
     }
 
     fn find_position(&self, position: u64) -> Option<u32> {
-        self.by_position.find(spread(position), |index| {
+        self.by_position.find(position_hash(position), |index| {
             self.slot(*index)
                 .is_some_and(|slot| slot.position == position)
         })
@@ -174,13 +174,13 @@ impl Keys {
 
     /// Returns the outcome of an event whose idempotency key is remembered.
     pub(in crate::wal) fn end_of(&self, position: u64) -> Option<(End, Items)> {
-        let end = entry::end_of(self.by_position(position)?.end)?;
+        let end = entry::end_from_code(self.by_position(position)?.end)?;
         Some((
             end,
             self.items
                 .get(&position)
                 .copied()
-                .unwrap_or_else(|| entry::single(end)),
+                .unwrap_or_else(|| entry::single_item(end)),
         ))
     }
 
@@ -206,9 +206,9 @@ impl Keys {
                     .saturating_add(i64::try_from(key.window).unwrap_or(i64::MAX)),
             ),
             ingestor: key.ingestor,
-            segment: key.place.segment,
-            offset: key.place.offset,
-            len: key.place.len,
+            segment: key.location.segment,
+            offset: key.location.offset,
+            len: key.location.len,
             size: key.size,
             end: 255,
             prev: NONE,
@@ -228,8 +228,10 @@ impl Keys {
                 .get(*index)
                 .map_or(0, |slot| hasher.hash_one((slot.ingestor, slot.hash.0)))
         });
-        by_position.insert(spread(key.position), index, |index| {
-            slots.get(*index).map_or(0, |slot| spread(slot.position))
+        by_position.insert(position_hash(key.position), index, |index| {
+            slots
+                .get(*index)
+                .map_or(0, |slot| position_hash(slot.position))
         });
         self.link(index, key.ingestor);
         if let Some((end, items)) = key.end {
@@ -271,7 +273,7 @@ impl Keys {
         let slot = *self.slot(index)?;
         let hashed = self.hash_of(slot.ingestor, &slot.hash);
         self.by_hash.remove(hashed, index);
-        let placed = spread(slot.position);
+        let placed = position_hash(slot.position);
         self.by_position.remove(placed, index);
         self.items.remove(&slot.position);
         if let Some(prev) = self.slot_mut(slot.prev) {
@@ -307,23 +309,24 @@ impl Keys {
         let slot = self.slot_mut(index)?;
         slot.end = entry::end_code(end);
         let slot = *slot;
-        if items != entry::single(end) {
+        if items != entry::single_item(end) {
             self.items.insert(position, items);
         }
         Some(slot)
     }
 
     /// Forgets the idempotency key of an event that can't be read.
-    pub(in crate::wal) fn lose(&mut self, position: u64) -> Option<KeySlot> {
+    pub(in crate::wal) fn forget(&mut self, position: u64) -> Option<KeySlot> {
         self.remove(self.find_position(position)?)
     }
 
-    pub(in crate::wal) fn relocate(&mut self, position: u64, place: Place) {
+    pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
         if let Some(slot) = self
             .find_position(position)
             .and_then(|index| self.slot_mut(index))
         {
-            (slot.segment, slot.offset, slot.len) = (place.segment, place.offset, place.len);
+            (slot.segment, slot.offset, slot.len) =
+                (location.segment, location.offset, location.len);
         }
     }
 
@@ -335,7 +338,7 @@ impl Keys {
         let holder = if usize::try_from(own).unwrap_or(usize::MAX) > self.per_ingestor {
             ingestor
         } else if self.len() > self.total {
-            self.largest(tenants)?
+            self.largest_holder(tenants)?
         } else {
             return None;
         };
@@ -348,8 +351,8 @@ impl Keys {
     /// Returns the Ingestor with the most idempotency keys, in the tenant (namespace) with the most keys. Finding
     /// it takes a look at every Ingestor. So the same one is returned again until about a thousandth of the allowed
     /// number of keys has been dropped.
-    fn largest(&mut self, tenants: &Tenants) -> Option<u32> {
-        if let Some((holder, more)) = &mut self.leaving
+    fn largest_holder(&mut self, tenants: &Tenants) -> Option<u32> {
+        if let Some((holder, more)) = &mut self.evicting
             && *more > 0
             && self.lists.contains_key(holder)
         {
@@ -358,18 +361,23 @@ impl Keys {
         }
         let mut sums: HashMap<&str, u64> = HashMap::new();
         for (ingestor, list) in &self.lists {
-            if let Some(tenant) = tenants.of(*ingestor) {
+            if let Some(tenant) = tenants.tenant_of(*ingestor) {
                 *sums.entry(tenant).or_default() += u64::from(list.count);
             }
         }
-        let of_tenant = |ingestor| tenants.of(ingestor).and_then(|it| sums.get(it)).copied();
+        let of_tenant = |ingestor| {
+            tenants
+                .tenant_of(ingestor)
+                .and_then(|it| sums.get(it))
+                .copied()
+        };
         let holders = self.lists.iter().map(|(ingestor, list)| {
             let alone = u64::from(list.count);
             let together = of_tenant(*ingestor).unwrap_or(alone);
             (together, list.count, *ingestor)
         });
         let (_, _, holder) = holders.max()?;
-        self.leaving = Some((holder, self.total / 1_024));
+        self.evicting = Some((holder, self.total / 1_024));
         Some(holder)
     }
 
@@ -383,12 +391,12 @@ impl Keys {
     }
 
     /// Removes the oldest idempotency key of a deleted Ingestor.
-    pub(in crate::wal) fn drop_one(&mut self, ingestor: u32) -> Option<KeySlot> {
+    pub(in crate::wal) fn remove_oldest(&mut self, ingestor: u32) -> Option<KeySlot> {
         let head = self.lists.get(&ingestor)?.head;
         self.remove(head)
     }
 
-    pub(in crate::wal) fn holders(&self) -> Vec<u32> {
+    pub(in crate::wal) fn ingestors(&self) -> Vec<u32> {
         self.lists.keys().copied().collect()
     }
 
@@ -410,7 +418,7 @@ impl Keys {
 
     /// Sorts the idempotency keys of each Ingestor in the order of their events in the journal, once the journal
     /// has been read at start.
-    pub(in crate::wal) fn settle(&mut self) {
+    pub(in crate::wal) fn sort_after_recovery(&mut self) {
         let mut all: Vec<(u32, u64, u32)> = Vec::with_capacity(self.len());
         all.extend(self.by_hash.iter().filter_map(|index| {
             let slot = self.slot(*index)?;
@@ -436,7 +444,7 @@ mod tests {
             accepted_at: Millis(accepted_at),
             window: 100,
             ingestor,
-            place: Place {
+            location: EntryLocation {
                 segment: 1,
                 offset: 0,
                 len: 50,
@@ -447,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_the_largest_holder_leaves() {
+    fn oldest_key_of_largest_holder_is_evicted() {
         let mut keys = Keys::new(5, 4);
         for position in 1..=3 {
             keys.insert(&key(position, 0, 0));
@@ -465,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_holds_more_than_a_quarter() {
+    fn ingestor_limit_evicts_own_keys() {
         let mut keys = Keys::new(100, 2);
         for position in 1..=3 {
             keys.insert(&key(position, 0, 0));
@@ -477,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn many_ingestors_take_no_keys_from_another_tenant() {
+    fn largest_tenant_loses_keys_first() {
         let mut tenants = Tenants::default();
         for (ingestor, namespace) in [(0, "a"), (1, "b"), (2, "b"), (3, "b")] {
             let text = format!(r#"{{"ingestor":{{"namespace":"{namespace}"}}}}"#);
@@ -495,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_known_until_its_window_is_over_and_then_makes_room() {
+    fn key_expires_after_its_window() {
         let mut keys = Keys::new(10, 10);
         keys.insert(&key(1, 0, 1000));
         let hash = key(1, 0, 0).hash;
@@ -523,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_known_as_long_as_the_key() {
+    fn end_is_kept_with_its_key() {
         let mut keys = Keys::new(10, 10);
         keys.insert(&key(1, 0, 0));
         assert_eq!(keys.end_of(1), None);

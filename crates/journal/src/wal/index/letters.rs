@@ -13,17 +13,17 @@ const ALL: u32 = u32::MAX;
 impl Index {
     /// Adds an event's dead letters, one for each part that could not be processed. If they are known already,
     /// because the journal has written them again to free disk space, records their new location.
-    pub(in crate::wal) fn letter(&mut self, position: u64, letters: Letters) {
+    pub(in crate::wal) fn add_letters(&mut self, position: u64, letters: Letters) {
         let number = letters.ingestor;
-        let place = letters.place;
+        let location = letters.location;
         let old = self.letters.remove(&position);
         if let Some(old) = &old {
             self.letter_order.remove(&(old.at, position));
-            self.letter_left(old);
+            self.release_letters(old);
         }
-        self.letter_bytes += u64::from(place.len);
+        self.letter_bytes += u64::from(location.len);
         self.letter_count += count(letters.items.len());
-        self.gain(place.segment, place.len);
+        self.add_live(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(number) {
             ingestor.letters += 1;
         }
@@ -31,19 +31,19 @@ impl Index {
         self.letters.insert(position, letters);
     }
 
-    fn letter_left(&mut self, letters: &Letters) {
+    fn release_letters(&mut self, letters: &Letters) {
         self.letter_bytes = self
             .letter_bytes
-            .saturating_sub(u64::from(letters.place.len));
+            .saturating_sub(u64::from(letters.location.len));
         self.letter_count = self.letter_count.saturating_sub(count(letters.items.len()));
-        self.lose(letters.place.segment, letters.place.len);
+        self.remove_live(letters.location.segment, letters.location.len);
         if let Some(ingestor) = self.ingestor_mut(letters.ingestor) {
             ingestor.letters = ingestor.letters.saturating_sub(1);
         }
     }
 
     /// Drops the oldest dead letters while there are too many, or they are too old.
-    pub(in crate::wal) fn bound_letters(&mut self, now: Millis) {
+    pub(in crate::wal) fn evict_excess_letters(&mut self, now: Millis) {
         while let Some((at, position)) = self.letter_order.first().copied() {
             let old = now.0.saturating_sub(at.0) > self.letter_age;
             if !old && self.letter_bytes <= self.letter_limit {
@@ -60,7 +60,7 @@ impl Index {
     pub(super) fn drop_letter(&mut self, position: u64) {
         if let Some(letters) = self.letters.remove(&position) {
             self.letter_order.remove(&(letters.at, position));
-            self.letter_left(&letters);
+            self.release_letters(&letters);
         }
     }
 

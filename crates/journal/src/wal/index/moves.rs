@@ -2,7 +2,7 @@
 //! read.
 
 use super::{Index, SegmentId};
-use crate::wal::format::Place;
+use crate::wal::format::EntryLocation;
 use base::SpecDigest;
 
 impl Index {
@@ -10,53 +10,68 @@ impl Index {
         &mut self,
         number: u32,
         position: u64,
-        from: Place,
-        to: Place,
+        from: EntryLocation,
+        to: EntryLocation,
     ) {
         let slot = self
             .ingestor(number)
             .and_then(|ingestor| ingestor.queue.get(position).copied());
-        if let Some(slot) = slot.filter(|slot| slot.place() == from) {
+        if let Some(slot) = slot.filter(|slot| slot.location() == from) {
             self.relocate_record(number, position, &slot, to);
         }
     }
 
-    pub(in crate::wal) fn move_key(&mut self, position: u64, from: Place, to: Place) {
+    pub(in crate::wal) fn move_key(
+        &mut self,
+        position: u64,
+        from: EntryLocation,
+        to: EntryLocation,
+    ) {
         if let Some(key) = self
             .keys
             .by_position(position)
             .copied()
-            .filter(|key| key.place() == from)
+            .filter(|key| key.location() == from)
         {
-            self.lose(from.segment, key.size);
-            self.gain(to.segment, key.size);
+            self.remove_live(from.segment, key.size);
+            self.add_live(to.segment, key.size);
             self.keys.relocate(position, to);
         }
     }
 
-    pub(in crate::wal) fn move_letter(&mut self, position: u64, from: Place, to: Place) {
+    pub(in crate::wal) fn move_letter(
+        &mut self,
+        position: u64,
+        from: EntryLocation,
+        to: EntryLocation,
+    ) {
         let Some(letters) = self
             .letters
             .get_mut(&position)
-            .filter(|letters| letters.place == from)
+            .filter(|letters| letters.location == from)
         else {
             return;
         };
-        letters.place = to;
+        letters.location = to;
         self.letter_bytes =
             (self.letter_bytes + u64::from(to.len)).saturating_sub(u64::from(from.len));
-        self.lose(from.segment, from.len);
-        self.gain(to.segment, to.len);
+        self.remove_live(from.segment, from.len);
+        self.add_live(to.segment, to.len);
     }
 
-    pub(in crate::wal) fn move_spec(&mut self, digest: &SpecDigest, from: Place, to: Place) {
+    pub(in crate::wal) fn move_spec(
+        &mut self,
+        digest: &SpecDigest,
+        from: EntryLocation,
+        to: EntryLocation,
+    ) {
         let spec = self
             .spec_number(digest)
             .and_then(|number| self.spec_mut(number));
-        if let Some(spec) = spec.filter(|spec| spec.place == from) {
-            spec.place = to;
-            self.lose(from.segment, from.len);
-            self.gain(to.segment, to.len);
+        if let Some(spec) = spec.filter(|spec| spec.location == from) {
+            spec.location = to;
+            self.remove_live(from.segment, from.len);
+            self.add_live(to.segment, to.len);
         }
     }
 
@@ -69,24 +84,24 @@ impl Index {
             let gone = ingestor
                 .queue
                 .after(None)
-                .filter(|slot| slot.place().segment == segment);
+                .filter(|slot| slot.location().segment == segment);
             records.extend(gone.map(|slot| (number, slot.position)));
         }
         for (number, position) in records {
-            self.damage(number, position);
+            self.mark_damaged(number, position);
             lost += 1;
         }
         let keys: Vec<u64> = self.keys.positions_in(segment);
         for position in keys {
-            if let Some(key) = self.keys.lose(position) {
-                self.key_left(&key);
+            if let Some(key) = self.keys.forget(position) {
+                self.release_key(&key);
                 lost += 1;
             }
         }
         let gone = self
             .letters
             .iter()
-            .filter(|(_, letters)| letters.place.segment == segment);
+            .filter(|(_, letters)| letters.location.segment == segment);
         let letters: Vec<u64> = gone.map(|(position, _)| *position).collect();
         for position in letters {
             self.drop_letter(position);

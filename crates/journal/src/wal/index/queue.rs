@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::wal::format::{Place, SegmentId};
+use crate::wal::format::{EntryLocation, SegmentId};
 use base::Millis;
 
 /// An event that no core has finished yet. It has 32 bytes: a full journal of 1 KiB events has eight million of
@@ -19,32 +19,37 @@ pub(in crate::wal) struct Slot {
 }
 
 impl Slot {
-    pub(in crate::wal) fn new(position: u64, accepted_at: Millis, place: Place, spec: u32) -> Self {
+    pub(in crate::wal) fn new(
+        position: u64,
+        accepted_at: Millis,
+        location: EntryLocation,
+        spec: u32,
+    ) -> Self {
         Self {
             position,
             accepted_at,
-            segment: place.segment,
-            offset: place.offset,
-            len: place.len,
+            segment: location.segment,
+            offset: location.offset,
+            len: location.len,
             spec,
         }
     }
 
-    pub(in crate::wal) fn place(&self) -> Place {
-        Place {
+    pub(in crate::wal) fn location(&self) -> EntryLocation {
+        EntryLocation {
             segment: self.segment,
             offset: self.offset,
             len: self.len,
         }
     }
 
-    fn move_to(&mut self, place: Place) {
-        (self.segment, self.offset, self.len) = (place.segment, place.offset, place.len);
+    fn move_to(&mut self, location: EntryLocation) {
+        (self.segment, self.offset, self.len) = (location.segment, location.offset, location.len);
     }
 }
 
 /// Queue of one Ingestor's unfinished events. Calls near the front take constant time on average, and calls
-/// elsewhere O(log n). Only [`Queue::settle`] takes longer.
+/// elsewhere O(log n). Only [`Queue::sort_after_recovery`] takes longer.
 #[derive(Debug, Default)]
 pub(in crate::wal) struct Queue {
     /// Events in the order of their positions. Some are finished, but never the first one.
@@ -110,13 +115,13 @@ impl Queue {
         }
     }
 
-    pub(in crate::wal) fn relocate(&mut self, position: u64, place: Place) {
+    pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
         let slot = match self.index(position) {
             Some(index) => self.slots.get_mut(index),
             None => self.late.get_mut(&position),
         };
         if let Some(slot) = slot {
-            slot.move_to(place);
+            slot.move_to(location);
         }
     }
 
@@ -168,7 +173,7 @@ impl Queue {
 
     /// Sorts the queue of unfinished events by position, once the journal has been read at start. Some old events
     /// are read after newer ones, because they were copied into a newer file to free disk space.
-    pub(in crate::wal) fn settle(&mut self) {
+    pub(in crate::wal) fn sort_after_recovery(&mut self) {
         if self.late.is_empty() {
             return;
         }
@@ -193,12 +198,17 @@ mod tests {
     use super::*;
 
     fn slot(position: u64) -> Slot {
-        let place = Place {
+        let location = EntryLocation {
             segment: 1,
             offset: 0,
             len: 100,
         };
-        Slot::new(position, Millis(i64::try_from(position).unwrap()), place, 0)
+        Slot::new(
+            position,
+            Millis(i64::try_from(position).unwrap()),
+            location,
+            0,
+        )
     }
 
     proptest! {
@@ -215,7 +225,7 @@ mod tests {
                 prop_assert_eq!(queue.len(), model.len());
                 // A log never uses a position twice, but this test may. Settling drops ended
                 // records, so that their positions can come again.
-                queue.settle();
+                queue.sort_after_recovery();
             }
             let seen: Vec<u64> = queue.after(None).map(|slot| slot.position).collect();
             let expected: Vec<u64> = model.keys().copied().collect();

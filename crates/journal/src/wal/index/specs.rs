@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{Index, Spec};
-use crate::wal::format::Place;
+use crate::wal::format::EntryLocation;
 use base::{Millis, SpecDigest};
 
 impl Index {
@@ -21,14 +21,14 @@ impl Index {
         self.spec_numbers.get(digest).copied()
     }
 
-    pub(super) fn hold_spec(&mut self, digest: SpecDigest) -> u32 {
+    pub(super) fn reference_spec(&mut self, digest: SpecDigest) -> u32 {
         let number = self.spec_numbers.get(&digest).copied().unwrap_or_else(|| {
             // The text comes later in a log that is being read, or was lost. Until then
             // the place is empty.
             self.add_spec(Spec {
                 digest,
                 text: "".into(),
-                place: Place {
+                location: EntryLocation {
                     segment: 0,
                     offset: 0,
                     len: 0,
@@ -59,13 +59,13 @@ impl Index {
     }
 
     /// Adds a decision spec (rules for an Ingestor's events) to the index in memory. Its text is already on disk,
-    /// at `place`.
+    /// at `location`.
     pub(in crate::wal) fn put_spec(
         &mut self,
         ingestor: u32,
         digest: SpecDigest,
         text: Arc<str>,
-        place: Place,
+        location: EntryLocation,
         now: Millis,
     ) {
         self.tenants.join(ingestor, &text);
@@ -73,7 +73,7 @@ impl Index {
             self.add_spec(Spec {
                 digest,
                 text: "".into(),
-                place: Place {
+                location: EntryLocation {
                     segment: 0,
                     offset: 0,
                     len: 0,
@@ -87,12 +87,12 @@ impl Index {
         let Some(spec) = self.spec_mut(number) else {
             return;
         };
-        let before = spec.place;
-        (spec.text, spec.place, spec.ingestor, spec.last_used) = (text, place, ingestor, now);
+        let before = spec.location;
+        (spec.text, spec.location, spec.ingestor, spec.last_used) = (text, location, ingestor, now);
         if before.len > 0 {
-            self.lose(before.segment, before.len);
+            self.remove_live(before.segment, before.len);
         }
-        self.gain(place.segment, place.len);
+        self.add_live(location.segment, location.len);
     }
 
     /// Sets the decision spec (settings) by which an Ingestor's new events are processed. `None`: it has none any
@@ -126,8 +126,8 @@ impl Index {
         if let Some(ingestor) = self.ingestor_mut(number) {
             ingestor.forgotten = true;
         }
-        while let Some(left) = self.keys.drop_one(number) {
-            self.key_left(&left);
+        while let Some(left) = self.keys.remove_oldest(number) {
+            self.release_key(&left);
         }
     }
 }

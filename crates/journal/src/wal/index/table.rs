@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_added_is_found_until_it_is_removed() {
+    fn finds_until_removed() {
         let mut table = Table::new();
         for index in 0..10_000 {
             table.insert(hash(index), index, |other| hash(*other));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn no_part_holds_more_than_its_share() {
+    fn parts_fill_evenly() {
         let mut table = Table::new();
         for index in 0..100_000 {
             table.insert(hash(index), index, |other| hash(*other));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_count_on() {
+    fn chunks_number_elements_in_order() {
         let mut chunks = Chunks::new();
         for number in 0..10_000_usize {
             assert_eq!(chunks.push(number), number);

@@ -58,7 +58,7 @@ pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
 /// Corrects the event counts of an Ingestor after the disk lost entries, so that each accepted event counts as
 /// processed, as `damaged` or in the `backlog`. Lost events count as `damaged`, and their number is returned.
 /// Events of which only the outcome was lost are in the `backlog` again, until a core has processed them again.
-pub(super) fn balance(tally: &mut Tally, backlog: u64) -> u64 {
+pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
     let known = ends + tally.damaged + backlog;
@@ -90,8 +90,8 @@ mod tests {
     use super::*;
     use crate::wal::{
         Options,
-        entry::{Origin2, PlainEnd, single},
-        format::Place,
+        entry::{PlainEnd, StoredOrigin, single_item},
+        format::EntryLocation,
         index::NewRecord,
     };
     use base::{LogId, Millis, SpecDigest};
@@ -99,13 +99,13 @@ mod tests {
     /// A reader that asks only for changed event counts has the same counts in the end as one that reads those of
     /// all Ingestors.
     #[test]
-    fn what_changed_is_all_that_changed() {
+    fn following_changes_equals_reading_all() {
         let mut random = StdRng::seed_from_u64(5);
         let mut index = Index::new(LogId(1), &Options::default());
         let (mut followed, mut cursor) = (HashMap::new(), Cursor::default());
         let mut open: Vec<(u32, u64)> = Vec::new();
         for position in 1..5_000 {
-            let place = Place {
+            let location = EntryLocation {
                 segment: 1,
                 offset: 0,
                 len: 100,
@@ -115,18 +115,18 @@ mod tests {
             match random.random_range(0..8) {
                 0 => index.forget(ingestor, Millis(0)),
                 1 => {
-                    index.put_spec(ingestor, spec, "text".into(), place, Millis(0));
+                    index.put_spec(ingestor, spec, "text".into(), location, Millis(0));
                     index.put_in_force(ingestor, Some(spec), Millis(0));
                 }
                 2..5 => {
-                    index.record(&NewRecord {
+                    index.add_record(&NewRecord {
                         position,
                         ingestor,
                         spec,
                         accepted_at: Millis(0),
-                        origin: Origin2::Request,
+                        origin: StoredOrigin::Request,
                         key: None,
-                        place,
+                        location,
                         carried: false,
                     });
                     open.push((ingestor, position));
@@ -135,13 +135,13 @@ mod tests {
                 _ => {
                     let (ingestor, position) = open.swap_remove(random.random_range(0..open.len()));
                     let end = End::Observed;
-                    let items = single(end);
+                    let items = single_item(end);
                     let ended = PlainEnd {
                         position,
                         end,
                         items,
                     };
-                    assert!(index.end(ingestor, &ended));
+                    assert!(index.end_record(ingestor, &ended));
                 }
             }
             if position % 5 > 0 {

@@ -9,7 +9,7 @@ use serde::Deserialize;
 /// it.
 #[derive(Debug, Default)]
 pub(in crate::wal) struct Tenants {
-    of: HashMap<u32, Arc<str>>,
+    by_ingestor: HashMap<u32, Arc<str>>,
     members: HashMap<Arc<str>, Vec<u32>>,
 }
 
@@ -28,29 +28,29 @@ impl Tenants {
     /// Records to which tenant (namespace) an Ingestor belongs, according to the text of one of its decision specs
     /// (settings). If the text names none, the Ingestor belongs to no tenant.
     pub(super) fn join(&mut self, ingestor: u32, text: &str) {
-        if self.of.contains_key(&ingestor) {
+        if self.by_ingestor.contains_key(&ingestor) {
             return;
         }
         let Ok(spec) = serde_json::from_str::<Spec>(text) else {
             return;
         };
         let tenant = spec.ingestor.namespace;
-        self.of.insert(ingestor, Arc::clone(&tenant));
+        self.by_ingestor.insert(ingestor, Arc::clone(&tenant));
         self.members.entry(tenant).or_default().push(ingestor);
     }
 
     /// Keeps only the Ingestors for which `lives` returns true, and removes all others from their tenants
     /// (namespaces).
     pub(super) fn retain(&mut self, lives: impl Fn(u32) -> bool) {
-        self.of.retain(|ingestor, _| lives(*ingestor));
+        self.by_ingestor.retain(|ingestor, _| lives(*ingestor));
         self.members.retain(|_, members| {
             members.retain(|ingestor| lives(*ingestor));
             !members.is_empty()
         });
     }
 
-    pub(super) fn of(&self, ingestor: u32) -> Option<&str> {
-        self.of.get(&ingestor).map(|tenant| &**tenant)
+    pub(super) fn tenant_of(&self, ingestor: u32) -> Option<&str> {
+        self.by_ingestor.get(&ingestor).map(|tenant| &**tenant)
     }
 
     /// Returns how many tenants (namespaces) have an Ingestor.
@@ -59,8 +59,8 @@ impl Tenants {
     }
 
     /// Returns all Ingestors of the same tenant (namespace), this one included. Empty: the tenant isn't known.
-    pub(in crate::wal) fn beside(&self, ingestor: u32) -> &[u32] {
-        let members = self.of(ingestor).and_then(|of| self.members.get(of));
+    pub(in crate::wal) fn in_same_tenant(&self, ingestor: u32) -> &[u32] {
+        let members = self.tenant_of(ingestor).and_then(|of| self.members.get(of));
         members.map(Vec::as_slice).unwrap_or_default()
     }
 }
@@ -74,18 +74,18 @@ mod tests {
     }
 
     #[test]
-    fn ingestors_of_one_namespace_are_together_until_they_are_gone() {
+    fn ingestors_are_grouped_by_namespace() {
         let mut tenants = Tenants::default();
         for (ingestor, namespace) in [(0, "a"), (1, "b"), (2, "a"), (0, "b")] {
             tenants.join(ingestor, &text(namespace));
         }
         tenants.join(3, "{}");
-        assert_eq!(tenants.beside(0), [0, 2]);
-        assert!(tenants.beside(3).is_empty());
+        assert_eq!(tenants.in_same_tenant(0), [0, 2]);
+        assert!(tenants.in_same_tenant(3).is_empty());
         assert_eq!(tenants.len(), 2);
         tenants.retain(|ingestor| ingestor != 1);
-        assert_eq!((tenants.len(), tenants.of(1)), (1, None));
+        assert_eq!((tenants.len(), tenants.tenant_of(1)), (1, None));
         tenants.join(4, &text("b"));
-        assert_eq!(tenants.beside(4), [4]);
+        assert_eq!(tenants.in_same_tenant(4), [4]);
     }
 }

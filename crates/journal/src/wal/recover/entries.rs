@@ -2,7 +2,7 @@
 
 use crate::wal::{
     entry::{self, LetterEntry},
-    format::{EntryHeader, Kind, Place},
+    format::{EntryHeader, EntryLocation, Kind},
     index::{self, Index, Letters, NewRecord, RecordKey, keys::NewKey},
 };
 use base::{Millis, SpecDigest};
@@ -12,7 +12,7 @@ use base::{Millis, SpecDigest};
 pub(super) fn apply(
     index: &mut Index,
     header: &EntryHeader,
-    place: Place,
+    location: EntryLocation,
     payload: &[u8],
     now: Millis,
 ) -> Option<()> {
@@ -23,17 +23,17 @@ pub(super) fn apply(
             let key = head.key.map(|(hash, window)| RecordKey {
                 hash,
                 window,
-                payload: half(&head.payload.0),
+                payload: digest_prefix(&head.payload.0),
                 size: index::key_size(head.ingestor, head.event_id),
             });
-            index.record(&NewRecord {
+            index.add_record(&NewRecord {
                 position: header.position,
                 ingestor,
                 spec: head.spec,
                 accepted_at: head.accepted_at,
                 origin: head.origin,
                 key,
-                place,
+                location,
                 carried: header.kind == Kind::CarriedEvent,
             });
         }
@@ -41,7 +41,7 @@ pub(super) fn apply(
             let (ingestor, text) = entry::read_spec(payload)?;
             let number = index.number_by_name(ingestor);
             let digest = SpecDigest::of(text);
-            index.put_spec(number, digest, text.into(), place, now);
+            index.put_spec(number, digest, text.into(), location, now);
             if header.position == SPEC_IN_FORCE {
                 index.put_in_force(number, Some(digest), now);
             }
@@ -51,35 +51,35 @@ pub(super) fn apply(
             let number = index.number_by_name(ingestor);
             if index.may_commit(number, epoch).is_ok() {
                 for ended in &ends {
-                    index.end_read(number, ended);
+                    index.recover_end(number, ended);
                 }
             }
         }
         Kind::Epochs => {
             let (holder, epoch, buckets) = entry::read_epochs(payload)?;
             // A claim that is refused now was refused when it was made, too.
-            drop(index.take(&holder, epoch, &buckets));
+            drop(index.claim(&holder, epoch, &buckets));
         }
         Kind::Key => {
             let key = entry::read_key(payload)?;
             let ingestor = index.number_by_name(key.ingestor);
-            index.key(&NewKey {
+            index.add_key(&NewKey {
                 hash: key.hash,
-                payload: half(&key.payload.0),
+                payload: digest_prefix(&key.payload.0),
                 position: header.position,
                 accepted_at: key.accepted_at,
                 window: key.window,
                 ingestor,
-                place,
+                location,
                 size: index::key_size(key.ingestor, key.event_id),
                 end: key.end,
             });
         }
         Kind::Letter => {
             let letter = entry::read_letter(payload)?;
-            apply_letter(index, header.position, place, &letter)?;
+            apply_letter(index, header.position, location, &letter)?;
         }
-        Kind::Tally => index.stand(&entry::read_standing(payload)?, now),
+        Kind::Tally => index.restore_snapshot(&entry::read_snapshot(payload)?, now),
         Kind::Forget => {
             let number = index.number_by_name(entry::read_forget(payload)?);
             index.forget(number, now);
@@ -96,7 +96,7 @@ pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
 fn apply_letter(
     index: &mut Index,
     position: u64,
-    place: Place,
+    location: EntryLocation,
     letter: &LetterEntry<'_>,
 ) -> Option<()> {
     let head = entry::read_event_head(letter.event)?;
@@ -111,17 +111,17 @@ fn apply_letter(
             // The commit was refused when it was made, too, and changed nothing.
             return Some(());
         }
-        index.end_read(ingestor, &ended);
+        index.recover_end(ingestor, &ended);
     }
     let items = letter
         .letters
         .iter()
         .map(|(letter, replayed)| (letter.index, *replayed))
         .collect();
-    index.letter(
+    index.add_letters(
         position,
         Letters {
-            place,
+            location,
             at: letter.at,
             ingestor,
             items,
@@ -131,6 +131,6 @@ fn apply_letter(
     Some(())
 }
 
-pub(in crate::wal) fn half(digest: &[u8; 32]) -> [u8; 16] {
+pub(in crate::wal) fn digest_prefix(digest: &[u8; 32]) -> [u8; 16] {
     digest.first_chunk().copied().unwrap_or_default()
 }

@@ -3,22 +3,22 @@
 
 use std::{cell::Cell, sync::Arc};
 
-use super::{Op, PendingKey, State, What};
+use super::{Effect, Op, PendingKey, State};
 use crate::{
     AppendError,
     wal::{
         engine::Engine,
-        entry::{self, Headers, Origin2},
-        flight::Flight,
-        format::{ENTRY_HEADER, EntryHeader, Kind, Place},
+        entry::{self, Headers, StoredOrigin},
+        flight::CommitResult,
+        format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
         index::{self, NewRecord, RecordKey, count, keys::KeySlot},
-        recover::half,
+        recover::digest_prefix,
     },
 };
 use base::{Event, IngestorUid, KeyHash, Millis, Origin, Position, RecordId, SpecDigest};
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
-const KEPT: usize = 16 * 1_024;
+const MAX_SPARE_BUFFER: usize = 16 * 1_024;
 
 thread_local! {
     /// Buffer in which this thread encodes events, so that most of them need no memory of their own.
@@ -32,7 +32,7 @@ pub(in crate::wal) struct Prepared {
     ingestor: IngestorUid,
     spec: SpecDigest,
     accepted_at: Millis,
-    origin: Origin2,
+    origin: StoredOrigin,
     key: Option<RecordKey>,
     payload: Vec<u8>,
     crc: u32,
@@ -42,12 +42,12 @@ pub(in crate::wal) struct Prepared {
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
 pub(in crate::wal) enum Admission {
-    /// The event is accepted, and waits for the group commit that writes it. The `Flight` reports when the event is
+    /// The event is accepted, and waits for the group commit that writes it. The `CommitResult` reports when the event is
     /// durable, or that the commit failed.
-    Staged(Arc<Flight>, RecordId),
+    Staged(Arc<CommitResult>, RecordId),
     /// The event must wait for a group commit under way, which writes the same idempotency key or is full. The
     /// caller tries again after it.
-    After(Arc<Flight>),
+    After(Arc<CommitResult>),
     /// The event's idempotency key is remembered. `same` says whether the payload is the same, too.
     Known { slot: KeySlot, same: bool },
 }
@@ -74,13 +74,13 @@ impl Prepared {
             spec: event.spec,
             accepted_at: event.accepted_at,
             origin: match &event.origin {
-                Origin::Request => Origin2::Request,
-                Origin::Replay { letter } => Origin2::Replay(*letter),
+                Origin::Request => StoredOrigin::Request,
+                Origin::Replay { letter } => StoredOrigin::Replay(*letter),
             },
             key: event.key.as_ref().map(|key| RecordKey {
                 hash: key.hash,
                 window: entry::window_millis(key),
-                payload: half(&event.payload.0),
+                payload: digest_prefix(&event.payload.0),
                 size: index::key_size(&event.ingestor.0, &event.event_id),
             }),
             crc: crc32c::crc32c(&payload),
@@ -93,7 +93,7 @@ impl Prepared {
 impl Drop for Prepared {
     fn drop(&mut self) {
         let buffer = std::mem::take(&mut self.payload);
-        if buffer.capacity() <= KEPT {
+        if buffer.capacity() <= MAX_SPARE_BUFFER {
             // While the thread ends, it has no buffer any more.
             let _ended = BUFFER.try_with(|own| own.set(buffer));
         }
@@ -107,8 +107,8 @@ impl Engine {
         let len = prepared.payload.len() + ENTRY_HEADER;
         let mut guard = self.state();
         let state = &mut *guard;
-        state.refused()?;
-        let ingestor = state.index.number(&prepared.ingestor);
+        state.check_accepting()?;
+        let ingestor = state.index.number_or_insert(&prepared.ingestor);
         if let Some(key) = &prepared.key {
             if let Some(slot) = state
                 .index
@@ -121,17 +121,17 @@ impl Engine {
                 });
             }
             if let Some(pending) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(Admission::After(Arc::clone(&pending.flight)));
+                return Ok(Admission::After(Arc::clone(&pending.events_result)));
             }
         }
         if state
             .index
             .spec(&prepared.spec)
-            .is_none_or(|spec| spec.place.len == 0)
+            .is_none_or(|spec| spec.location.len == 0)
         {
             return Err(AppendError::UnknownSpec(prepared.spec));
         }
-        if let Origin2::Replay(letter) = prepared.origin
+        if let StoredOrigin::Replay(letter) = prepared.origin
             && !prepared.force
             && (state.pending_replays.contains(&letter) || state.index.is_replayed(letter))
         {
@@ -140,7 +140,7 @@ impl Engine {
         if state.staged.events.bytes.len() + len > self.options.stage_bytes()
             && !state.staged.events.ops.is_empty()
         {
-            return Ok(Admission::After(Arc::clone(&state.staged.flight)));
+            return Ok(Admission::After(Arc::clone(&state.staged.events_result)));
         }
         if state.used_share(ingestor) + count(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
@@ -149,7 +149,7 @@ impl Engine {
         if count(len) > room {
             return Err(AppendError::Full);
         }
-        if self.is_for_others(state, ingestor, room) {
+        if self.is_reserved_for_others(state, ingestor, room) {
             return Err(AppendError::ShareFull);
         }
         let staged = self.stage_event(state, prepared, ingestor);
@@ -184,14 +184,19 @@ impl Engine {
     /// eighth of the journal takes no events of a tenant that has more than its part: all of the journal divided by
     /// the number of tenants. So a single tenant can use all of it, and none can fill it up for the others, however
     /// many Ingestors it has.
-    pub(in crate::wal) fn is_for_others(&self, state: &State, ingestor: u32, room: u64) -> bool {
+    pub(in crate::wal) fn is_reserved_for_others(
+        &self,
+        state: &State,
+        ingestor: u32,
+        room: u64,
+    ) -> bool {
         let limit = self.options.live_limit();
         let tenants = &state.index.tenants;
         if room >= limit / 8 || tenants.len() < 2 {
             return false;
         }
-        let beside = tenants.beside(ingestor).iter();
-        let used: u64 = beside.map(|number| state.used_share(*number)).sum();
+        let siblings = tenants.in_same_tenant(ingestor).iter();
+        let used: u64 = siblings.map(|number| state.used_share(*number)).sum();
         used > limit / count(tenants.len())
     }
 
@@ -205,7 +210,7 @@ impl Engine {
             payload_crc: prepared.crc,
         };
         let events = &mut state.staged.events;
-        let offset = events.begin();
+        let offset = events.next_offset();
         events.bytes.extend_from_slice(&header.encode(self.seed));
         events.bytes.extend_from_slice(&prepared.payload);
         let len = u32::try_from(events.bytes.len() - offset).unwrap_or(u32::MAX);
@@ -216,7 +221,7 @@ impl Engine {
             accepted_at: prepared.accepted_at,
             origin: prepared.origin,
             key: prepared.key,
-            place: Place {
+            location: EntryLocation {
                 segment: 0,
                 offset: 0,
                 len,
@@ -226,24 +231,24 @@ impl Engine {
         events.ops.push(Op {
             offset,
             len,
-            what: What::Event(record),
+            effect: Effect::Event(record),
         });
         *state.pending_bytes.entry(ingestor).or_default() += u64::from(len);
         state.pending_total += u64::from(len);
-        let flight = Arc::clone(&state.staged.flight);
+        let commit = Arc::clone(&state.staged.events_result);
         if let Some(key) = &prepared.key {
             state.pending_keys.insert(
                 (ingestor, key.hash),
                 PendingKey {
-                    flight: Arc::clone(&flight),
+                    events_result: Arc::clone(&commit),
                 },
             );
         }
-        if let Origin2::Replay(letter) = prepared.origin {
+        if let StoredOrigin::Replay(letter) = prepared.origin {
             state.pending_replays.insert(letter);
         }
         Admission::Staged(
-            flight,
+            commit,
             RecordId {
                 log: self.log,
                 position: Position(position),
@@ -258,14 +263,14 @@ impl Engine {
         kind: Kind,
         position: u64,
         payload: &[u8],
-        what: What,
-    ) -> Arc<Flight> {
+        effect: Effect,
+    ) -> Arc<CommitResult> {
         state
             .staged
             .control
-            .push(self, kind, position, payload, what);
+            .push(self, kind, position, payload, effect);
         self.wake(state);
-        Arc::clone(&state.staged.control_flight)
+        Arc::clone(&state.staged.control_result)
     }
 
     /// Wakes the thread that writes the journal if it is asleep.

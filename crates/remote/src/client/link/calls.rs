@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 
 use super::{
     super::{
-        PATIENCE,
-        answers::{Answer, Fetching},
+        CALL_TIMEOUT,
+        answers::{Answer, PartialFetch},
     },
     Inner, stopped,
 };
@@ -23,35 +23,35 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 impl Inner {
     pub(super) async fn call(
         &self,
-        fetching: Option<Fetching>,
+        fetching: Option<PartialFetch>,
         ask: impl FnOnce(u64) -> Asked,
     ) -> Result<Answer, SubscriptionError> {
         let (reply, answer) = oneshot::channel();
         let waiting = {
             let mut state = self.state.lock();
-            let Some(out) = state.out.clone() else {
+            let Some(out) = state.outbox.clone() else {
                 let why = "there is no connection to the gateway".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             };
-            let call = state.answers.expect(reply, fetching);
-            if !out.put(ask(call)) {
-                state.answers.forget(call);
+            let call = state.pending.register(reply, fetching);
+            if !out.try_push(ask(call)) {
+                state.pending.forget(call);
                 let why = "the gateway takes nothing".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             }
-            Waiting { inner: self, call }
+            CallGuard { inner: self, call }
         };
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
+        let answer = tokio::time::timeout(CALL_TIMEOUT, answer).await;
         drop(waiting);
         match answer {
-            Ok(Ok(answer)) => answer.map_err(|error| self.unless_own(error)),
+            Ok(Ok(answer)) => answer.map_err(|error| self.retry_if_own_epoch(error)),
             Ok(Err(_gone)) => Err(stopped()),
             Err(_elapsed) => {
                 // If this was a claim, the gateway may still carry it out, and the answer would
                 // then look like one to a claim that was given up. On a new connection everything
                 // is claimed anew.
-                self.given_up.notify_one();
-                let why = format!("no answer within {} s", PATIENCE.as_secs());
+                self.timed_out.notify_one();
+                let why = format!("no answer within {} s", CALL_TIMEOUT.as_secs());
                 Err(SubscriptionError::Unreachable(why))
             }
         }
@@ -60,7 +60,7 @@ impl Inner {
     /// Turns a refusal into a temporary error, so that the caller tries again, if the gateway names this same core
     /// as the owner of the bucket (shard). The request was then refused only because its epoch, the number of the
     /// bucket's assignment, was old. The core is about to get the new one.
-    pub(super) fn unless_own(&self, error: SubscriptionError) -> SubscriptionError {
+    pub(super) fn retry_if_own_epoch(&self, error: SubscriptionError) -> SubscriptionError {
         match error {
             SubscriptionError::Fenced(fenced)
                 if fenced.holder == self.holder
@@ -86,7 +86,7 @@ impl Inner {
             })
         });
         let Answer::Claimed { held, refused } = answer.await? else {
-            return Err(garbled());
+            return Err(wrong_answer());
         };
         let asked: BTreeSet<Bucket> = claims.iter().map(|claim| claim.bucket).collect();
         let answered = |bucket: &Bucket| {
@@ -106,14 +106,14 @@ impl Inner {
         after: Option<Position>,
         limit: FetchLimit,
     ) -> Result<Fetched, SubscriptionError> {
-        self.state.lock().holds(&ingestor)?;
+        self.state.lock().ensure_not_lost(&ingestor)?;
         let most = NonZeroU32::new(FETCH_RECORDS).unwrap_or(NonZeroU32::MIN);
         let limit = FetchLimit {
             records: limit.records.min(most),
             bytes: limit.bytes.min(FETCH_BYTES),
         };
         let _permit = self.fetches.acquire().await.ok();
-        let fetching = Fetching::new(self.shared.log, ingestor.clone(), limit);
+        let fetching = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
         let answer = self.call(Some(fetching), |call| {
             Asked::Fetch(pb::Fetch {
                 call,
@@ -124,7 +124,7 @@ impl Inner {
             })
         });
         let Answer::Fetched(fetched) = answer.await? else {
-            return Err(garbled());
+            return Err(wrong_answer());
         };
         Ok(fetched)
     }
@@ -134,8 +134,8 @@ impl Inner {
         ingestor: IngestorUid,
         ends: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
-        self.state.lock().holds(&ingestor)?;
-        let mut lists = pieces::ends(ends);
+        self.state.lock().ensure_not_lost(&ingestor)?;
+        let mut lists = pieces::split_ends(ends);
         if lists.is_empty() {
             // Send an empty commit all the same, because it tells whether the bucket is still held.
             lists.push(Vec::new());
@@ -151,7 +151,7 @@ impl Inner {
                 })
             });
             if !matches!(answer.await?, Answer::Committed) {
-                return Err(garbled());
+                return Err(wrong_answer());
             }
         }
         Ok(())
@@ -170,13 +170,13 @@ impl Inner {
             })
         });
         let Answer::Spec(text) = answer.await? else {
-            return Err(garbled());
+            return Err(wrong_answer());
         };
         if text
             .as_ref()
             .is_some_and(|text| SpecDigest::of(text) != digest)
         {
-            return Err(garbled());
+            return Err(wrong_answer());
         }
         Ok(text.map(codec::shared))
     }
@@ -185,14 +185,14 @@ impl Inner {
         &self,
         ingestor: IngestorUid,
     ) -> Result<Option<Millis>, SubscriptionError> {
-        self.state.lock().holds(&ingestor)?;
+        self.state.lock().ensure_not_lost(&ingestor)?;
         let _permit = self.calls.acquire().await.ok();
         let ingestor = ingestor.0.as_ref().to_owned();
         let answer = self.call(None, |call| {
             Asked::GetOldest(pb::GetOldest { call, ingestor })
         });
         let Answer::Oldest(at) = answer.await? else {
-            return Err(garbled());
+            return Err(wrong_answer());
         };
         Ok(at)
     }
@@ -203,7 +203,7 @@ impl Inner {
             tokio::pin!(notified);
             // Register before the look below, so that no news slips in between unnoticed.
             notified.as_mut().enable();
-            if let Some(news) = self.state.lock().news() {
+            if let Some(news) = self.state.lock().take_news() {
                 return news;
             }
             notified.await;
@@ -211,19 +211,19 @@ impl Inner {
     }
 }
 
-fn garbled() -> SubscriptionError {
+fn wrong_answer() -> SubscriptionError {
     SubscriptionError::Unreachable("the gateway's answer answers something else".to_owned())
 }
 
 /// Guard for a request that waits for the gateway's answer. Dropping it removes the request from the list of
 /// waiting ones, also when the caller gave up.
-struct Waiting<'a> {
+struct CallGuard<'a> {
     inner: &'a Inner,
     call: u64,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        self.inner.state.lock().answers.forget(self.call);
+        self.inner.state.lock().pending.forget(self.call);
     }
 }

@@ -9,7 +9,7 @@ use std::{
 use tokio::sync::oneshot;
 
 use super::super::{
-    answers::{Answer, Answers},
+    answers::{Answer, PendingCalls},
     queue::Queue,
 };
 use crate::{
@@ -23,26 +23,26 @@ use journal::{Fenced, SubscriptionError};
 pub(super) struct State {
     pub(super) buckets: BTreeMap<Bucket, Epoch>,
     /// Buckets (shards) that other cores own, with their owners, as far as the gateway has reported them.
-    pub(super) others: BTreeMap<Bucket, Fenced>,
+    pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
     pub(super) lost: VecDeque<Fenced>,
     /// Ingestors with new events that the core hasn't been told about yet. It is told about an Ingestor only when
     /// the gateway has confirmed it as the owner of the Ingestor's bucket (shard).
     pub(super) dirty: BTreeSet<IngestorUid>,
-    pub(super) answers: Answers,
+    pub(super) pending: PendingCalls,
     /// Queue of messages to the gateway. `None`: there is no connection on which the gateway has confirmed this
     /// core as the owner of its buckets.
-    pub(super) out: Option<Arc<Queue>>,
+    pub(super) outbox: Option<Arc<Queue>>,
     /// Request by which the core claims its buckets (shards) again after the connection broke: the request's
     /// number, and the queue of messages on the new connection. When the gateway has answered it, the queue moves
-    /// to `out`, and this is `None`.
-    pub(super) again: Option<(u64, Arc<Queue>)>,
+    /// to `outbox`, and this is `None`.
+    pub(super) reclaim: Option<(u64, Arc<Queue>)>,
 }
 
 impl State {
     /// Processes the gateway's answer to a core's request for buckets (shards). If the core no longer wants one of
     /// them, it tells the gateway to release it. Answers must be processed in the order in which the gateway sends
     /// them.
-    pub(super) fn claimed(
+    pub(super) fn handle_claimed(
         &mut self,
         claimed: pb::Claimed,
         holder: &Holder,
@@ -50,8 +50,8 @@ impl State {
         let held = codec::claims(claimed.held)?;
         let refused = claimed.refused.into_iter().map(codec::fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
-        let again = self.again.take_if(|(call, _)| *call == claimed.call);
-        let new = again.is_none() && self.answers.expects(claimed.call);
+        let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
+        let new = reclaim.is_none() && self.pending.is_pending(claimed.call);
         let mut unwanted = Vec::new();
         for claim in &held {
             if !new && !self.buckets.contains_key(&claim.bucket) {
@@ -63,34 +63,34 @@ impl State {
             *known = (*known).max(epoch);
             // If the bucket was lost before, that news is outdated now.
             self.lost.retain(|fenced| fenced.bucket != claim.bucket);
-            self.others.remove(&claim.bucket);
+            self.owned_by_others.remove(&claim.bucket);
         }
         let others = refused
             .iter()
             .filter(|fenced| !self.buckets.contains_key(&fenced.bucket));
         let others = others.map(|fenced| (fenced.bucket, fenced.clone()));
-        self.others.extend(others.collect::<Vec<_>>());
-        if let Some((_, out)) = again {
-            self.out = Some(out);
+        self.owned_by_others.extend(others.collect::<Vec<_>>());
+        if let Some((_, outbox)) = reclaim {
+            self.outbox = Some(outbox);
             // This is how the subscription learns what it lost while there was no connection.
             for fenced in &refused {
-                self.lose(fenced.clone(), holder);
+                self.handle_lost(fenced.clone(), holder);
             }
         }
-        if let Some(out) = self.out.as_ref().filter(|_| !unwanted.is_empty()) {
-            out.release(&unwanted);
+        if let Some(outbox) = self.outbox.as_ref().filter(|_| !unwanted.is_empty()) {
+            outbox.release(&unwanted);
         }
-        self.answers
-            .answer(claimed.call, Ok(Answer::Claimed { held, refused }));
+        self.pending
+            .complete(claimed.call, Ok(Answer::Claimed { held, refused }));
         Ok(())
     }
 
     /// Records that another core has taken over a bucket (shard). If the gateway names this same core as the owner,
     /// but with a higher epoch (number of the assignment), the core has only missed the answer to an earlier
     /// request. It then asks for the bucket again, at that epoch.
-    pub(super) fn lose(&mut self, fenced: Fenced, holder: &Holder) {
+    pub(super) fn handle_lost(&mut self, fenced: Fenced, holder: &Holder) {
         if fenced.holder == *holder
-            && let Some(out) = &self.out
+            && let Some(outbox) = &self.outbox
             && self.buckets.contains_key(&fenced.bucket)
         {
             let claim = pb::Claim {
@@ -98,15 +98,15 @@ impl State {
                 epoch: Some(fenced.epoch.0),
             };
             let (reply, _nobody) = oneshot::channel();
-            let call = self.answers.expect(reply, None);
-            self.answers.forget(call);
+            let call = self.pending.register(reply, None);
+            self.pending.forget(call);
             let claims = vec![claim];
-            if out.put(Asked::Claim(pb::ClaimBuckets { call, claims })) {
+            if outbox.try_push(Asked::Claim(pb::ClaimBuckets { call, claims })) {
                 return;
             }
         }
         if self.buckets.remove(&fenced.bucket).is_some() {
-            self.others.insert(fenced.bucket, fenced.clone());
+            self.owned_by_others.insert(fenced.bucket, fenced.clone());
             self.lost.push_back(fenced);
         }
     }
@@ -114,9 +114,9 @@ impl State {
     /// Refuses a request about an Ingestor if another core is known to own the Ingestor's bucket (shard). The
     /// gateway might accept the request, because it may not know yet that this core has given up the bucket. In all
     /// other cases the gateway decides.
-    pub(super) fn holds(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
+    pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
-        match self.others.get(&bucket) {
+        match self.owned_by_others.get(&bucket) {
             Some(other) if !self.buckets.contains_key(&bucket) => Err(other.clone().into()),
             Some(_) | None => Ok(()),
         }
@@ -124,15 +124,15 @@ impl State {
 
     /// Returns the next news for the core. If it has lost a bucket (shard), that is an error that names the new
     /// owner, and otherwise the Ingestors with new events. `None`: there is no news.
-    pub(super) fn news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
+    pub(super) fn take_news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
         if let Some(fenced) = self.lost.pop_front() {
             return Some(Err(fenced.into()));
         }
         let buckets = &self.buckets;
-        let named: Vec<IngestorUid> = self
+        let ready: Vec<IngestorUid> = self
             .dirty
             .extract_if(.., |uid| buckets.contains_key(&Bucket::of(uid)))
             .collect();
-        (!named.is_empty()).then_some(Ok(named))
+        (!ready.is_empty()).then_some(Ok(ready))
     }
 }

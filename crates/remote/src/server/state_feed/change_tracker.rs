@@ -8,14 +8,14 @@ use journal::changes::{Changes, Cursor, Since};
 
 #[derive(Debug)]
 pub(super) struct ChangeTracker<T> {
-    now: HashMap<IngestorUid, T>,
+    values: HashMap<IngestorUid, T>,
     changes: Changes<IngestorUid>,
 }
 
 impl<T> Default for ChangeTracker<T> {
     fn default() -> Self {
         Self {
-            now: HashMap::new(),
+            values: HashMap::new(),
             changes: Changes::default(),
         }
     }
@@ -23,17 +23,17 @@ impl<T> Default for ChangeTracker<T> {
 
 /// Remembers which event counts or states of Ingestors one core has already received.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Told {
+pub(super) struct WatcherPosition {
     cursor: Cursor,
     /// Ingestors that the core knows from earlier messages. The core must be told when one of these is deleted, but
     /// not when another one is.
-    of: HashSet<IngestorUid>,
+    known: HashSet<IngestorUid>,
 }
 
 impl<T: PartialEq> ChangeTracker<T> {
     /// Updates the tracked event counts or states of Ingestors by those in `changed`. If `changed` doesn't say
     /// which are new, the function `all` is called, which returns those of all Ingestors.
-    pub(super) fn take(
+    pub(super) fn update(
         &mut self,
         changed: Since<(IngestorUid, Option<T>)>,
         all: impl FnOnce() -> Vec<(IngestorUid, T)>,
@@ -46,7 +46,7 @@ impl<T: PartialEq> ChangeTracker<T> {
             }
             Since::All => {
                 let all: HashMap<_, _> = all().into_iter().collect();
-                let gone = self.now.keys().filter(|uid| !all.contains_key(*uid));
+                let gone = self.values.keys().filter(|uid| !all.contains_key(*uid));
                 for uid in gone.cloned().collect::<Vec<_>>() {
                     self.put(uid, None);
                 }
@@ -58,38 +58,42 @@ impl<T: PartialEq> ChangeTracker<T> {
     }
 
     fn put(&mut self, uid: IngestorUid, value: Option<T>) {
-        if self.now.get(&uid) == value.as_ref() {
+        if self.values.get(&uid) == value.as_ref() {
             return;
         }
         self.changes.note(&uid);
         match value {
-            Some(value) => drop(self.now.insert(uid, value)),
-            None => drop(self.now.remove(&uid)),
+            Some(value) => drop(self.values.insert(uid, value)),
+            None => drop(self.values.remove(&uid)),
         }
     }
 
     /// Returns what a watching core has not been sent yet: event counts or states of Ingestors that are new or have
     /// changed, and Ingestors that are gone.
-    pub(super) fn news(&mut self, told: &mut Told) -> (Vec<(&IngestorUid, &T)>, Vec<IngestorUid>) {
-        let (cursor, since) = self.changes.since(told.cursor);
-        told.cursor = cursor;
-        let now = &self.now;
+    pub(super) fn unsent(
+        &mut self,
+        position: &mut WatcherPosition,
+    ) -> (Vec<(&IngestorUid, &T)>, Vec<IngestorUid>) {
+        let (cursor, since) = self.changes.since(position.cursor);
+        position.cursor = cursor;
+        let now = &self.values;
         let (changed, gone): (Vec<_>, Vec<_>) = match since {
             Since::All => {
-                let gone = told.of.iter().filter(|uid| !now.contains_key(*uid));
+                let gone = position.known.iter().filter(|uid| !now.contains_key(*uid));
                 (now.iter().collect(), gone.cloned().collect())
             }
             Since::These(uids) => {
                 let changed = uids.iter().filter_map(|uid| now.get_key_value(uid));
                 let gone = uids.iter().filter(|uid| !now.contains_key(*uid));
-                let gone = gone.filter(|uid| told.of.contains(*uid));
+                let gone = gone.filter(|uid| position.known.contains(*uid));
                 (changed.collect(), gone.cloned().collect())
             }
         };
         for uid in &gone {
-            told.of.remove(uid);
+            position.known.remove(uid);
         }
-        told.of
+        position
+            .known
             .extend(changed.iter().map(|(uid, _)| (*uid).clone()));
         (changed, gone)
     }
@@ -108,11 +112,11 @@ mod tests {
     /// A core gets the current event counts or states of all Ingestors, even if too many have changed since its
     /// last request to remember which ones. If it asks again at once, it gets nothing.
     #[test]
-    fn whoever_takes_over_the_news_knows_everything() {
+    fn every_watcher_converges() {
         let mut random = StdRng::seed_from_u64(3);
         let mut tracker = ChangeTracker::default();
         let mut source: HashMap<IngestorUid, u8> = HashMap::new();
-        let mut watchers = vec![(Told::default(), HashMap::new()); 3];
+        let mut watchers = vec![(WatcherPosition::default(), HashMap::new()); 3];
         for _ in 0..300 {
             let many = if random.random_ratio(1, 20) { 9_000 } else { 5 };
             let mut changed = HashMap::new();
@@ -127,14 +131,14 @@ mod tests {
             }
             let all = || source.clone().into_iter().collect();
             if random.random_ratio(1, 10) {
-                tracker.take(Since::All, all);
+                tracker.update(Since::All, all);
             } else {
-                tracker.take(Since::These(changed.into_iter().collect()), all);
+                tracker.update(Since::These(changed.into_iter().collect()), all);
             }
-            assert_eq!(tracker.now, source);
+            assert_eq!(tracker.values, source);
             let one = random.random_range(0..watchers.len());
-            let (told, known) = &mut watchers[one];
-            let (changed, gone) = tracker.news(told);
+            let (position, known) = &mut watchers[one];
+            let (changed, gone) = tracker.unsent(position);
             for (uid, value) in changed {
                 known.insert(uid.clone(), *value);
             }
@@ -142,7 +146,7 @@ mod tests {
                 assert!(known.remove(&uid).is_some(), "it knew of it");
             }
             assert_eq!(*known, source);
-            assert_eq!(tracker.news(told), (Vec::new(), Vec::new()));
+            assert_eq!(tracker.unsent(position), (Vec::new(), Vec::new()));
         }
     }
 }
