@@ -19,7 +19,7 @@ use config::Config;
 use journal::Journal as _;
 use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
-use region::{Own, Ports, Regions, Seen};
+use region::{Own, Ports, RegionState, Regions};
 
 /// Interval at which the gateway checks whether its region accepts events: as often as gateways of other regions
 /// ask.
@@ -137,7 +137,7 @@ async fn follow(
         let waiting = readiness.waiting().into_iter();
         let mut full = waiting.filter(|(gate, _)| *gate == "journal");
         let DrainState { api, drained, .. } = *drain_state.borrow();
-        let seen = Seen {
+        let seen = RegionState {
             drained,
             full: full.next().map(|(_, why)| why),
             cores: journal.stats().served > 0,

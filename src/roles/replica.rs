@@ -48,7 +48,7 @@ use ops::{
     threads::Threads,
 };
 use peer::Credentials;
-use remote::resolve::{self, Change};
+use remote::resolve::{self, JournalChange};
 use wire::FleetNames;
 
 /// Names of a core's readiness gates, which are its conditions for being ready: it knows all Ingestors, it can
@@ -284,11 +284,11 @@ impl Replica {
 
 /// Tells the engine, the part of a core that makes Observations of events, to read the journals of gateways that
 /// appear, and to stop reading those of gateways that leave.
-async fn attach_journals(mut changes: mpsc::Receiver<Change>, engine: engine::Handle) {
+async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: engine::Handle) {
     while let Some(change) = changes.recv().await {
         match change {
-            Change::Attached(source) => engine.attach(source),
-            Change::Detached(log) => engine.detach(log),
+            JournalChange::Attached(source) => engine.attach(source),
+            JournalChange::Detached(log) => engine.detach(log),
         }
     }
 }

@@ -13,7 +13,7 @@ use zen_fabric::{
     journal::{
         Bucket, Claim, Ended, Epoch, Fenced, FetchLimit, Fetched, Holder, IngestorUid, LogId,
         Millis, Position, Source, SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, NotTaken, Taken},
+        batch::{Batch, BatchCounts, NotTaken},
         facts::Facts,
     },
 };
@@ -120,7 +120,7 @@ impl Source for InterceptedSource {
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
         self.source.spec_in_force(ingestor)
     }
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async move {
             if self.interceptor.is_old() {
                 return Err(NotTaken::Unsupported);

@@ -14,7 +14,7 @@ use crate::ingestors::{Ingestors, Namespaces};
 use api::Owner;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use journal::{
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending},
 };
@@ -55,7 +55,7 @@ pub trait Gateway: Send + Sync {
         &'a self,
         batch: Batch,
         clock: &'a dyn Clock,
-    ) -> BoxFuture<'a, Result<Taken, NotTaken>>;
+    ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>>;
 
     /// Sends Observations to the receiver of a Destination.
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;

@@ -15,7 +15,7 @@ use crate::{Context, Gateway, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
-    batch::{Batch, NotTaken, Sourced, Taken},
+    batch::{Batch, BatchCounts, NotTaken, Sourced},
     facts::Refusal,
 };
 
@@ -150,7 +150,7 @@ pub(crate) async fn append(
     gateway: &dyn Gateway,
     uid: IngestorUid,
     events: Vec<Sourced>,
-) -> Result<Taken, NotTaken> {
+) -> Result<BatchCounts, NotTaken> {
     let Some((holder, epoch)) = context.ownership.owner(Bucket::of(&uid)) else {
         let why = "the Ingestor has come to another core";
         return Err(NotTaken::Unreachable(why.to_owned()));

@@ -7,7 +7,7 @@ use std::{borrow::Cow, time::Duration};
 use http::StatusCode;
 use serde::Serialize;
 
-use verify::{Refused, Rejected};
+use verify::{Rejected, Rejection};
 
 /// Version of the rules for senders (`docs/contract.md`). The JSON document of every refusal names it.
 pub const CONTRACT_VERSION: &str = "v1alpha1";
@@ -389,7 +389,7 @@ impl Problem {
     /// Creates the refusal of a request that no entry of `auth` accepts. The sender learns the reason only if its
     /// header `X-Zen-Contract-Version` or `X-Request-Id` is wrong, or if a valid signature is for another tenant.
     #[must_use]
-    pub fn unverified(refused: Refused) -> Self {
+    pub fn unverified(refused: Rejection) -> Self {
         let mut problem = match refused.why {
             Rejected::UnsupportedVersion => {
                 Kind::Malformed.because("X-Zen-Contract-Version must be v1alpha1")

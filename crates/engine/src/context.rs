@@ -11,7 +11,7 @@ use crate::{log::Log, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{Context, Gateway, Ownership, destinations, remediation, sources};
 use journal::{
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending},
 };
@@ -88,7 +88,7 @@ impl Gateway for Log {
         &'a self,
         batch: Batch,
         clock: &'a dyn Clock,
-    ) -> BoxFuture<'a, Result<Taken, NotTaken>> {
+    ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>> {
         async move {
             let _call = self.begin_call(clock.instant());
             let taken = self.intake.append_all(batch).await;

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use base::{Bucket, LogId};
 use journal::{
     Parts, Source, Subscription,
-    port::{Intake, Queues, Standing},
+    port::{IngestorStates, Intake, Queues},
 };
 
 use self::missing::DetachedLog;
@@ -45,7 +45,7 @@ pub(super) struct Log {
     pub(super) id: LogId,
     pub(super) queues: Arc<dyn Queues>,
     /// State of the gateway's endpoints, and the counts of its events.
-    pub(super) standing: Arc<dyn Standing>,
+    pub(super) standing: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
     pub(super) budget: Arc<Semaphore>,
     pub(super) keepers: Arc<Semaphore>,

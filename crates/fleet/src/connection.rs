@@ -33,7 +33,7 @@ use tracing::{debug, warn};
 use super::metrics::{Metrics, Why};
 use base::tasks::Tasks;
 use coordination::{message::Message, names::PodName};
-use peer::{Credentials, Expected, PeerIdentity, Role, told::Told as Once};
+use peer::{Credentials, Expected, PeerIdentity, Role, told::LogOnce};
 use proto::fleet::{
     Frame,
     frame::Kind,
@@ -109,7 +109,7 @@ pub(super) struct Net {
     pub(super) credentials: Arc<Credentials>,
     pub(super) tasks: Tasks,
     pub(super) metrics: Metrics,
-    pub(super) once: Arc<Once<Why>>,
+    pub(super) once: Arc<LogOnce<Why>>,
     pub(super) connections: Arc<AtomicU64>,
 }
 

@@ -28,7 +28,7 @@ use super::secrets::{Holder, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::Allowance};
 use base::IngestorUid;
 use endpoint::{routes::Table, tenant::Tenant};
-use verify::Place;
+use verify::EndpointInfo;
 
 /// Namespace and name of a Kubernetes object, such as an Ingestor.
 pub type Name = (String, String);
@@ -225,10 +225,10 @@ impl Catalog {
             let inside = entry.has_cluster_source().then(|| Arc::clone(&tenant));
             settled.sources.push((entry.uid.clone(), inside));
             let had_route = entry.route.is_some();
-            let place = Place {
+            let place = EndpointInfo {
                 public_url: &self.public_url,
                 any_host: self.any_host,
-                ..Place::default()
+                ..EndpointInfo::default()
             };
             let facts = entry.rebuild(owns, &self.key_objects, place, &tenant);
             changed |= had_route || entry.route.is_some();

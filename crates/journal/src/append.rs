@@ -10,7 +10,7 @@ pub enum Appended {
     /// The event is stored durably, as this record.
     Accepted(RecordId),
     /// The journal already has an event with the same key and payload; nothing was written.
-    Replayed(Seen),
+    Replayed(EarlierDelivery),
 }
 
 /// Reason why the journal refused an event. Nothing was written, unless said otherwise.
@@ -18,7 +18,7 @@ pub enum Appended {
 pub enum AppendError {
     /// The event's idempotency key was used before, with another payload.
     #[error("this idempotency key was used with another payload")]
-    Conflict(Seen),
+    Conflict(EarlierDelivery),
     /// The event's Ingestor has used up its share of the journal's disk space.
     #[error("the Ingestor's share of the journal is full")]
     ShareFull,
@@ -50,7 +50,7 @@ pub enum AppendError {
 /// The journal's memory of the first delivery of an event: its record, its id and its settings. This is returned
 /// when a delivery with the same idempotency key comes again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct EarlierDelivery {
     /// Id of the record that the journal stored when the event was first delivered.
     pub record: RecordId,
     /// Id that the event got when it was first delivered.

@@ -8,6 +8,10 @@ use bytes::Bytes;
 use crate::{AppendError, Fenced};
 use base::{Epoch, Holder, IngestorUid, Key, Millis};
 
+/// Name of [`BatchCounts`] in earlier releases.
+#[doc(hidden)]
+pub use BatchCounts as Taken;
+
 /// Events from one Ingestor's source inside the cluster, in their order, which a core sends to a gateway's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
@@ -37,7 +41,7 @@ pub struct Sourced {
 
 /// Result of storing a batch of events from a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct BatchCounts {
     /// Number of events that the journal didn't have yet.
     pub accepted: u64,
     /// Number of events that the journal had already.

@@ -36,17 +36,25 @@ mod whole;
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
-pub use append::{AppendError, Appended, Seen};
+pub use append::{AppendError, Appended, EarlierDelivery};
 pub use ends::{End, Ended, ItemTally, Items, Tally};
 pub use letter::{DeadLetter, LetterSummary};
 pub use parts::Parts;
-pub use source::{Claim, Heard, Local, News, Subscription};
+pub use source::{Claim, Local, News, NewsCursor, Subscription};
 pub use whole::{Journal, Source};
 
 use base::{
     Bucket, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, Position, Record,
     RecordId, SpecDigest,
 };
+
+/// Name of [`EarlierDelivery`] in earlier releases.
+#[doc(hidden)]
+pub use EarlierDelivery as Seen;
+
+/// Name of [`NewsCursor`] in earlier releases.
+#[doc(hidden)]
+pub use NewsCursor as Heard;
 
 /// Error of a core's call about a bucket (shard) that it has lost: another core has claimed the bucket, or the same
 /// core has claimed it again under a higher epoch. Nothing was changed.

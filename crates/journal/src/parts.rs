@@ -6,14 +6,14 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Heard, Holder, IngestorUid, Journal,
-    KeyHash, LetterId, LetterSummary, LogId, Millis, News, RecordId, Share, Source, SpecDigest,
+    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, Journal, KeyHash,
+    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, Source, SpecDigest,
     SpecText, Stats, Subscription, SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     changes::{Cursor, Since},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
-    port::{Endpoints, Intake, Letters, Log, Queues, Standing},
+    port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues},
 };
 
 /// Wraps a [`Journal`], or a [`Source`] (a journal as cores see it), so that code can use it through the traits of
@@ -82,21 +82,21 @@ impl Queues for Parts<dyn Source> {
     }
 }
 
-impl Standing for Parts<dyn Source> {
+impl IngestorStates for Parts<dyn Source> {
     as_the_whole_does! {
         fn gateway(&self) -> Option<Arc<str>>;
         fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
         fn tally(&self, ingestor: &IngestorUid) -> Tally;
         fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
         fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
-        fn news(&self, heard: Heard) -> News;
+        fn news(&self, heard: NewsCursor) -> News;
         fn changes(&self) -> watch::Receiver<u64>;
         fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
     }
 }
 
 impl Intake for Parts<dyn Source> {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         self.0.append(batch)
     }
 

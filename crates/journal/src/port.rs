@@ -3,7 +3,7 @@
 //! ```text
 //!            where the log lies                  where cores work on it
 //!  Journal = Log                       Source = Queues         append, claim, fetch, commit
-//!          + Endpoints                        + Standing       what is known of each endpoint
+//!          + Endpoints                        + IngestorStates what is known of each endpoint
 //!          + Intake                           + Intake         events that no request brings
 //!          + Letters
 //! ```
@@ -19,14 +19,18 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Heard, Holder, IngestorUid, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, News, RecordId, Share, SpecDigest, SpecText, Stats,
+    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
+    LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest, SpecText, Stats,
     Subscription, SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     changes::{Cursor, Since},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
 };
+
+/// Name of [`IngestorStates`] in earlier releases.
+#[doc(hidden)]
+pub use IngestorStates as Standing;
 
 /// Copies borrowed headers into the form in which an [`Event`] contains them.
 #[must_use]
@@ -124,7 +128,7 @@ pub trait Intake: Send + Sync + fmt::Debug + 'static {
     /// Stores the events of a source, such as a watch of Kubernetes objects, durably and in their order. They are
     /// processed by the Ingestor's current settings (the decision spec in force). Events that the journal has
     /// already are not written again.
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>>;
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>>;
 
     /// Sends Observations to the receiver of a Destination, through the gateway to which the journal belongs. This
     /// default implementation is for a journal without a gateway, and sends nothing.
@@ -180,7 +184,7 @@ pub trait Queues: Send + Sync + fmt::Debug + 'static {
 
 /// Event counts and states of a gateway's Ingestors, as cores read them. For a gateway in another process, they are
 /// those that the core received last.
-pub trait Standing: Send + Sync + fmt::Debug + 'static {
+pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     /// Returns the name of the gateway's Pod, if it is known.
     fn gateway(&self) -> Option<Arc<str>>;
 
@@ -201,7 +205,7 @@ pub trait Standing: Send + Sync + fmt::Debug + 'static {
 
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) changed since an earlier call.
     /// `heard` is the mark that the earlier call returned.
-    fn news(&self, heard: Heard) -> News;
+    fn news(&self, heard: NewsCursor) -> News;
 
     /// Returns a counter that rises whenever the gateway's [`Facts`] of an Ingestor change, such as whether its
     /// endpoint accepts requests.

@@ -17,14 +17,18 @@ use tokio_util::sync::CancellationToken;
 pub use super::whole::Source;
 use super::{
     Ended, Fenced, FetchLimit, Fetched, Journal, SpecText, SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     changes::{Cursor, Since},
     facts::{FactSource, Facts},
     outgoing::{Answer, NotSent, Sender, Sending, StoredObservations},
-    port::{Intake, Queues, Standing},
+    port::{IngestorStates, Intake, Queues},
 };
 use base::SpecDigest;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position};
+
+/// Name of [`NewsCursor`] in earlier releases.
+#[doc(hidden)]
+pub use NewsCursor as Heard;
 
 /// Request of a core to take over one bucket (shard).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +42,7 @@ pub struct Claim {
 /// Marks which changes a reader has already seen: those of Ingestors' event counts, and those of their states at
 /// the gateway ([`Facts`]). The default has seen none.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Heard {
+pub struct NewsCursor {
     pub tallies: Cursor,
     pub facts: Cursor,
 }
@@ -48,7 +52,7 @@ pub struct Heard {
 #[derive(Debug)]
 pub struct News {
     /// Mark for the reader's next call, which then returns only later changes.
-    pub heard: Heard,
+    pub heard: NewsCursor,
     /// Ingestors with new event counts, such as the number of accepted events. `None`: the journal has nothing of
     /// the Ingestor any more.
     pub tallies: Since<(IngestorUid, Option<Tally>)>,
@@ -200,7 +204,7 @@ impl Queues for Local {
     }
 }
 
-impl Standing for Local {
+impl IngestorStates for Local {
     fn gateway(&self) -> Option<Arc<str>> {
         self.gateway.clone()
     }
@@ -221,11 +225,11 @@ impl Standing for Local {
         self.facts.all()
     }
 
-    fn news(&self, heard: Heard) -> News {
+    fn news(&self, heard: NewsCursor) -> News {
         let (tallies, changed_tallies) = self.journal.tallies_since(heard.tallies);
         let (facts, changed_facts) = self.facts.since(heard.facts);
         News {
-            heard: Heard { tallies, facts },
+            heard: NewsCursor { tallies, facts },
             tallies: changed_tallies,
             facts: changed_facts,
         }
@@ -242,7 +246,7 @@ impl Standing for Local {
 }
 
 impl Intake for Local {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         if self.draining.is_cancelled() {
             return async { Err(NotTaken::Closing) }.boxed();
         }

@@ -56,7 +56,8 @@ use self::{
     stage::{Admission, Effect, Prepared},
 };
 use super::{
-    AppendError, Appended, Event, IngestorUid, LogId, Position, RecordId, Seen, SpecDigest,
+    AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, Position, RecordId,
+    SpecDigest,
 };
 use base::{disk, time::Clock};
 
@@ -276,7 +277,7 @@ impl Wal {
         &self,
         position: u64,
         location: format::EntryLocation,
-    ) -> Result<Option<Seen>, AppendError> {
+    ) -> Result<Option<EarlierDelivery>, AppendError> {
         let source = self.engine.state().source(location);
         let entry = read_off_thread(vec![source], self.engine.seed).await.pop();
         let record = RecordId {

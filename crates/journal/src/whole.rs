@@ -9,14 +9,14 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Heard, Holder, IngestorUid, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, News, RecordId, Share, SpecDigest, SpecText, Stats,
+    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
+    LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest, SpecText, Stats,
     Subscription, SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     changes::{Cursor, Since},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
-    port::{Endpoints, Intake, Letters, Log, Queues, Standing, owned},
+    port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues, owned},
 };
 
 /// A gateway's journal: [`Log`], [`Endpoints`], [`Intake`] and [`Letters`] in one trait.
@@ -49,7 +49,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     /// Stores events from a source inside the cluster, such as changed Kubernetes objects. This default
     /// implementation refuses them. It is for a journal that can't check whether the calling core owns the
     /// Ingestor's bucket (shard).
-    fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async { Err(NotTaken::Unsupported) }.boxed()
     }
 
@@ -117,7 +117,7 @@ impl<T: Log + Endpoints + Intake + Letters> Journal for T {
         Log: fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         Log: fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
         Log: fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
-        Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>>;
+        Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>>;
         Log: fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
         Log: fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
         Log: fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
@@ -136,7 +136,7 @@ impl<T: Log + Endpoints + Intake + Letters> Journal for T {
     }
 }
 
-/// Everything that a core needs of a journal: [`Queues`], [`Standing`] and [`Intake`] in one trait.
+/// Everything that a core needs of a journal: [`Queues`], [`IngestorStates`] and [`Intake`] in one trait.
 pub trait Source: Send + Sync + fmt::Debug + 'static {
     fn log(&self) -> LogId;
 
@@ -156,7 +156,7 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) have changed since an earlier
     /// call. `heard` comes from the result of that call. This default implementation records no changes, and
     /// returns [`Since::All`]: any may have changed.
-    fn news(&self, heard: Heard) -> News {
+    fn news(&self, heard: NewsCursor) -> News {
         News {
             heard,
             tallies: Since::All,
@@ -175,7 +175,7 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     /// Stores events from inside the cluster durably, as [`Intake::append_all`] does. This default implementation
     /// refuses them. It is for a journal that can't check whether the calling core owns the Ingestor's bucket
     /// (shard).
-    fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async { Err(NotTaken::Unsupported) }.boxed()
     }
 
@@ -200,25 +200,25 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     }
 }
 
-impl<T: Queues + Standing + Intake> Source for T {
+impl<T: Queues + IngestorStates + Intake> Source for T {
     as_a_part_does! {
         Queues: fn log(&self) -> LogId;
         Queues: fn open(&self, holder: Holder) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>>;
-        Standing: fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
-        Standing: fn tally(&self, ingestor: &IngestorUid) -> Tally;
-        Standing: fn news(&self, heard: Heard) -> News;
-        Standing: fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
-        Standing: fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
-        Standing: fn changes(&self) -> watch::Receiver<u64>;
-        Standing: fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
+        IngestorStates: fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
+        IngestorStates: fn tally(&self, ingestor: &IngestorUid) -> Tally;
+        IngestorStates: fn news(&self, heard: NewsCursor) -> News;
+        IngestorStates: fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+        IngestorStates: fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
+        IngestorStates: fn changes(&self) -> watch::Receiver<u64>;
+        IngestorStates: fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
         Intake: fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
         Intake: fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()>;
         Queues: fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
-        Standing: fn gateway(&self) -> Option<Arc<str>>;
+        IngestorStates: fn gateway(&self) -> Option<Arc<str>>;
         Queues: fn is_local(&self) -> bool;
     }
 
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         Intake::append_all(self, batch)
     }
 }

@@ -19,7 +19,7 @@ use endpoint::{
     replay,
     routes::Endpoint,
 };
-use verify::{Accepted, Refused, Rejected, Request, Verifier};
+use verify::{Accepted, Rejected, Rejection, Request, Verifier};
 
 /// Names and values of an event's headers.
 pub type Headers = Vec<(Box<str>, Box<str>)>;
@@ -88,7 +88,7 @@ pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
     others: &[Option<&'a [u8]>],
-) -> Result<Accepted<'a>, Refused> {
+) -> Result<Accepted<'a>, Rejection> {
     let security: Vec<_> = verifiers
         .iter()
         .flat_map(Verifier::security_headers)

@@ -27,7 +27,7 @@ use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, connection, output::Format, request};
 use endpoint::routes::Endpoint;
-use verify::{Place, Request, SecretBytes, Unusable, Verifier};
+use verify::{EndpointInfo, Request, SecretBytes, Unusable, Verifier};
 
 /// Environment variable that may hold the secret for verifying a request: other users of the machine see flags, but
 /// not variables.
@@ -223,7 +223,7 @@ async fn judge_capture(
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
-    let place = Place {
+    let place = EndpointInfo {
         namespace: &endpoint.namespace,
         public_url: &public_url,
         any_host: has_ip_host(&public_url),
@@ -343,7 +343,7 @@ fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String
 }
 
 /// Creates the verifier of an entry of an Ingestor's `auth`, or returns why the entry accepts nothing.
-fn verifier(place: Place<'_>, auth: &Auth, keys: &AuthKeys) -> Result<Verifier, String> {
+fn verifier(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys) -> Result<Verifier, String> {
     let made = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
         AuthKeys::Object(values) => Verifier::with_held(place, auth, values).map(|(made, _)| made),

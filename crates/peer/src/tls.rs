@@ -29,7 +29,7 @@ use super::{
     refusal::Reason,
     region::{self, Region},
     settling::Settling,
-    told::Told,
+    told::LogOnce,
     verify::{self, ClientVerifier, IdentityCheck, Issuer, ServerVerifier},
 };
 use base::tasks::Tasks;
@@ -118,7 +118,7 @@ pub struct Credentials {
     current: ArcSwap<Material>,
     digest: [u8; 32],
     pub(super) metrics: Metrics,
-    logged: Told<Reason>,
+    logged: LogOnce<Reason>,
 }
 
 impl Contents {
@@ -233,7 +233,7 @@ impl Credentials {
             digest: contents.digest(),
             current: ArcSwap::from_pointee(material),
             metrics: Metrics::register(registry)?,
-            logged: Told::default(),
+            logged: LogOnce::default(),
             files,
         };
         credentials.check_usable(&credentials.current.load_full())?;

@@ -11,15 +11,15 @@ const MAX_LOGGED: usize = 1_024;
 /// Remembers for which reasons each peer was refused, as far as that was logged, so that the log has each reason
 /// only once per peer.
 #[derive(Debug)]
-pub struct Told<R>(Mutex<BTreeSet<(String, R)>>);
+pub struct LogOnce<R>(Mutex<BTreeSet<(String, R)>>);
 
-impl<R> Default for Told<R> {
+impl<R> Default for LogOnce<R> {
     fn default() -> Self {
         Self(Mutex::new(BTreeSet::new()))
     }
 }
 
-impl<R: Ord> Told<R> {
+impl<R: Ord> LogOnce<R> {
     /// Returns whether to log that the peer was refused for this reason. That is so the first time, unless 1,024
     /// pairs of a peer and a reason were logged before.
     pub fn first(&self, peer: &str, why: R) -> bool {
@@ -34,7 +34,7 @@ mod tests {
 
     #[test]
     fn each_peer_and_reason_is_logged_once() {
-        let logged = Told::default();
+        let logged = LogOnce::default();
         assert!(logged.first("a", Reason::Fleet));
         assert!(!logged.first("a", Reason::Fleet));
         assert!(logged.first("a", Reason::Expired));

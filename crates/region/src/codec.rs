@@ -138,9 +138,9 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
 
 /// Decodes another region's answer to an event that was handed over.
 pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
-    use pb::hand_over_response::Outcome as Told;
+    use pb::hand_over_response::Outcome as WireOutcome;
     match response.outcome {
-        Some(Told::Stored(stored))
+        Some(WireOutcome::Stored(stored))
             if stored.event_id.bytes().all(|byte| byte.is_ascii_graphic()) =>
         {
             Ok(Outcome::Stored {
@@ -148,23 +148,23 @@ pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, 
                 again: stored.again,
             })
         }
-        Some(Told::Stored(_)) => Err(Malformed("an event's id is visible ASCII")),
-        Some(Told::Refused(why)) => Ok(Outcome::Refused(printable(&why))),
-        Some(Told::Conflict(_)) => Ok(Outcome::Conflict),
+        Some(WireOutcome::Stored(_)) => Err(Malformed("an event's id is visible ASCII")),
+        Some(WireOutcome::Refused(why)) => Ok(Outcome::Refused(printable(&why))),
+        Some(WireOutcome::Conflict(_)) => Ok(Outcome::Conflict),
         None => Err(Malformed("an answer says what became of the event")),
     }
 }
 
 #[must_use]
 pub(super) fn encode_outcome(outcome: Outcome) -> pb::HandOverResponse {
-    use pb::hand_over_response::Outcome as Told;
+    use pb::hand_over_response::Outcome as WireOutcome;
     let message = match outcome {
-        Outcome::Stored { event_id, again } => Told::Stored(pb::Stored {
+        Outcome::Stored { event_id, again } => WireOutcome::Stored(pb::Stored {
             event_id: event_id.as_ref().to_owned(),
             again,
         }),
-        Outcome::Refused(why) => Told::Refused(why),
-        Outcome::Conflict => Told::Conflict(pb::Conflict {}),
+        Outcome::Refused(why) => WireOutcome::Refused(why),
+        Outcome::Conflict => WireOutcome::Conflict(pb::Conflict {}),
     };
     pb::HandOverResponse {
         outcome: Some(message),

@@ -2,8 +2,8 @@
 //! whether they take events.
 //!
 //! ```text
-//!  gateway: Regions::way ──▶ Way::hand_over ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
-//!             ▲ home, health                     └──── Stand ──────▶ twice a second
+//!  gateway: Regions::way ──▶ PlacementPlan ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
+//!             ▲ home, health                    └──── Stand ──────▶ twice a second
 //!             └ file: names, addresses, authorities, weights
 //! ```
 //!
@@ -39,8 +39,8 @@ use tracing::{info, warn};
 
 pub use self::{
     codec::{Handed, Outcome},
-    own::{Own, Seen},
-    way::{Placed, Way},
+    own::{Own, RegionState},
+    way::{Placed, PlacementPlan},
 };
 use self::{file::File, health::RegionHealth, home::Step, link::Link, metrics::Metrics};
 use api::ingestor::Placement;
@@ -48,6 +48,18 @@ use base::{Bucket, IngestorUid, tasks::Tasks, time::Clock};
 use coordination::ring::Ring;
 use ops::admin::regions as admin;
 use peer::{Allowed, Credentials, Expected};
+
+/// Name of [`Availability`] in earlier releases.
+#[doc(hidden)]
+pub use Availability as Standing;
+
+/// Name of [`RegionState`] in earlier releases.
+#[doc(hidden)]
+pub use RegionState as Seen;
+
+/// Name of [`PlacementPlan`] in earlier releases.
+#[doc(hidden)]
+pub use PlacementPlan as Way;
 
 /// Interval at which the regions file and the CA files that it names are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -76,7 +88,7 @@ pub enum Error {
 
 /// Whether a region takes events, as one of its gateways says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct Availability {
     /// Why the region takes no events. `None`: it takes them.
     pub refuses: Option<String>,
     /// Whether only this gateway takes no events or is about to end, so that other gateways of its region may still
@@ -87,7 +99,7 @@ pub struct Standing {
 
 /// Takes the events that other regions hand over to this one.
 pub trait Taker: Send + Sync + fmt::Debug + 'static {
-    fn standing(&self) -> Standing;
+    fn standing(&self) -> Availability;
 
     /// Stores an event of another region, even if the future is dropped meanwhile.
     fn take(&self, event: Handed) -> BoxFuture<'_, Outcome>;
@@ -116,7 +128,7 @@ pub struct Regions {
     topology: ArcSwap<Topology>,
     allowed: Allowed,
     /// Whether this region takes events, as its gateway sees it.
-    availability: ArcSwap<Standing>,
+    availability: ArcSwap<Availability>,
 }
 
 /// Content of the regions file and the CA files that it names: all regions, and for each of the others its CA, or
@@ -215,7 +227,7 @@ impl Regions {
 
     /// Records whether this region takes events. If it takes none, [`Regions::way`] prefers other regions for new
     /// events, and the gateways of other regions are told so when they ask.
-    pub fn stands(&self, standing: Standing) {
+    pub fn stands(&self, standing: Availability) {
         let before = self.availability.swap(Arc::new(standing.clone()));
         if before.refuses == standing.refuses {
             return;
@@ -229,7 +241,7 @@ impl Regions {
 
     /// Returns the regions in which an event of an Ingestor is to be stored.
     #[must_use]
-    pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> Way {
+    pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> PlacementPlan {
         let known = self.topology.load();
         let takes = self.availability.load().refuses.is_none();
         let health = |region: &str| match known.links.get(region) {
@@ -261,7 +273,7 @@ impl Regions {
             let away = order.iter().filter_map(away).collect();
             home::too_few_regions_for(order.len(), copies, away)
         });
-        Way {
+        PlacementPlan {
             steps: steps.collect(),
             copies,
             lacking: lacking.flatten().unwrap_or_default(),

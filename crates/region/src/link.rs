@@ -69,7 +69,7 @@ struct Connection {
 /// Result of handing an event over to another region.
 #[derive(Debug)]
 pub(super) enum Answer {
-    Told(Outcome),
+    Answered(Outcome),
     /// The event was not handed over, for this reason: there is no connection to the region, it was lost, or the
     /// region reports an error.
     Failed(String),
@@ -215,12 +215,12 @@ impl Link {
             }
         };
         let outcome = match &answer {
-            Answer::Told(outcome) => Some(outcome),
+            Answer::Answered(outcome) => Some(outcome),
             Answer::Failed(_) | Answer::Silence => None,
         };
         match &answer {
-            Answer::Told(Outcome::Stored { .. } | Outcome::Conflict) => {}
-            Answer::Told(Outcome::Refused(why)) | Answer::Failed(why) => {
+            Answer::Answered(Outcome::Stored { .. } | Outcome::Conflict) => {}
+            Answer::Answered(Outcome::Refused(why)) | Answer::Failed(why) => {
                 debug!(region = %self.region.name, event = %event.event_id, %why, "an event isn't stored there");
             }
             Answer::Silence => {
@@ -245,7 +245,7 @@ impl Link {
             match client.hand_over(stream::iter(pieces)).await {
                 Ok(response) => {
                     return match codec::decode_outcome(response.into_inner()) {
-                        Ok(outcome) => Answer::Told(outcome),
+                        Ok(outcome) => Answer::Answered(outcome),
                         Err(error) => Answer::Failed(error.to_string()),
                     };
                 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::Standing;
+use super::Availability;
 
 /// Time for which cores or the API server may be away before new events go to other regions. A rolling update, and
 /// a restart of the API server, are over by then; meanwhile events wait in the journal.
@@ -10,7 +10,7 @@ const OUTAGE_GRACE: Duration = Duration::from_secs(30);
 
 /// State of a region, as one of its gateways sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct RegionState {
     /// Whether an operator has drained the region.
     pub drained: bool,
     /// Why this gateway's journal takes no events. `None`: it takes them.
@@ -33,7 +33,7 @@ impl Own {
     /// Returns whether this region takes events, and if not, why. `state` has what that depends on: whether the
     /// region is drained, whether this gateway's journal has room and is read by cores, and whether the API server
     /// answers.
-    pub fn standing(&mut self, now: Instant, state: Seen) -> Standing {
+    pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
         let cores = is_away_too_long(&mut self.cores, now, state.cores);
         let api = is_away_too_long(&mut self.api, now, state.api);
         let long = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
@@ -46,7 +46,7 @@ impl Own {
         } else {
             cores.then(|| long("no core has read its journal"))
         };
-        Standing {
+        Availability {
             // The journal and the connections to cores and API are this gateway's own; other gateways of the
             // region may still take events.
             alone: refuses.is_some() && !state.drained,
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
     use base::time::{Clock as _, SystemClock};
 
-    const WELL: Seen = Seen {
+    const WELL: RegionState = RegionState {
         drained: false,
         full: None,
         cores: true,
@@ -82,12 +82,12 @@ mod tests {
         let start = SystemClock.instant();
         let mut own = Own::default();
         let mut at = |second, state| own.standing(start + Duration::from_secs(second), state);
-        let no_cores = || Seen {
+        let no_cores = || RegionState {
             cores: false,
             ..WELL
         };
-        let no_api = || Seen { api: false, ..WELL };
-        assert_eq!(at(0, WELL), Standing::default());
+        let no_api = || RegionState { api: false, ..WELL };
+        assert_eq!(at(0, WELL), Availability::default());
         assert_eq!(at(1, no_cores()).refuses, None);
         assert_eq!(at(30, no_cores()).refuses, None);
         assert_eq!(at(30, WELL).refuses, None);
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn full_journal_is_local_but_drain_is_not() {
-        let full = Seen {
+        let full = RegionState {
             full: Some("it is full".to_owned()),
             ..WELL
         };
@@ -113,7 +113,7 @@ mod tests {
         assert!(availability.alone);
         let drained = own.standing(
             now,
-            Seen {
+            RegionState {
                 drained: true,
                 ..full
             },

@@ -11,7 +11,7 @@ use super::{
 
 /// Regions in which an event is to be stored.
 #[derive(Debug)]
-pub struct Way {
+pub struct PlacementPlan {
     /// Regions that are asked to store the event, in their order; `None` stands for this region.
     pub(super) steps: Vec<Option<Arc<Link>>>,
     /// Number of regions that are to store the event.
@@ -40,7 +40,7 @@ pub enum Placed {
     Nowhere,
 }
 
-impl Way {
+impl PlacementPlan {
     /// Returns whether this region stores the event without asking another one.
     #[must_use]
     pub fn is_here(&self) -> bool {
@@ -66,17 +66,18 @@ impl Way {
             }
             for answer in answers {
                 match answer {
-                    Answer::Told(Outcome::Stored { event_id, again }) => {
+                    Answer::Answered(Outcome::Stored { event_id, again }) => {
                         there.get_or_insert((event_id, again));
                         left = left.saturating_sub(1);
                     }
-                    Answer::Told(Outcome::Conflict) => return Placed::Conflict,
+                    Answer::Answered(Outcome::Conflict) => return Placed::Conflict,
                     // The sender has waited long enough: store the event here, instead of asking another
                     // region.
                     Answer::Silence if self.copies == 1 && may_keep => {
                         return Placed::Here { whole: true };
                     }
-                    Answer::Told(Outcome::Refused(_)) | Answer::Failed(_) | Answer::Silence => {}
+                    Answer::Answered(Outcome::Refused(_)) | Answer::Failed(_) | Answer::Silence => {
+                    }
                 }
             }
         }

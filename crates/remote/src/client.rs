@@ -22,11 +22,11 @@ use self::{backoff::Backoff, link::RemoteSubscription, table::Table};
 use super::{ANSWER, MESSAGE, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
-    Heard, News, SpecText, Subscription, SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, NotTaken},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
-    port::{Intake, Queues, Standing},
+    port::{IngestorStates, Intake, Queues},
 };
 
 type Client = pb::journal_client::JournalClient<Channel>;
@@ -291,7 +291,7 @@ impl Queues for Remote {
     }
 }
 
-impl Standing for Remote {
+impl IngestorStates for Remote {
     fn gateway(&self) -> Option<Arc<str>> {
         self.shared.gateway.clone()
     }
@@ -316,7 +316,7 @@ impl Standing for Remote {
         facts.into_iter().collect()
     }
 
-    fn news(&self, heard: Heard) -> News {
+    fn news(&self, heard: NewsCursor) -> News {
         let mut table = self.shared.table.lock();
         let (cursor, changed) = table.changes.since(heard.tallies);
         let tallies = changed.clone().map(|uid| {
@@ -328,7 +328,7 @@ impl Standing for Remote {
             (uid, facts)
         });
         News {
-            heard: Heard {
+            heard: NewsCursor {
                 tallies: cursor,
                 facts: cursor,
             },
@@ -361,7 +361,7 @@ impl Standing for Remote {
 }
 
 impl Intake for Remote {
-    fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let mut client = self.shared.client.clone();
         async move {
             let all = batch.events.len();
@@ -377,7 +377,7 @@ impl Intake for Remote {
             let answer = tokio::time::timeout(CALL_TIMEOUT, client.append(messages)).await;
             let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
             match answer {
-                Ok(response) => codec::outcome(response.into_inner()).map(|taken| Taken {
+                Ok(response) => codec::outcome(response.into_inner()).map(|taken| BatchCounts {
                     too_large: taken.too_large.saturating_add(left_out),
                     ..taken
                 }),

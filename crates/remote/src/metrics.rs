@@ -6,12 +6,16 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use tracing::warn;
 
 use base::with_names;
-use peer::{PeerIdentity, told::Told};
+use peer::{PeerIdentity, told::LogOnce};
+
+/// Name of [`RefusalReason`] in earlier releases.
+#[doc(hidden)]
+pub use RefusalReason as Refused;
 
 with_names! {
     /// Reason why a gateway refused a core's request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Refused: as_str {
+    pub enum RefusalReason: as_str {
         /// The core's message broke a rule of the protocol.
         Malformed = "malformed",
         /// The core gave the name of another Pod than its certificate does.
@@ -31,7 +35,7 @@ pub struct Metrics {
     pub(super) sessions: IntGauge,
     pub(super) records: IntCounter,
     refused: IntCounterVec,
-    logged: Arc<Told<Refused>>,
+    logged: Arc<LogOnce<RefusalReason>>,
 }
 
 impl Metrics {
@@ -58,7 +62,7 @@ impl Metrics {
         registry.register(Box::new(sessions.clone()))?;
         registry.register(Box::new(records.clone()))?;
         registry.register(Box::new(refused.clone()))?;
-        for reason in Refused::ALL {
+        for reason in RefusalReason::ALL {
             refused.with_label_values(&[reason.as_str()]);
         }
         Ok(Self {
@@ -70,7 +74,7 @@ impl Metrics {
     }
 
     /// Counts a refused request of a core, and logs the first refusal for each pair of core and reason.
-    pub(super) fn refuse(&self, peer: &PeerIdentity, reason: Refused, why: &str) {
+    pub(super) fn refuse(&self, peer: &PeerIdentity, reason: RefusalReason, why: &str) {
         let peer = &*peer.to_string();
         self.refused.with_label_values(&[reason.as_str()]).inc();
         if self.logged.first(peer, reason) {

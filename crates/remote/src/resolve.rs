@@ -27,6 +27,10 @@ use base::{LogId, tasks::Tasks};
 use journal::Source;
 use peer::{Credentials, Expected, Role};
 
+/// Name of [`JournalChange`] in earlier releases.
+#[doc(hidden)]
+pub use JournalChange as Change;
+
 /// How often a core looks up the names in `--gateways`.
 pub const EVERY: Duration = Duration::from_secs(2);
 
@@ -42,7 +46,7 @@ const CHANGE_QUEUE_LENGTH: usize = 64;
 
 /// Report that a gateway's journal can be reached, or that it is gone.
 #[derive(Clone, Debug)]
-pub enum Change {
+pub enum JournalChange {
     /// The journal can be reached. This client reads it.
     Attached(Arc<dyn Source>),
     /// The journal is gone: its gateway was removed, or restarted with another journal.
@@ -90,7 +94,7 @@ pub fn follow(
     entries: Vec<String>,
     network: Arc<dyn Network>,
     tasks: &Tasks,
-) -> mpsc::Receiver<Change> {
+) -> mpsc::Receiver<JournalChange> {
     let (changes, taken) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let resolver = Resolver {
@@ -128,7 +132,7 @@ struct Resolver {
     entries: Vec<String>,
     network: Arc<dyn Network>,
     tasks: Tasks,
-    changes: mpsc::Sender<Change>,
+    changes: mpsc::Sender<JournalChange>,
     addresses: ResolvedAddresses,
     roster: Roster,
     /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
@@ -266,13 +270,13 @@ impl Resolver {
     async fn publish(&mut self, steps: Vec<Step>) {
         for step in steps {
             let change = match step {
-                Step::Detach(log) => Change::Detached(log),
+                Step::Detach(log) => JournalChange::Detached(log),
                 Step::Attach(_, address) => {
                     let gateway = self.gateways.get(&address);
                     let Some(source) = gateway.and_then(|gateway| gateway.source.clone()) else {
                         continue;
                     };
-                    Change::Attached(source)
+                    JournalChange::Attached(source)
                 }
             };
             // The receiver may have been dropped; then `run` ends too.

@@ -22,7 +22,7 @@ use self::{out::Outbox, sessions::Sessions, state_feed::StateFeed};
 use super::{
     ANSWER, MESSAGE, codec,
     limit::{SourceLimit, Unlimited},
-    metrics::{Metrics, Refused},
+    metrics::{Metrics, RefusalReason},
     pb,
     view::{self, MapView},
 };
@@ -254,7 +254,7 @@ impl Shared {
         match &peer.pod {
             Some(of_certificate) if **of_certificate != *pod => {
                 let why = format!("the certificate is of pod {of_certificate}, not of {pod}");
-                self.metrics.refuse(peer, Refused::Holder, &why);
+                self.metrics.refuse(peer, RefusalReason::Holder, &why);
                 Err(Status::permission_denied(why))
             }
             Some(_) | None => Ok(()),
@@ -264,7 +264,7 @@ impl Shared {
     /// Counts a core's message that breaks a rule of the protocol, and returns the gRPC status that says so.
     fn malformed(&self, peer: &PeerIdentity, error: codec::Malformed) -> Status {
         let why = error.to_string();
-        self.metrics.refuse(peer, Refused::Malformed, &why);
+        self.metrics.refuse(peer, RefusalReason::Malformed, &why);
         Status::invalid_argument(why)
     }
 }

@@ -35,7 +35,7 @@ pub struct Names {
 with_names! {
     /// Reason why a client certificate is refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Refused: label {
+    pub enum CertificateError: label {
         /// The client sent no certificate.
         Missing = "missing_certificate",
         Malformed = "malformed",
@@ -126,7 +126,7 @@ impl Judge {
     ///
     /// # Errors
     /// The certificates are refused. The error is the reason.
-    pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), Refused> {
+    pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
         let name = known::cache_key(chain.iter().map(AsRef::as_ref));
         let valid = if let Some(known) = self.known.get(&name) {
             known
@@ -138,16 +138,16 @@ impl Judge {
         if (valid.from..=valid.to).contains(&now) {
             Ok(())
         } else {
-            Err(Refused::Stale)
+            Err(CertificateError::Stale)
         }
     }
 
-    fn read(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<Validity, Refused> {
-        let (own, between) = chain.split_first().ok_or(Refused::Missing)?;
+    fn read(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<Validity, CertificateError> {
+        let (own, between) = chain.split_first().ok_or(CertificateError::Missing)?;
         if between.len() >= LONGEST_CHAIN {
-            return Err(Refused::Malformed);
+            return Err(CertificateError::Malformed);
         }
-        let end = EndEntityCert::try_from(own).map_err(|_broken| Refused::Malformed)?;
+        let end = EndEntityCert::try_from(own).map_err(|_broken| CertificateError::Malformed)?;
         let at = Duration::from_secs(u64::try_from(now).unwrap_or_default());
         end.verify_for_usage(
             ALL_VERIFICATION_ALGS,
@@ -160,9 +160,9 @@ impl Judge {
         )
         .map_err(|error| to_rejection(&error))?;
         let (_, certificate) =
-            X509Certificate::from_der(own).map_err(|_broken| Refused::Malformed)?;
+            X509Certificate::from_der(own).map_err(|_broken| CertificateError::Malformed)?;
         if !self.names.fit(&certificate) {
-            return Err(Refused::OtherName);
+            return Err(CertificateError::OtherName);
         }
         // An authority between may end before the client's own certificate.
         let mut valid = Validity {
@@ -201,17 +201,17 @@ impl Names {
 }
 
 /// Converts an error of the certificate library to the reason why the client certificate is refused.
-const fn to_rejection(error: &webpki::Error) -> Refused {
+const fn to_rejection(error: &webpki::Error) -> CertificateError {
     use webpki::Error;
     if matches!(
         error,
         Error::CertExpired { .. } | Error::CertNotValidYet { .. }
     ) {
-        Refused::Stale
+        CertificateError::Stale
     } else if matches!(error, Error::RequiredEkuNotFoundContext(_)) {
-        Refused::NotForClients
+        CertificateError::NotForClients
     } else {
-        Refused::Foreign
+        CertificateError::Foreign
     }
 }
 
@@ -297,11 +297,11 @@ mod tests {
             (names(&[], &[], &["ops@example.test"]), Ok(())),
             (
                 names(&[], &[], &["OPS@example.test"]),
-                Err(Refused::OtherName),
+                Err(CertificateError::OtherName),
             ),
             (
                 names(&["example.test"], &["spiffe://example.test/ns/a"], &[]),
-                Err(Refused::OtherName),
+                Err(CertificateError::OtherName),
             ),
         ] {
             assert_eq!(
@@ -317,34 +317,34 @@ mod tests {
         }
         assert_eq!(
             judged(&other_pem, Names::default(), &good, NOW),
-            Err(Refused::Foreign)
+            Err(CertificateError::Foreign)
         );
         let forged = certificate(&theirs, |_| {});
         assert_eq!(
             judged(&pem, Names::default(), &forged, NOW),
-            Err(Refused::Foreign)
+            Err(CertificateError::Foreign)
         );
         let for_servers = certificate(&ours, |params| {
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         });
         assert_eq!(
             judged(&pem, Names::default(), &for_servers, NOW),
-            Err(Refused::NotForClients)
+            Err(CertificateError::NotForClients)
         );
         for days in [-20, 20] {
             let at = NOW + days * 86_400;
             assert_eq!(
                 judged(&pem, Names::default(), &good, at),
-                Err(Refused::Stale)
+                Err(CertificateError::Stale)
             );
         }
         let judge = Judge::new(authorities(pem.as_bytes()).unwrap(), Names::default());
         assert_eq!(judge.judge(std::slice::from_ref(&good), NOW), Ok(()));
         assert_eq!(
             judge.judge(std::slice::from_ref(&good), NOW + 20 * 86_400),
-            Err(Refused::Stale)
+            Err(CertificateError::Stale)
         );
-        assert_eq!(judge.judge(&[], NOW), Err(Refused::Missing));
+        assert_eq!(judge.judge(&[], NOW), Err(CertificateError::Missing));
     }
 
     #[test]

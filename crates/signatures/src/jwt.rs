@@ -66,7 +66,7 @@ impl Token {
 with_names! {
     /// Reason why a JSON Web Token is refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Refused: label {
+    pub enum TokenError: label {
         /// The text is no JSON Web Token: its parts, base64url or JSON are broken.
         Malformed = "malformed",
         /// The token's header has an unsupported extension (`crit`) or the wrong `typ`.
@@ -125,9 +125,9 @@ impl Judge {
     ///
     /// # Errors
     /// The token is refused. The error is the reason.
-    pub fn judge(&self, token: &str, now: i64) -> Result<Arc<Token>, Refused> {
+    pub fn judge(&self, token: &str, now: i64) -> Result<Arc<Token>, TokenError> {
         if token.len() > LONGEST {
-            return Err(Refused::Malformed);
+            return Err(TokenError::Malformed);
         }
         let name = known::cache_key([token.as_bytes()]);
         let token = if let Some(known) = self.known.get(&name) {
@@ -139,21 +139,21 @@ impl Judge {
         };
         let skew = i64::from(self.rules.skew);
         if now > token.expires.saturating_add(skew) {
-            return Err(Refused::Expired);
+            return Err(TokenError::Expired);
         }
         if token.begins.is_some_and(|at| now < at.saturating_sub(skew)) {
-            return Err(Refused::NotYetValid);
+            return Err(TokenError::NotYetValid);
         }
         Ok(token)
     }
 
     /// Makes all checks of a token that don't depend on the time.
-    fn check_static(&self, token: &str) -> Result<Token, Refused> {
+    fn check_static(&self, token: &str) -> Result<Token, TokenError> {
         let mut parts = token.split('.');
         let (Some(header), Some(claims), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Err(Refused::Malformed);
+            return Err(TokenError::Malformed);
         };
         let signed = token
             .get(..header.len() + 1 + claims.len())
@@ -164,10 +164,10 @@ impl Judge {
         self.check_claims(&decode_part(claims)?)
     }
 
-    fn check_header(&self, header: &Header) -> Result<(), Refused> {
+    fn check_header(&self, header: &Header) -> Result<(), TokenError> {
         // None of the extensions is supported, `b64` (RFC 7797) among them.
         if header.crit.is_some() {
-            return Err(Refused::BadHeader);
+            return Err(TokenError::BadHeader);
         }
         // `typ` is a media type, whose `application/` may be left out (RFC 7515, 4.1.9).
         let bare = |text: &str| {
@@ -177,7 +177,7 @@ impl Judge {
         };
         match (&self.rules.kind, &header.typ) {
             (Some(wanted), Some(given)) if bare(wanted) == bare(given) => Ok(()),
-            (Some(_), _) => Err(Refused::BadHeader),
+            (Some(_), _) => Err(TokenError::BadHeader),
             (None, _) => Ok(()),
         }
     }
@@ -187,29 +187,29 @@ impl Judge {
         header: &Header,
         signed: &[u8],
         signature: &str,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), TokenError> {
         let algorithm = Algorithm::from_jose(&header.alg);
         let algorithm = algorithm.filter(|one| self.rules.algorithms.contains(one));
-        let algorithm = algorithm.ok_or(Refused::BadAlgorithm)?;
+        let algorithm = algorithm.ok_or(TokenError::BadAlgorithm)?;
         let id = header.kid.as_deref();
         let mut meant = self.keys.iter().filter(|key| key.matches_id(id)).peekable();
         if meant.peek().is_none() {
-            return Err(Refused::UnknownKey);
+            return Err(TokenError::UnknownKey);
         }
         let mut fitting = meant.filter(|key| key.algorithm() == algorithm).peekable();
         if fitting.peek().is_none() {
-            return Err(Refused::BadAlgorithm);
+            return Err(TokenError::BadAlgorithm);
         }
         let valid = fitting
             .take(MOST_TRIED)
             .any(|key| key.verifies_token(signed, signature));
-        valid.then_some(()).ok_or(Refused::BadSignature)
+        valid.then_some(()).ok_or(TokenError::BadSignature)
     }
 
-    fn check_claims(&self, claims: &Map<String, Value>) -> Result<Token, Refused> {
+    fn check_claims(&self, claims: &Map<String, Value>) -> Result<Token, TokenError> {
         let text = |name: &str| claims.get(name).and_then(Value::as_str);
         if text("iss") != Some(&self.rules.issuer) {
-            return Err(Refused::WrongIssuer);
+            return Err(TokenError::WrongIssuer);
         }
         let audiences = claims.get("aud").unwrap_or(&Value::Null);
         if !self
@@ -218,26 +218,26 @@ impl Judge {
             .iter()
             .any(|one| claim_has(audiences, one))
         {
-            return Err(Refused::WrongAudience);
+            return Err(TokenError::WrongAudience);
         }
         for (name, values) in &self.rules.claims {
-            let given = claims.get(name).ok_or(Refused::BadClaim)?;
+            let given = claims.get(name).ok_or(TokenError::BadClaim)?;
             if !values.iter().any(|value| claim_has(given, value)) {
-                return Err(Refused::BadClaim);
+                return Err(TokenError::BadClaim);
             }
         }
         let tenant = match &self.rules.tenant {
             None => None,
-            Some(name) => Some(text(name).ok_or(Refused::BadClaim)?.into()),
+            Some(name) => Some(text(name).ok_or(TokenError::BadClaim)?.into()),
         };
         let id = text("jti").filter(|id| is_id(id)).map(Arc::from);
         if self.rules.id && id.is_none() {
-            return Err(Refused::BadClaim);
+            return Err(TokenError::BadClaim);
         }
         Ok(Token {
             id,
             tenant,
-            expires: time_claim(claims.get("exp"))?.ok_or(Refused::BadClaim)?,
+            expires: time_claim(claims.get("exp"))?.ok_or(TokenError::BadClaim)?,
             begins: time_claim(claims.get("nbf"))?,
         })
     }
@@ -249,10 +249,10 @@ fn is_id(text: &str) -> bool {
 }
 
 /// Decodes and parses the JSON in one part of a token: its header or its claims.
-fn decode_part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, Refused> {
+fn decode_part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, TokenError> {
     let json = URL_SAFE_NO_PAD.decode(text).ok();
     json.and_then(|json| serde_json::from_slice(&json).ok())
-        .ok_or(Refused::Malformed)
+        .ok_or(TokenError::Malformed)
 }
 
 /// Returns whether a token's claim is this value, or a list that contains it. Numbers and booleans are compared as
@@ -271,17 +271,17 @@ fn claim_has(claim: &Value, value: &str) -> bool {
 
 /// Reads a token's claim that is a time in Unix seconds, which may have a fraction. Returns `None` if the claim is
 /// absent.
-fn time_claim(claim: Option<&Value>) -> Result<Option<i64>, Refused> {
+fn time_claim(claim: Option<&Value>) -> Result<Option<i64>, TokenError> {
     let Some(claim) = claim else {
         return Ok(None);
     };
     if let Some(seconds) = claim.as_i64() {
         return Ok(Some(seconds));
     }
-    let seconds = claim.as_f64().ok_or(Refused::Malformed)?;
+    let seconds = claim.as_f64().ok_or(TokenError::Malformed)?;
     // 2^53: beyond it a number of JSON isn't exact, and no time is meant.
     if !(0.0..9_007_199_254_740_992.0).contains(&seconds) {
-        return Err(Refused::Malformed);
+        return Err(TokenError::Malformed);
     }
     #[expect(clippy::cast_possible_truncation, reason = "within the bounds above")]
     Ok(Some(seconds as i64))

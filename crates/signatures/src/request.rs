@@ -72,7 +72,7 @@ pub struct Signed {
 with_names! {
     /// Reason why the signature of a request is refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Refused: label {
+    pub enum SignatureError: label {
         Missing = "missing_signature",
         /// A header of the signature can't be parsed, or a signature has no entry in `Signature-Input`.
         Malformed = "malformed",
@@ -117,13 +117,15 @@ impl Judge {
     ///
     /// # Errors
     /// No signature of the request is accepted. The error is the reason for refusing the first one.
-    pub fn judge(&self, request: &Request<'_>, now: i64) -> Result<Signed, Refused> {
+    pub fn judge(&self, request: &Request<'_>, now: i64) -> Result<Signed, SignatureError> {
         let field = |name: &HeaderName| {
             let mut values = request.headers.get_all(name).iter();
-            let value = values.next().ok_or(Refused::Missing)?;
-            let text = value.to_str().map_err(|_binary| Refused::Malformed)?;
+            let value = values.next().ok_or(SignatureError::Missing)?;
+            let text = value
+                .to_str()
+                .map_err(|_binary| SignatureError::Malformed)?;
             let read = parse_dictionary(text).filter(|_| values.next().is_none());
-            read.ok_or(Refused::Malformed)
+            read.ok_or(SignatureError::Malformed)
         };
         let (inputs, signatures) = (field(&SIGNATURE_INPUT)?, field(&SIGNATURE)?);
         let mut why = None;
@@ -133,7 +135,7 @@ impl Judge {
                 (Some((_, Member::Inner(items, parameters))), Member::Item(signature)) => {
                     self.verify_one(request, (items, parameters), &signature.value, now)
                 }
-                _ => Err(Refused::Malformed),
+                _ => Err(SignatureError::Malformed),
             };
             match verdict {
                 Ok(signed) => return Ok(signed),
@@ -142,7 +144,7 @@ impl Judge {
                 }
             }
         }
-        Err(why.unwrap_or(Refused::Missing))
+        Err(why.unwrap_or(SignatureError::Missing))
     }
 
     fn verify_one(
@@ -151,75 +153,76 @@ impl Judge {
         (items, parameters): (&[Item], &Parameters),
         signature: &Bare,
         now: i64,
-    ) -> Result<Signed, Refused> {
+    ) -> Result<Signed, SignatureError> {
         let Bare::Bytes(signature) = signature else {
-            return Err(Refused::Malformed);
+            return Err(SignatureError::Malformed);
         };
         self.check_times(parameters, now)?;
         let nonce = match value(parameters, "nonce") {
-            None if self.rules.nonce => return Err(Refused::NotCovered),
+            None if self.rules.nonce => return Err(SignatureError::NotCovered),
             None => None,
             Some(Bare::Text(nonce)) if is_id(nonce) => Some(nonce.clone()),
-            Some(_) => return Err(Refused::Malformed),
+            Some(_) => return Err(SignatureError::Malformed),
         };
         if let Some(tag) = &self.rules.tag
             && value(parameters, "tag") != Some(&Bare::Text(tag.clone()))
         {
-            return Err(Refused::NotCovered);
+            return Err(SignatureError::NotCovered);
         }
-        let covered = Covered::from_items(items).ok_or(Refused::Malformed)?;
+        let covered = Covered::from_items(items).ok_or(SignatureError::Malformed)?;
         let mut wanted = self.rules.components.iter();
         if !covered.has(CONTENT_DIGEST.as_str())
             || !wanted.all(|name| covered.covers(name, request.target))
         {
-            return Err(Refused::NotCovered);
+            return Err(SignatureError::NotCovered);
         }
         // The digest is looked at before the signature: it costs less, and both must hold.
         if !matches_body(request.headers, request.body) {
-            return Err(Refused::BadDigest);
+            return Err(SignatureError::BadDigest);
         }
         let keys = self.matching_keys(parameters)?;
-        let base = signature_base(request, items, parameters).ok_or(Refused::BadSignature)?;
+        let base =
+            signature_base(request, items, parameters).ok_or(SignatureError::BadSignature)?;
         if !keys
             .iter()
             .any(|key| key.verify(base.as_bytes(), signature))
         {
-            return Err(Refused::BadSignature);
+            return Err(SignatureError::BadSignature);
         }
         Ok(Signed {
             id: nonce.unwrap_or_else(|| hex(hash(&SHA256, base.as_bytes()).as_ref())),
         })
     }
 
-    fn check_times(&self, parameters: &Parameters, now: i64) -> Result<(), Refused> {
+    fn check_times(&self, parameters: &Parameters, now: i64) -> Result<(), SignatureError> {
         match value(parameters, "created") {
             Some(Bare::Integer(at)) if at.abs_diff(now) <= u64::from(self.rules.tolerance) => {}
-            Some(Bare::Integer(_)) | None => return Err(Refused::Stale),
-            Some(_) => return Err(Refused::Malformed),
+            Some(Bare::Integer(_)) | None => return Err(SignatureError::Stale),
+            Some(_) => return Err(SignatureError::Malformed),
         }
         match value(parameters, "expires") {
-            Some(Bare::Integer(at)) if *at < now => Err(Refused::Stale),
+            Some(Bare::Integer(at)) if *at < now => Err(SignatureError::Stale),
             Some(Bare::Integer(_)) | None => Ok(()),
-            Some(_) => Err(Refused::Malformed),
+            Some(_) => Err(SignatureError::Malformed),
         }
     }
 
     /// Returns the keys that fit the parameters `keyid` and `alg` of a signature.
-    fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, Refused> {
+    fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, SignatureError> {
         let text = |name: &str| match value(parameters, name) {
             Some(Bare::Text(text)) => Ok(Some(text.as_str())),
             None => Ok(None),
-            Some(_) => Err(Refused::Malformed),
+            Some(_) => Err(SignatureError::Malformed),
         };
         let (id, algorithm) = (text("keyid")?, text("alg")?);
         let keys: Vec<_> = self.keys.iter().filter(|key| key.matches_id(id)).collect();
         if keys.is_empty() {
-            return Err(Refused::UnknownKey);
+            return Err(SignatureError::UnknownKey);
         }
         let fits = |key: &&&Pinned| algorithm.is_none() || key.algorithm().http() == algorithm;
         let fitting: Vec<_> = keys.iter().filter(fits).copied().take(MOST_TRIED).collect();
         if fitting.is_empty() {
-            return Err(Refused::BadAlgorithm);
+            return Err(SignatureError::BadAlgorithm);
         }
         Ok(fitting)
     }

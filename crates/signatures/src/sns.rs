@@ -67,7 +67,7 @@ pub struct Message {
 with_names! {
     /// Reason why an SNS message is refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Refused: label {
+    pub enum MessageError: label {
         /// The request's body is no SNS message.
         Malformed = "malformed",
         /// The SNS message is of a topic that the endpoint doesn't accept.
@@ -161,8 +161,8 @@ impl Message {
     ///
     /// # Errors
     /// The body is no message of Amazon SNS.
-    pub fn read(body: &[u8]) -> Result<Self, Refused> {
-        serde_json::from_slice(body).map_err(|_other| Refused::Malformed)
+    pub fn read(body: &[u8]) -> Result<Self, MessageError> {
+        serde_json::from_slice(body).map_err(|_other| MessageError::Malformed)
     }
 
     /// Returns the URL of the certificate that verifies the message. It may be fetched: the message is of one of
@@ -170,13 +170,13 @@ impl Message {
     ///
     /// # Errors
     /// The message is of another topic, or its certificate's URL doesn't belong to SNS.
-    pub fn certificate_url(&self, topics: &[Topic]) -> Result<&str, Refused> {
+    pub fn certificate_url(&self, topics: &[Topic]) -> Result<&str, MessageError> {
         let topic = topics.iter().find(|topic| topic.arn == self.topic_arn);
-        let topic = topic.ok_or(Refused::OtherTopic)?;
+        let topic = topic.ok_or(MessageError::OtherTopic)?;
         let right = topic.is_certificate(&self.certificate_url);
         right
             .then_some(self.certificate_url.as_str())
-            .ok_or(Refused::ForeignCertificate)
+            .ok_or(MessageError::ForeignCertificate)
     }
 
     /// Verifies the signature and the age of the SNS message. `tolerance` is the maximum age in seconds.
@@ -188,22 +188,25 @@ impl Message {
         certificate: &Certificate,
         now: i64,
         tolerance: u32,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), MessageError> {
         let key = match self.signature_version.as_str() {
             "1" => &certificate.sha1,
             "2" => &certificate.sha256,
-            _ => return Err(Refused::Malformed),
+            _ => return Err(MessageError::Malformed),
         };
         let (from, to) = certificate.valid;
         let signature = STANDARD.decode(&self.signature);
-        let signature = signature.map_err(|_broken| Refused::Malformed)?;
-        let signed = self.signed_text().ok_or(Refused::Malformed)?;
+        let signature = signature.map_err(|_broken| MessageError::Malformed)?;
+        let signed = self.signed_text().ok_or(MessageError::Malformed)?;
         if !(from..=to).contains(&now) || key.verify_sig(signed.as_bytes(), &signature).is_err() {
-            return Err(Refused::BadSignature);
+            return Err(MessageError::BadSignature);
         }
-        let at: Timestamp = self.timestamp.parse().map_err(|_none| Refused::Malformed)?;
+        let at: Timestamp = self
+            .timestamp
+            .parse()
+            .map_err(|_none| MessageError::Malformed)?;
         if at.as_second().abs_diff(now) > u64::from(tolerance) {
-            return Err(Refused::Stale);
+            return Err(MessageError::Stale);
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Verifies requests by a shared key in a header. The Secret has the key itself, or its hash as `sha256:<hex>`.
 
 use super::{
-    Accepted, MIN_SECRET, Refused, Rejected, Unusable,
+    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
     hashed::{self, Hashes},
     header_name, optional_header,
     request::{Outgoing, Request},
@@ -62,7 +62,7 @@ impl Scheme for ApiKey {
         hashed::why_unusable(value)
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let key = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
         let is_ours = |key: &[u8]| !key.is_empty() && self.hashes.contains(key);
         if !is_ours(key) && !self.without_auth_scheme(key).is_some_and(is_ours) {

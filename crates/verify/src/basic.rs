@@ -11,7 +11,7 @@ use subtle::{Choice, ConstantTimeEq as _};
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, BASE64, Refused, Rejected, SecretBytes, Unusable,
+    Accepted, BASE64, Rejected, Rejection, SecretBytes, Unusable,
     hashed::{self, Hash},
     optional_header,
     request::{Outgoing, Request},
@@ -78,7 +78,7 @@ impl Scheme for Basic {
         }
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, HEADER).ok_or(Rejected::MissingSignature)?;
         let other = || Rejected::BadSignature.because("Authorization has no user and password");
         let given = decode_credentials(header).ok_or_else(other)?;

@@ -7,7 +7,7 @@ use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 use http::HeaderMap;
 
 use super::{
-    Accepted, MIN_SECRET, Refused, Rejected, Unusable,
+    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
     mac::{Keys, mac},
     optional_header,
     request::{Outgoing, Request},
@@ -83,7 +83,7 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         self.keys.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
         if !self.keys.verifies(&[request.body], &signatures) {

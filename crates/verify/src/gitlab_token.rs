@@ -6,7 +6,7 @@
 use api::ingestor::{Auth, SecretAuth, SecretRef};
 
 use super::{
-    Accepted, Refused, Rejected, Unusable,
+    Accepted, Rejected, Rejection, Unusable,
     hashed::{self, Hashes},
     optional_header,
     request::{Outgoing, Request},
@@ -60,7 +60,7 @@ impl Scheme for GitlabToken {
         hashed::why_unusable(value)
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let token = optional_header(request, TOKEN).ok_or(Rejected::MissingSignature)?;
         if token.is_empty() || !self.0.contains(token) {
             return Err(Rejected::BadSignature.into());

@@ -12,7 +12,7 @@ use base64::{
 };
 
 use super::{
-    Accepted, MIN_SECRET, Misconfigured, Refused, Rejected, TOLERANCE, Unusable, check_fresh,
+    Accepted, MIN_SECRET, Misconfigured, Rejected, Rejection, TOLERANCE, Unusable, check_fresh,
     decode_lower_hex, delivery_id, header_name, list,
     mac::{Keys, mac},
     optional_header, parse_time,
@@ -145,7 +145,7 @@ impl Scheme for Hmac {
         self.keys.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let (_, id) = self.find_signer(request)?;
         let accepted = Accepted::new(Self::ABOUT.name);
         Ok(match id {
@@ -208,7 +208,10 @@ impl Scheme for Hmac {
 
 impl Hmac {
     /// Returns the index of the key that signed the request, and the id that the signature covers.
-    fn find_signer<'a>(&self, request: &Request<'a>) -> Result<(usize, Option<&'a str>), Refused> {
+    fn find_signer<'a>(
+        &self,
+        request: &Request<'a>,
+    ) -> Result<(usize, Option<&'a str>), Rejection> {
         let header = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
         let time = self
             .time
@@ -239,7 +242,7 @@ impl Hmac {
 }
 
 impl TimeHeader {
-    fn value_of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Refused> {
+    fn value_of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Rejection> {
         let header = required_header(request, &self.header)?;
         if self.prefix.is_empty() {
             return Ok(header);

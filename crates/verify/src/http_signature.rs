@@ -11,7 +11,7 @@ use signatures::{
 };
 
 use super::{
-    Accepted, Refused, Rejected, Unusable,
+    Accepted, Rejected, Rejection, Unusable,
     keys::{self, Refreshable},
     optional_header,
     request::{Outgoing, Request},
@@ -105,7 +105,7 @@ impl Scheme for HttpSignature {
         keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let (scheme, authority) = &self.public;
         let asked = request::Request {
             method: request.method.as_str(),
@@ -120,7 +120,7 @@ impl Scheme for HttpSignature {
         // Where the URL is known, a request for another host was meant for another endpoint.
         let host = optional_header(request, "host").filter(|_| self.any_host);
         let host = host.and_then(|host| std::str::from_utf8(host).ok());
-        if verdict == Err(request::Refused::BadSignature)
+        if verdict == Err(request::SignatureError::BadSignature)
             && let Some(host) = host.filter(|host| host != authority)
         {
             let asked = request::Request {
@@ -207,14 +207,14 @@ fn created_at(request: &Request<'_>) -> Option<i64> {
     behind.split([';', ',']).next()?.trim().parse().ok()
 }
 
-fn rejection(why: request::Refused, request: &Request<'_>, tolerance: u32) -> Refused {
-    use request::Refused as Why;
+fn rejection(why: request::SignatureError, request: &Request<'_>, tolerance: u32) -> Rejection {
+    use request::SignatureError as Why;
     let bad = |detail: &'static str| Rejected::BadSignature.because(detail);
     match why {
         Why::Missing => Rejected::MissingSignature.into(),
         Why::Malformed => Rejected::Malformed.because("Signature or Signature-Input can't be read"),
         Why::Stale => match created_at(request).map(|at| request.now.saturating_sub(at)) {
-            Some(age) if age.unsigned_abs() > tolerance.into() => Refused::stale(age, tolerance),
+            Some(age) if age.unsigned_abs() > tolerance.into() => Rejection::stale(age, tolerance),
             Some(age) => Rejected::Stale
                 .because("the signature has expired")
                 .with_age(age),

@@ -13,7 +13,7 @@ use signatures::{
 };
 
 use super::{
-    Accepted, Refused, Rejected, Unusable, header_name,
+    Accepted, Rejected, Rejection, Unusable, header_name,
     keys::{self, Refreshable},
     optional_header,
     request::{Outgoing, Request},
@@ -110,13 +110,13 @@ impl Scheme for Jwt {
         keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let token = self.token(request).ok_or(Rejected::MissingSignature)?;
         let token = std::str::from_utf8(token);
-        let token = token.map_err(|_binary| rejection(jwt::Refused::Malformed))?;
+        let token = token.map_err(|_binary| rejection(jwt::TokenError::Malformed))?;
         let verdict = self.judge.get().judge(token, request.now);
         let token = verdict.map_err(|why| {
-            if matches!(why, jwt::Refused::Expired | jwt::Refused::NotYetValid) {
+            if matches!(why, jwt::TokenError::Expired | jwt::TokenError::NotYetValid) {
                 expiry_rejection(why, token, request.now)
             } else {
                 rejection(why)
@@ -164,7 +164,7 @@ impl Scheme for Jwt {
 impl Jwt {
     /// Refuses a token that may be used only once (`singleUse`) if it stays valid for longer than the gateway
     /// remembers the event that came with it. After that time, the same request would count as a new event.
-    fn check_lifetime(&self, expires_in: i64) -> Result<(), Refused> {
+    fn check_lifetime(&self, expires_in: i64) -> Result<(), Rejection> {
         let good = expires_in.saturating_add(self.rules.skew.into());
         let good = u64::try_from(good).unwrap_or_default();
         match self.remembered {
@@ -218,8 +218,8 @@ const fn algorithm(named: JwtAlgorithm) -> Algorithm {
     }
 }
 
-fn rejection(why: jwt::Refused) -> Refused {
-    use jwt::Refused as Why;
+fn rejection(why: jwt::TokenError) -> Rejection {
+    use jwt::TokenError as Why;
     let (why, detail) = match why {
         Why::Malformed => (Rejected::Malformed, "what came is no JSON Web Token"),
         Why::BadHeader => (
@@ -255,8 +255,8 @@ fn rejection(why: jwt::Refused) -> Refused {
 
 /// Creates the refusal of a token that has expired or isn't valid yet. It says how many seconds ago the token
 /// expired, or in how many it becomes valid, by the token's own claims `exp` and `nbf`.
-fn expiry_rejection(why: jwt::Refused, token: &str, now: i64) -> Refused {
-    let claim = if why == jwt::Refused::Expired {
+fn expiry_rejection(why: jwt::TokenError, token: &str, now: i64) -> Rejection {
+    let claim = if why == jwt::TokenError::Expired {
         "exp"
     } else {
         "nbf"

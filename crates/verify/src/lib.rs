@@ -53,16 +53,24 @@ use self::read::{
 };
 use self::{refused::title_case, repeated::SecretFinder};
 pub use self::{
-    refused::{Refused, Rejected},
+    refused::{Rejected, Rejection},
     request::{Message, Outgoing, Request},
     scheme::{
-        About, Bad, Descriptor, GITHUB, Header, Material, Place, Provider, SCHEMES, Scheme,
+        About, Bad, Descriptor, EndpointInfo, GITHUB, Header, Material, Provider, SCHEMES, Scheme,
         SecretFormat, Signed, Source, Wish,
     },
     several::{Held, Several},
     unusable::{Misconfigured, Unfit, Unusable},
 };
 use api::ingestor::Auth;
+
+/// Name of [`Rejection`] in earlier releases.
+#[doc(hidden)]
+pub use Rejection as Refused;
+
+/// Name of [`EndpointInfo`] in earlier releases.
+#[doc(hidden)]
+pub use EndpointInfo as Place;
 
 /// Maximum number of secrets for one entry of `auth`. A rotation needs two, and a forged request costs one hash of
 /// its body per secret.
@@ -171,7 +179,7 @@ impl Verifier {
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn new(auth: &Auth, secrets: &[SecretBytes]) -> Result<Self, Unusable> {
-        Self::at(Place::default(), auth, secrets)
+        Self::at(EndpointInfo::default(), auth, secrets)
     }
 
     /// Creates the verifier of an `auth` entry from the values of its Secret, for the endpoint with the namespace
@@ -180,7 +188,11 @@ impl Verifier {
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
-    pub fn at(place: Place<'_>, auth: &Auth, secrets: &[SecretBytes]) -> Result<Self, Unusable> {
+    pub fn at(
+        place: EndpointInfo<'_>,
+        auth: &Auth,
+        secrets: &[SecretBytes],
+    ) -> Result<Self, Unusable> {
         let values: Vec<_> = secrets.iter().map(|secret| ("", secret)).collect();
         Self::of(place, auth, &values)
     }
@@ -193,7 +205,7 @@ impl Verifier {
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn of(
-        place: Place<'_>,
+        place: EndpointInfo<'_>,
         auth: &Auth,
         values: &[(&str, &SecretBytes)],
     ) -> Result<Self, Unusable> {
@@ -242,7 +254,7 @@ impl Verifier {
             return Err(Unusable::Secret { scheme, unfit });
         }
         let headers: Vec<_> = descriptor.headers(auth).collect();
-        let unsigned = Refused::from(Rejected::MissingSignature);
+        let unsigned = Rejection::from(Rejected::MissingSignature);
         let unsigned = unsigned.or_explained(about, &headers).detail;
         let secrets: &[&[u8]] = if material.public { &[] } else { &usable };
         let is_binary = |secret: &&[u8]| std::str::from_utf8(secret).is_err();
@@ -263,7 +275,7 @@ impl Verifier {
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn with_held(
-        place: Place<'_>,
+        place: EndpointInfo<'_>,
         auth: &Auth,
         held: &BTreeMap<String, SecretBytes>,
     ) -> Result<(Self, Held), Unusable> {
@@ -344,13 +356,13 @@ impl Verifier {
     ///
     /// # Errors
     /// The request is refused. The error has the reason and an explanation.
-    pub fn judge<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Refused> {
+    pub fn judge<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Rejection> {
         let verdict = self.scheme.verify(&message.into());
         verdict.map_err(|refused| self.explain_rejection(refused))
     }
 
-    fn explain_rejection(&self, refused: Refused) -> Refused {
-        if refused == Refused::from(Rejected::MissingSignature) {
+    fn explain_rejection(&self, refused: Rejection) -> Rejection {
+        if refused == Rejection::from(Rejected::MissingSignature) {
             return refused.why.because(self.unsigned.clone());
         }
         let mut told = refused.or_explained(self.about, &self.headers);
@@ -435,20 +447,20 @@ pub fn judge<'a>(
     verifiers: &[Verifier],
     security: &[HeaderName],
     message: impl Into<Request<'a>>,
-) -> Result<Accepted<'a>, Refused> {
+) -> Result<Accepted<'a>, Rejection> {
     let request = message.into();
     let mut security = security.iter();
     if let Some(name) = security.find(|name| twice(request.headers, name)) {
         let detail = format!("{} came twice", title_case(name.as_str()));
         return Err(Rejected::Malformed.because(detail));
     }
-    let mut first: Option<(&Verifier, Refused)> = None;
+    let mut first: Option<(&Verifier, Rejection)> = None;
     for verifier in verifiers {
         match verifier.scheme.verify(&request) {
             Ok(accepted) => return Ok(accepted),
             Err(refused) => {
-                let unsigned = |refused: &Refused| refused.why == Rejected::MissingSignature;
-                let says_more = |first: &Refused| unsigned(first) && !unsigned(&refused);
+                let unsigned = |refused: &Rejection| refused.why == Rejected::MissingSignature;
+                let says_more = |first: &Rejection| unsigned(first) && !unsigned(&refused);
                 if first.as_ref().is_none_or(|(_, first)| says_more(first)) {
                     first = Some((verifier, refused));
                 }

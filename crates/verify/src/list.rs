@@ -1,6 +1,6 @@
 //! Reads headers that have several values, such as `t=1700000000,v1=5257a8…,v1=6ffbb5…`.
 
-use super::{Refused, Rejected};
+use super::{Rejected, Rejection};
 
 /// Maximum number of signatures that are checked in one header. Providers send one for each secret that is valid
 /// during a rotation, and perhaps as many in another version. More would only cause work.
@@ -17,7 +17,7 @@ fn values_after<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h
 }
 
 /// Returns the signatures in a header, such as two after `v1=` in `t=…,v1=…,v1=…`. `prefix` precedes each of them.
-pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h [u8]>, Refused> {
+pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h [u8]>, Rejection> {
     let found: Vec<_> = values_after(header, prefix)
         .take(MAX_SIGNATURES + 1)
         .collect();
@@ -30,7 +30,7 @@ pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h 
 }
 
 /// Returns the value in a header that begins with `prefix`, without the prefix. The header must have exactly one.
-pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Refused> {
+pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Rejection> {
     let mut found = values_after(header, prefix);
     if let (Some(one), None) = (found.next(), found.next()) {
         return Ok(one);

@@ -7,7 +7,7 @@ use api::ingestor::{Auth, MtlsAuth, SecretRef};
 use signatures::certificate::{self, Judge, Names, authorities};
 
 use super::{
-    Accepted, Refused, Rejected, Unusable,
+    Accepted, Rejected, Rejection, Unusable,
     request::{Outgoing, Request},
     scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, Source},
 };
@@ -77,7 +77,7 @@ impl Scheme for Mtls {
         authorities(value).err().map(|error| error.to_string())
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let verdict = self.judge.judge(request.certificates, request.now);
         verdict.map_err(rejection)?;
         Ok(Accepted::new(Self::ABOUT.name))
@@ -89,8 +89,8 @@ impl Scheme for Mtls {
     }
 }
 
-fn rejection(why: certificate::Refused) -> Refused {
-    use certificate::Refused as Why;
+fn rejection(why: certificate::CertificateError) -> Rejection {
+    use certificate::CertificateError as Why;
     match why {
         Why::Missing => Rejected::MissingSignature.because("the client showed no certificate"),
         Why::Malformed => Rejected::Malformed.because("the client's certificate can't be read"),

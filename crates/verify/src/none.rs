@@ -2,7 +2,7 @@
 //! condition `Unauthenticated`.
 
 use super::{
-    Accepted, Refused, Unusable,
+    Accepted, Rejection, Unusable,
     request::{Outgoing, Request},
     scheme::{About, Bad, Material, Scheme, Signed, fields},
 };
@@ -42,7 +42,7 @@ impl Scheme for Nothing {
         0
     }
 
-    fn verify<'a>(&self, _: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, _: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         Ok(Accepted::new(Self::ABOUT.name))
     }
 

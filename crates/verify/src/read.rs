@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Refused, Rejected, Request, Unusable, refused::title_case};
+use super::{Rejected, Rejection, Request, Unusable, refused::title_case};
 
 /// Maximum length, in characters, of a delivery's id, which becomes part of the event's id.
 const MAX_ID: usize = 255;
@@ -29,13 +29,16 @@ pub(super) fn optional_header<'a>(request: &Request<'a>, name: &str) -> Option<&
 
 /// Returns the value of a header that a signed request needs in addition to its signature, such as the time of
 /// signing.
-pub(super) fn required_header<'a>(request: &Request<'a>, name: &str) -> Result<&'a [u8], Refused> {
+pub(super) fn required_header<'a>(
+    request: &Request<'a>,
+    name: &str,
+) -> Result<&'a [u8], Rejection> {
     let missing = || Rejected::Malformed.because(format!("it has no header {}", title_case(name)));
     optional_header(request, name).ok_or_else(missing)
 }
 
 /// Parses a Unix time of 1 to 15 decimal digits, without sign, fraction, space or leading zero.
-pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Refused> {
+pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Rejection> {
     let digits = (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit);
     let digits = digits && (text.len() == 1 || !text.starts_with(b"0"));
     let text = std::str::from_utf8(text).ok().filter(|_| digits);
@@ -45,11 +48,11 @@ pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Refused> {
 }
 
 /// Checks that a request was signed at most `tolerance` seconds before or after `now`.
-pub(super) fn check_fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Refused> {
+pub(super) fn check_fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Rejection> {
     if at.abs_diff(now) <= u64::from(tolerance) {
         Ok(())
     } else {
-        Err(Refused::stale(now.saturating_sub(at), tolerance))
+        Err(Rejection::stale(now.saturating_sub(at), tolerance))
     }
 }
 
@@ -72,7 +75,7 @@ pub(super) fn decode_lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
 
 /// Parses the time of a signature: Unix seconds, Unix milliseconds (13 digits or more, which in seconds would be
 /// the year 33658), or RFC 3339.
-pub(super) fn parse_time(text: &[u8]) -> Result<i64, Refused> {
+pub(super) fn parse_time(text: &[u8]) -> Result<i64, Rejection> {
     if text.iter().all(u8::is_ascii_digit) {
         let number = parse_unix_seconds(text)?;
         return Ok(if text.len() >= 13 {
@@ -90,7 +93,7 @@ pub(super) fn parse_time(text: &[u8]) -> Result<i64, Refused> {
 }
 
 /// Returns the delivery's id from a signed header.
-pub(super) fn delivery_id<'a>(request: &Request<'a>, name: &str) -> Result<&'a str, Refused> {
+pub(super) fn delivery_id<'a>(request: &Request<'a>, name: &str) -> Result<&'a str, Rejection> {
     valid_id(required_header(request, name)?).ok_or_else(|| {
         let name = title_case(name);
         Rejected::Malformed.because(format!(

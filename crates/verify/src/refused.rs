@@ -53,8 +53,8 @@ impl Rejected {
     }
 
     /// Adds an explanation to the reason for refusing a request. It must not repeat anything of the request.
-    pub(super) fn because(self, detail: impl Into<Cow<'static, str>>) -> Refused {
-        Refused {
+    pub(super) fn because(self, detail: impl Into<Cow<'static, str>>) -> Rejection {
+        Rejection {
             why: self,
             detail: detail.into(),
             age: None,
@@ -65,7 +65,7 @@ impl Rejected {
 /// Refusal of a request that can't be verified, with an explanation. It is for the operator of the endpoint, and
 /// never for the sender. It repeats nothing that the sender wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct Rejection {
     pub why: Rejected,
     pub detail: Cow<'static, str>,
     /// Number of seconds since the request was signed, or since its token expired, if it was refused for this
@@ -73,14 +73,14 @@ pub struct Refused {
     pub age: Option<i64>,
 }
 
-impl From<Rejected> for Refused {
-    /// Creates a refusal without an explanation. `Refused::or_explained` adds one from the scheme's description.
+impl From<Rejected> for Rejection {
+    /// Creates a refusal without an explanation. `Rejection::or_explained` adds one from the scheme's description.
     fn from(why: Rejected) -> Self {
         why.because("")
     }
 }
 
-impl Refused {
+impl Rejection {
     /// Creates the refusal of a request that was signed `age` seconds ago, or ahead of now if that is negative.
     pub(super) fn stale(age: i64, allowed: u32) -> Self {
         let seconds = age.unsigned_abs();

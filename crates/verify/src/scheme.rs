@@ -24,7 +24,7 @@ use std::{borrow::Cow, fmt, slice};
 use http::{HeaderName, HeaderValue};
 
 use super::{
-    Accepted, Refused, Unusable,
+    Accepted, Rejection, Unusable,
     api_key::ApiKey,
     basic::Basic,
     bitbucket::Bitbucket,
@@ -134,7 +134,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     /// # Errors
     /// The request is refused. The error may be a bare [`Rejected`](super::Rejected), which then gets an
     /// explanation from the scheme's description.
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused>;
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
 
     /// Returns the HMAC of a challenge in hexadecimal, by the key that signed the request. Some providers check in
     /// this way that the receiver has the key, too. `None`: no key signed the request, or the scheme has no
@@ -293,12 +293,12 @@ pub struct Material<'a> {
     pub names: &'a [&'a str],
     /// Whether the keys come from a public source: a `ConfigMap` or a URL. If so, they can't be shared secrets.
     pub public: bool,
-    pub place: Place<'a>,
+    pub place: EndpointInfo<'a>,
 }
 
 /// Namespace and URL of the endpoint, which signatures may cover.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Place<'a> {
+pub struct EndpointInfo<'a> {
     /// The Ingestor's namespace, which is its tenant.
     pub namespace: &'a str,
     /// URL by which senders reach the gateway, up to `/hooks`.
@@ -329,7 +329,7 @@ pub struct Descriptor {
 /// Methods of [`Scheme`] that verify requests, for use as a trait object.
 pub(super) trait Verify: fmt::Debug + Send + Sync {
     fn keys(&self) -> usize;
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused>;
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String>;
     fn lacks(&self, request: &Request<'_>) -> Option<String>;
     fn learn(&self, url: &str, text: &[u8]) -> bool;
@@ -341,7 +341,7 @@ impl<S: Scheme> Verify for S {
         Scheme::keys(self)
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         Scheme::verify(self, request)
     }
 

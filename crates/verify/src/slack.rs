@@ -6,7 +6,7 @@
 use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    Refused,
+    Rejection,
     request::Request,
     required_header,
     scheme::{About, FORM, Header, JSON, Provider, Signed, fields},
@@ -38,7 +38,7 @@ impl SignsTime for Slack {
         auth.slack.as_ref()
     }
 
-    fn time<'a>(request: &Request<'a>, _signature: &'a [u8]) -> Result<&'a [u8], Refused> {
+    fn time<'a>(request: &Request<'a>, _signature: &'a [u8]) -> Result<&'a [u8], Rejection> {
         required_header(request, TIME)
     }
 

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use signatures::sns::{self, Certificate, Kind, Message, Topic};
 
 use super::{
-    Accepted, Refused, Rejected, Unusable,
+    Accepted, Rejected, Rejection, Unusable,
     request::{Outgoing, Request},
     scheme::{About, Material, Provider, Scheme, Signed, Wish},
 };
@@ -85,7 +85,7 @@ impl Scheme for Sns {
         self.topics.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let message = self.verified_message(request)?;
         if message.kind != Kind::Notification {
             return Err(Rejected::Malformed.because("it is no notification"));
@@ -136,7 +136,7 @@ impl Scheme for Sns {
 
 impl Sns {
     /// Returns the message in a request's body if Amazon SNS has signed it.
-    fn verified_message(&self, request: &Request<'_>) -> Result<Message, Refused> {
+    fn verified_message(&self, request: &Request<'_>) -> Result<Message, Rejection> {
         let message = Message::read(request.body).map_err(|_other| {
             Rejected::MissingSignature
                 .because("the body is no message of Amazon SNS; raw message delivery must be off")
@@ -153,8 +153,8 @@ impl Sns {
         let verified = message.verify(&certificate, request.now, self.tolerance);
         let published: Option<Timestamp> = message.timestamp.parse().ok();
         verified.map_err(|why| match published {
-            Some(at) if why == sns::Refused::Stale => {
-                Refused::stale(request.now.saturating_sub(at.as_second()), self.tolerance)
+            Some(at) if why == sns::MessageError::Stale => {
+                Rejection::stale(request.now.saturating_sub(at.as_second()), self.tolerance)
             }
             _ => rejection(why),
         })?;
@@ -162,8 +162,8 @@ impl Sns {
     }
 }
 
-fn rejection(why: sns::Refused) -> Refused {
-    use sns::Refused as Why;
+fn rejection(why: sns::MessageError) -> Rejection {
+    use sns::MessageError as Why;
     match why {
         Why::Malformed => Rejected::Malformed.because("the body is no message of Amazon SNS"),
         Why::Stale => Rejected::Stale.into(),

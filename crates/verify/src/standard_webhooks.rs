@@ -12,7 +12,8 @@ use base64::Engine as _;
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, BASE64, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, check_fresh, delivery_id,
+    Accepted, BASE64, MIN_SECRET, Rejected, Rejection, TOLERANCE, Unusable, check_fresh,
+    delivery_id,
     list::MAX_SIGNATURES,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
@@ -128,7 +129,7 @@ impl Scheme for StandardWebhooks {
         Some(why.to_owned())
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let signed = Envelope::read(request)?;
         check_fresh(parse_unix_seconds(signed.time)?, request.now, TOLERANCE)?;
         let expected = self.shared.tags(&signed.signed_parts(request.body));
@@ -222,7 +223,7 @@ impl StandardWebhooks {
 impl<'a> Envelope<'a> {
     /// Reads the signature's headers with the names of Standard Webhooks if the request has its signature or id,
     /// and with the names of Svix otherwise.
-    fn read(request: &Request<'a>) -> Result<Self, Refused> {
+    fn read(request: &Request<'a>) -> Result<Self, Rejection> {
         let headers = request.headers;
         let standard = headers.contains_key(SIGNATURE) || headers.contains_key(ID);
         let (id, time, signature) = if standard {

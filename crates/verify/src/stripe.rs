@@ -7,7 +7,7 @@
 use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    Refused, list,
+    Rejection, list,
     request::Request,
     scheme::{About, Header, JSON, Provider, Signed, fields},
     timed_mac::{SignsTime, about},
@@ -36,7 +36,7 @@ impl SignsTime for Stripe {
         auth.stripe.as_ref()
     }
 
-    fn time<'a>(_: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Refused> {
+    fn time<'a>(_: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Rejection> {
         list::single_value(signature, b"t=")
     }
 

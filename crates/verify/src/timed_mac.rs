@@ -8,7 +8,7 @@ use std::{fmt, marker::PhantomData};
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
 use super::{
-    Accepted, Refused, Rejected, TOLERANCE, Unusable, check_fresh, id_from_json,
+    Accepted, Rejected, Rejection, TOLERANCE, Unusable, check_fresh, id_from_json,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
@@ -35,7 +35,7 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// The request has no signed time.
-    fn time<'a>(request: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Refused>;
+    fn time<'a>(request: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Rejection>;
 
     /// Returns the headers with the time and the signature of a new request.
     fn headers(time: &str, signature: &str) -> Signed;
@@ -94,7 +94,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         self.keys.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let time = P::time(request, header)?;
         check_fresh(parse_unix_seconds(time)?, request.now, TOLERANCE)?;

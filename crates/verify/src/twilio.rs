@@ -15,7 +15,7 @@ use http::header::CONTENT_TYPE;
 use subtle::ConstantTimeEq as _;
 
 use super::{
-    Accepted, MIN_SECRET, Refused, Rejected, Unusable,
+    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
     hashed::Hash,
     mac::{Keys, mac},
     optional_header,
@@ -81,7 +81,7 @@ impl Scheme for Twilio {
         self.sha1.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let signature = BASE64_STANDARD.decode(header).ok();
         let signature = signature.ok_or(Rejected::BadSignature)?;
@@ -182,7 +182,7 @@ fn has_body_hash(target: &str, body: &[u8]) -> bool {
 }
 
 /// Returns the fields of a form as Twilio signs them: sorted, each name before its value, without duplicates.
-fn signed_form(body: &[u8]) -> Result<String, Refused> {
+fn signed_form(body: &[u8]) -> Result<String, Rejection> {
     let fields = std::str::from_utf8(body).ok().and_then(body::pairs);
     let fields: BTreeSet<_> = fields
         .ok_or_else(|| {

@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 
-use super::{Refused, Rejected, decode_lower_hex, list, refused::title_case, sign::hex};
+use super::{Rejected, Rejection, decode_lower_hex, list, refused::title_case, sign::hex};
 
 /// Format in which a provider writes signatures into a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Written {
 impl Written {
     /// Reads the signatures from the value of the header `name`, which must have the format that `self` describes,
     /// such as hexadecimal digits after `sha256=`. There must be at least one.
-    pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Refused> {
+    pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Rejection> {
         let of_hex = |text: &[u8]| {
             let mut signature = [0; 32];
             decode_lower_hex(text, &mut signature).map(|()| signature)

@@ -9,7 +9,7 @@ use api::ingestor::{Auth, HmacAlgorithm, SecretRef, ZenAuth};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Accepted, MIN_SECRET, Refused, Rejected, TOLERANCE, Unusable, check_fresh, decode_lower_hex,
+    Accepted, MIN_SECRET, Rejected, Rejection, TOLERANCE, Unusable, check_fresh, decode_lower_hex,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
@@ -99,7 +99,7 @@ impl Scheme for Zen {
         self.keys.len()
     }
 
-    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Refused> {
+    fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, SIGNATURE).ok_or(Rejected::MissingSignature)?;
         if optional_header(request, VERSION_HEADER) != Some(VERSION.as_bytes()) {
             return Err(

@@ -16,7 +16,7 @@ use zen_fabric::{
         time::{Clock as _, SystemClock},
     },
     peer::{Credentials, PeerIdentity, Role, ca::Dev},
-    region::{Handed, Outcome, Ports, Regions, Standing},
+    region::{Availability, Handed, Outcome, Ports, Regions},
     testing::clock::ManualClock,
 };
 
@@ -146,8 +146,8 @@ async fn pair() -> (Topology, [Region; 2]) {
     (topology, regions)
 }
 
-fn drained() -> Standing {
-    Standing {
+fn drained() -> Availability {
+    Availability {
         refuses: Some("it is drained".to_owned()),
         alone: false,
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use feed::Missed;
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, Registry};
 
-use journal::batch::Taken;
+use journal::batch::BatchCounts;
 use ops::metrics::Registrar;
 
 /// Upper bounds of the buckets for the wait for the journal, in seconds: from a sync (1 ms) to a journal that takes
@@ -87,7 +87,7 @@ impl Metrics {
 
     /// Counts events that a journal has stored, made of changed objects or log lines. `after` is the time since the
     /// first of these changes was read from the API server.
-    pub fn taken(&self, taken: Taken, after: Duration) {
+    pub fn taken(&self, taken: BatchCounts, after: Duration) {
         for (outcome, count) in [
             ("accepted", taken.accepted),
             ("known", taken.known),

@@ -25,7 +25,7 @@ use base::{
     wait::{optional, sleep_until},
 };
 use informer::{Informer, InformerEvent};
-use journal::batch::{NotTaken, Sourced, Taken};
+use journal::batch::{BatchCounts, NotTaken, Sourced};
 use ops::kube::accounts;
 use resources::{
     logs::Logs as Reader,
@@ -37,7 +37,7 @@ use resources::{
 const HOLD_BATCH_FOR: Duration = Duration::from_secs(3);
 const GATEWAY_RETRY: Duration = Duration::from_millis(200);
 
-type Appending = BoxFuture<'static, (LogId, Result<Taken, NotTaken>)>;
+type Appending = BoxFuture<'static, (LogId, Result<BatchCounts, NotTaken>)>;
 
 pub(super) struct Source {
     context: Arc<Context>,
@@ -264,7 +264,7 @@ impl Source {
         waits.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
-    fn on_append_result(&mut self, log: LogId, taken: Result<Taken, NotTaken>) {
+    fn on_append_result(&mut self, log: LogId, taken: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
         match taken {
             Ok(taken) => {

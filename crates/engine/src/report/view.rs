@@ -10,7 +10,7 @@ use std::{
 use crate::{log::Log, owned::Tenure, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
 use journal::{
-    Heard,
+    NewsCursor,
     changes::{Cursor, Since},
 };
 
@@ -19,7 +19,7 @@ pub(super) struct View {
     holder: Option<Holder>,
     tenures: Arc<BTreeMap<Bucket, Tenure>>,
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
-    logs: Vec<(Arc<Log>, Heard)>,
+    logs: Vec<(Arc<Log>, NewsCursor)>,
     /// True if this core has the event counts of every gateway, but for those unreachable for two minutes or more.
     whole: bool,
     /// Since when gateways accept events without a break, as far as this core knows; `None`: none does.
@@ -128,7 +128,7 @@ impl View {
         let before = self.logs.iter().map(|(log, _)| Arc::as_ptr(log));
         let same = before.eq(logs.iter().map(Arc::as_ptr));
         if !same {
-            let heard = |log| (log, Heard::default());
+            let heard = |log| (log, NewsCursor::default());
             self.logs = logs.into_iter().map(heard).collect();
         }
         std::mem::replace(&mut self.whole, whole) != whole || !same

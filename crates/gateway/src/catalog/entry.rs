@@ -23,7 +23,7 @@ use endpoint::{
     tenant::Tenant,
 };
 use journal::facts::{Facts, MAY_READ, Refusal, SecretState, Unused};
-use verify::{Descriptor, Place, Source, Unusable, Verifier};
+use verify::{Descriptor, EndpointInfo, Source, Unusable, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
 #[derive(Debug)]
@@ -206,7 +206,7 @@ impl Entry {
         &mut self,
         owns: bool,
         key_objects: &AllKeyObjects,
-        context: Place<'_>,
+        context: EndpointInfo<'_>,
         tenant: &Arc<Tenant>,
     ) -> Option<Facts> {
         let mut facts = Facts {
@@ -272,12 +272,12 @@ impl Entry {
         &self,
         endpoint: &Endpoint,
         (key_objects, tenant): (&AllKeyObjects, &Arc<Tenant>),
-        context: Place<'_>,
+        context: EndpointInfo<'_>,
         facts: &mut Facts,
     ) -> (State, bool) {
         let (mut verifiers, mut absent) = (Vec::new(), Absent::default());
         let (mut unusable, mut all_keys_read) = (Vec::new(), true);
-        let context = Place {
+        let context = EndpointInfo {
             namespace: &endpoint.namespace,
             remembered: Some(endpoint.replay.window.as_secs()),
             ..context
@@ -346,7 +346,7 @@ enum NoVerifier {
 /// Creates the verifier of requests for one entry of an endpoint's `auth`. Also returns how many values of its
 /// Secret are unused, and a text that says which values are keys, if the Secret has several.
 fn build_verifier(
-    context: Place<'_>,
+    context: EndpointInfo<'_>,
     auth: &Auth,
     key_objects: &AllKeyObjects,
 ) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {

@@ -30,7 +30,7 @@ use endpoint::{
 };
 use journal::{AppendError, End};
 use ops::telemetry::context;
-use verify::{Accepted, Refused, Rejected};
+use verify::{Accepted, Rejected, Rejection};
 
 /// Maximum growth of a body that is unpacked before its signature has been verified, as a factor. JSON shrinks to a
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
@@ -227,7 +227,7 @@ impl Intake {
         route: &Route,
         body: &'a [u8],
         now: Millis,
-    ) -> Result<Accepted<'a>, Refused> {
+    ) -> Result<Accepted<'a>, Rejection> {
         let State::Open {
             verifiers,
             security,
@@ -347,13 +347,13 @@ fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Returns whether a request was refused for this reason.
-fn is_rejected_for(verdict: &Result<Accepted<'_>, Refused>, why: Rejected) -> bool {
+fn is_rejected_for(verdict: &Result<Accepted<'_>, Rejection>, why: Rejected) -> bool {
     verdict.as_ref().is_err_and(|refused| refused.why == why)
 }
 
 /// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
 /// accept it, the sender is asked to try again, because most senders give up after a 401.
-fn unverified_problem(head: &Parts, route: &Route, refused: Refused) -> Problem {
+fn unverified_problem(head: &Parts, route: &Route, refused: Rejection) -> Problem {
     let State::Open { absent, .. } = &route.state else {
         return Problem::unverified(refused);
     };

@@ -23,7 +23,7 @@ use endpoint::{
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
-use journal::{AppendError, Appended, Seen, port::owned};
+use journal::{AppendError, Appended, EarlierDelivery, port::owned};
 use ops::{admin::events::replay_event, recent::RecentEvent};
 
 /// Maximum number of dead letters (parts of an event that could not be processed) that are processed again one by
@@ -61,7 +61,7 @@ pub(super) enum Delivered {
     /// The event is stored and will be processed. Contains the id of its record in the journal, and the event's id.
     Anew(RecordId, Arc<str>),
     /// The same event was delivered before. Contains the event's id and the id of its record in the journal.
-    Before(Seen),
+    Before(EarlierDelivery),
 }
 
 impl Verified {
@@ -201,7 +201,7 @@ impl EventStore {
     /// were already processed keep their result.
     async fn replay_dead_letters(
         &self,
-        earlier: Seen,
+        earlier: EarlierDelivery,
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
         let letters = self.letters.unsettled(earlier.record);

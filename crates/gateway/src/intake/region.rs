@@ -21,7 +21,7 @@ use endpoint::{
     routes::{Route, Spec, State},
 };
 use journal::{AppendError, port::owned};
-use region::{Handed, Outcome, Placed, Standing, Taker};
+use region::{Availability, Handed, Outcome, Placed, Taker};
 
 /// Accepts events that other regions hand over to this gateway.
 #[derive(Debug)]
@@ -32,9 +32,9 @@ pub(crate) struct RegionTaker {
 }
 
 impl Taker for RegionTaker {
-    fn standing(&self) -> Standing {
+    fn standing(&self) -> Availability {
         let ended = self.intake.draining.is_cancelled();
-        Standing {
+        Availability {
             refuses: ended.then(|| "the gateway is shutting down".to_owned()),
             alone: ended || self.leaving.is_cancelled(),
         }

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use super::{Bench, DAY, Limits, Subject, bodies, fetch_all, uid};
 use crate::{
     Claim,
-    batch::{Batch, NotTaken, Sourced, Taken},
+    batch::{Batch, BatchCounts, NotTaken, Sourced},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, Key, KeyHash, time::Clock as _};
 
@@ -35,8 +35,8 @@ fn batch(bench: &Bench<'_>, ingestor: &IngestorUid, by: (&str, u64), ids: &[&str
     }
 }
 
-const fn counts(accepted: u64, known: u64) -> Taken {
-    Taken {
+const fn counts(accepted: u64, known: u64) -> BatchCounts {
+    BatchCounts {
         accepted,
         known,
         too_large: 0,
@@ -108,7 +108,7 @@ pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(subject: Subj
     let mut events = batch(&bench, &a, ("core-0#1", 1), &["1", "2", "3"]);
     events.events[1].body = vec![b'x'; 6_000].into();
     let source = bench.source().await;
-    let expected = Taken {
+    let expected = BatchCounts {
         accepted: 2,
         known: 0,
         too_large: 1,

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::{Bench, DAY, Limits, Subject, accepted, advance, ended, keyed, uid};
-use crate::{AppendError, Appended, End, Seen};
+use crate::{AppendError, Appended, EarlierDelivery, End};
 
 pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
@@ -11,7 +11,7 @@ pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
     let mut event = keyed(bench.event(&a, "body"), "k", DAY);
     event.key.as_mut().unwrap().named = true;
     let record = accepted(bench.log().append(event.clone()).await.unwrap());
-    let earlier = Seen {
+    let earlier = EarlierDelivery {
         record,
         event_id: "k".into(),
         spec,

@@ -13,13 +13,13 @@ use super::{
 };
 use crate::{
     AppendError,
-    batch::{Batch, NotTaken, Sourced, Taken},
+    batch::{Batch, BatchCounts, NotTaken, Sourced},
 };
 use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 
 /// Stores a batch of events from a source inside the cluster, and waits until they are durable, for
 /// [`Intake::append_all`](crate::port::Intake::append_all).
-pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<Taken, NotTaken> {
+pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, NotTaken> {
     let mut commits = Vec::new();
     let taken = stage_events(engine, batch, &mut commits).await;
     // Also where the rest was refused: the caller that hears of the refusal may count on the beginning.
@@ -37,12 +37,12 @@ async fn stage_events(
     engine: &Engine,
     mut batch: Batch,
     commits: &mut Vec<Arc<CommitResult>>,
-) -> Result<Taken, NotTaken> {
+) -> Result<BatchCounts, NotTaken> {
     let events = std::mem::take(&mut batch.events);
     if events.is_empty() {
         check_owner(engine, &batch)?;
     }
-    let mut taken = Taken::default();
+    let mut taken = BatchCounts::default();
     for sourced in events {
         let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
         let prepared = match Prepared::new(

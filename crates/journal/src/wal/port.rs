@@ -20,7 +20,7 @@ use crate::{
     AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
     LetterSummary, LogId, Millis, RecordId, Share, SpecDigest, SpecText, Stats, Subscription,
     SubscriptionError, Tally,
-    batch::{Batch, NotTaken, Taken},
+    batch::{Batch, BatchCounts, NotTaken},
     changes::{Cursor, Since},
     port::{Endpoints, Intake, Letters, Log},
 };
@@ -163,7 +163,7 @@ impl Endpoints for Wal {
 }
 
 impl Intake for Wal {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         batch::append(&self.engine, batch).boxed()
     }
 }

@@ -13,7 +13,7 @@ use super::{
     format::{self, ENTRY_HEADER, EntryLocation, Kind, Seed},
     stage::State,
 };
-use crate::{DeadLetter, LetterSummary, Seen};
+use crate::{DeadLetter, EarlierDelivery, LetterSummary};
 use base::{IngestorUid, LetterId, RecordId};
 
 /// Largest gap in bytes between two entries of the journal that are read in one go: the disk reads about as much
@@ -202,7 +202,7 @@ impl Engine {
 
     /// Returns what the journal remembers of the first delivery with an idempotency key, such as the event's id.
     /// `entry` is the journal entry that has the key.
-    pub(super) fn earlier_delivery(record: RecordId, entry: &Entry) -> Option<Seen> {
+    pub(super) fn earlier_delivery(record: RecordId, entry: &Entry) -> Option<EarlierDelivery> {
         let Entry::Payload(kind, payload) = entry else {
             return None;
         };
@@ -222,7 +222,7 @@ impl Engine {
             | Kind::Tally
             | Kind::Forget => return None,
         };
-        Some(Seen {
+        Some(EarlierDelivery {
             record,
             event_id: event_id.into(),
             spec,

@@ -11,12 +11,12 @@ use super::{
 };
 use api::ingestor::Auth;
 use judge::verify_any_body;
-use verify::{Bad, Place, Rejected, Request, SecretBytes, Verifier};
+use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};
 
 /// Everything with which a request is verified, to find out why its signature doesn't fit.
 pub(super) struct Diagnosis<'a> {
     pub(super) entries: &'a [(&'a Auth, &'a AuthKeys)],
-    pub(super) place: Place<'a>,
+    pub(super) place: EndpointInfo<'a>,
     /// Part before the path, such as `https://example.com`, of the URL to which the sender sent the request.
     /// `None`: the recorded request has only the path.
     pub(super) base: Option<String>,
@@ -137,7 +137,7 @@ impl Diagnosis<'_> {
             .flat_map(|host| ["https", "http"].map(|scheme| format!("{scheme}://{host}")));
         let mut bases = self.base.clone().into_iter().chain(hosts);
         let is_signed = |base: &String| {
-            let place = Place {
+            let place = EndpointInfo {
                 public_url: base,
                 ..self.place
             };
@@ -148,6 +148,6 @@ impl Diagnosis<'_> {
     }
 }
 
-fn fits(place: Place<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
+fn fits(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
     verifier(place, auth, keys).is_ok_and(|made| verify_any_body(&[made], request, &[]).is_ok())
 }

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use crate::{
     BODY,
     codec::{self, Malformed},
-    pb::{self, tell::What as Told},
+    pb::{self, tell::What as GatewayMessage},
 };
 use base::{IngestorUid, LogId, Millis, Record};
 use journal::{Claim, Fenced, FetchLimit, Fetched, SubscriptionError};
@@ -159,9 +159,9 @@ impl PendingCalls {
     }
 
     /// Processes a message from the gateway. Ignores the answer to a request if nobody waits for it any more.
-    pub(super) fn handle(&mut self, message: Told) -> Result<(), Malformed> {
+    pub(super) fn handle(&mut self, message: GatewayMessage) -> Result<(), Malformed> {
         match message {
-            Told::Records(records) => {
+            GatewayMessage::Records(records) => {
                 if let Some(fetching) = self.partial_fetch(records.call) {
                     fetching.add_records(records.records)?;
                 }
@@ -169,7 +169,7 @@ impl PendingCalls {
                     self.complete_fetch(records.call, records.end)?;
                 }
             }
-            Told::Part(part) => {
+            GatewayMessage::Part(part) => {
                 if let Some(fetching) = self.partial_fetch(part.call) {
                     fetching.add_body_part(&part.body)?;
                 }
@@ -177,17 +177,22 @@ impl PendingCalls {
                     self.complete_fetch(part.call, part.end)?;
                 }
             }
-            Told::Committed(committed) => self.complete(committed.call, Ok(Answer::Committed)),
-            Told::Spec(spec) => self.complete(spec.call, Ok(Answer::Spec(spec.text))),
-            Told::Oldest(oldest) => {
+            GatewayMessage::Committed(committed) => {
+                self.complete(committed.call, Ok(Answer::Committed))
+            }
+            GatewayMessage::Spec(spec) => self.complete(spec.call, Ok(Answer::Spec(spec.text))),
+            GatewayMessage::Oldest(oldest) => {
                 let at = oldest.accepted_at.map(Millis);
                 self.complete(oldest.call, Ok(Answer::Oldest(at)));
             }
-            Told::Failed(failed) => {
+            GatewayMessage::Failed(failed) => {
                 let error = codec::error(failed.why)?;
                 self.complete(failed.call, Err(error));
             }
-            Told::Opened(_) | Told::Ready(_) | Told::Lost(_) | Told::Claimed(_) => {
+            GatewayMessage::Opened(_)
+            | GatewayMessage::Ready(_)
+            | GatewayMessage::Lost(_)
+            | GatewayMessage::Claimed(_) => {
                 return Err(Malformed("it is told out of place"));
             }
         }
@@ -246,7 +251,7 @@ mod tests {
     fn ignore(_: Result<(), Malformed>) {}
 
     /// Encodes and decodes a message, as if it had crossed the network.
-    fn round_trip(what: Told) -> Told {
+    fn round_trip(what: GatewayMessage) -> GatewayMessage {
         let bytes = pb::Tell { what: Some(what) }.encode_to_vec();
         assert!(bytes.len() <= ANSWER);
         pb::Tell::decode(bytes.as_slice()).unwrap().what.unwrap()
@@ -289,7 +294,7 @@ mod tests {
                 ignore(answers.handle(what));
             }
             let record = pb::Record { spec: bytes.into(), ..Default::default() };
-            let one = Told::Records(pb::Records { call, records: vec![record], last: false, end: false });
+            let one = GatewayMessage::Records(pb::Records { call, records: vec![record], last: false, end: false });
             let mut spoilt = pb::Tell { what: Some(one) }.encode_to_vec();
             if let Some(byte) = spoilt.get_mut(cut) {
                 *byte ^= 0xff;
@@ -311,8 +316,8 @@ mod tests {
         }
     }
 
-    fn batch(call: u64, records: Vec<pb::Record>, last: bool) -> Told {
-        Told::Records(pb::Records {
+    fn batch(call: u64, records: Vec<pb::Record>, last: bool) -> GatewayMessage {
+        GatewayMessage::Records(pb::Records {
             call,
             records,
             last,
@@ -320,9 +325,9 @@ mod tests {
         })
     }
 
-    fn part(call: u64, body: &'static [u8]) -> Told {
+    fn part(call: u64, body: &'static [u8]) -> GatewayMessage {
         let body = body.into();
-        Told::Part(pb::Part {
+        GatewayMessage::Part(pb::Part {
             call,
             body,
             last: false,
@@ -333,7 +338,7 @@ mod tests {
     #[test]
     fn answer_beyond_limits_is_refused() {
         let whole = |n| head(n, b"1234567890", 10);
-        let refused = |message: Vec<Told>, limit| {
+        let refused = |message: Vec<GatewayMessage>, limit| {
             let (mut answers, _, _answer) = fetching(limit);
             let results: Vec<_> = message
                 .into_iter()

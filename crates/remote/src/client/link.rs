@@ -22,7 +22,7 @@ use super::{
 use crate::{
     CALLS, FETCHES,
     codec::{self, Malformed},
-    pb::{self, ask::What as Asked, tell::What as Told},
+    pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
@@ -137,14 +137,14 @@ impl Inner {
     /// owns.
     async fn connect(&self, queue: &Arc<Queue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
-        queue.try_push(Asked::Open(pb::Open { holder }));
+        queue.try_push(CoreMessage::Open(pb::Open { holder }));
         let connecting = async {
             let mut client = self.shared.client.clone();
             let mut messages = client
                 .follow(Arc::clone(queue).stream())
                 .await?
                 .into_inner();
-            let Some(Told::Opened(opened)) = next_message(&mut messages).await? else {
+            let Some(GatewayMessage::Opened(opened)) = next_message(&mut messages).await? else {
                 return Err(malformed(Malformed("a subscription begins with `opened`")));
             };
             if LogId(opened.log) != self.shared.log {
@@ -178,7 +178,7 @@ impl Inner {
                 claims: held.collect(),
             }
         };
-        queue.try_push(Asked::Claim(message));
+        queue.try_push(CoreMessage::Claim(message));
         loop {
             let told = next_message(messages).await?.ok_or_else(stream_ended)?;
             self.handle(told).map_err(malformed)?;
@@ -211,10 +211,10 @@ impl Inner {
         }
     }
 
-    fn handle(&self, message: Told) -> Result<(), Malformed> {
+    fn handle(&self, message: GatewayMessage) -> Result<(), Malformed> {
         let mut state = self.state.lock();
         match message {
-            Told::Ready(ready) => {
+            GatewayMessage::Ready(ready) => {
                 for uid in ready.ingestors {
                     state.dirty.insert(codec::ingestor(uid)?);
                 }
@@ -222,15 +222,15 @@ impl Inner {
                     return Err(Malformed("more queues than any gateway has"));
                 }
             }
-            Told::Lost(fenced) => state.handle_lost(codec::fenced(fenced)?, &self.holder),
-            Told::Claimed(claimed) => state.handle_claimed(claimed, &self.holder)?,
-            answer @ (Told::Opened(_)
-            | Told::Records(_)
-            | Told::Part(_)
-            | Told::Committed(_)
-            | Told::Spec(_)
-            | Told::Oldest(_)
-            | Told::Failed(_)) => return state.pending.handle(answer),
+            GatewayMessage::Lost(fenced) => state.handle_lost(codec::fenced(fenced)?, &self.holder),
+            GatewayMessage::Claimed(claimed) => state.handle_claimed(claimed, &self.holder)?,
+            answer @ (GatewayMessage::Opened(_)
+            | GatewayMessage::Records(_)
+            | GatewayMessage::Part(_)
+            | GatewayMessage::Committed(_)
+            | GatewayMessage::Spec(_)
+            | GatewayMessage::Oldest(_)
+            | GatewayMessage::Failed(_)) => return state.pending.handle(answer),
         }
         drop(state);
         self.news.notify_waiters();
@@ -238,7 +238,9 @@ impl Inner {
     }
 }
 
-async fn next_message(messages: &mut Streaming<pb::Tell>) -> Result<Option<Told>, Status> {
+async fn next_message(
+    messages: &mut Streaming<pb::Tell>,
+) -> Result<Option<GatewayMessage>, Status> {
     match messages.message().await? {
         None => Ok(None),
         Some(tell) => tell

@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::{
     CALLS,
-    pb::{self, ask::What as Asked},
+    pb::{self, ask::What as CoreMessage},
 };
 use base::Bucket;
 
@@ -25,7 +25,7 @@ pub(super) struct Queue {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    asks: VecDeque<Asked>,
+    asks: VecDeque<CoreMessage>,
     ended: bool,
 }
 
@@ -42,7 +42,7 @@ impl Drop for EndOnDrop {
 impl Queue {
     /// Adds a message for the gateway to the queue. Returns `false` if the queue is full, because the gateway reads
     /// no messages.
-    pub(super) fn try_push(&self, ask: Asked) -> bool {
+    pub(super) fn try_push(&self, ask: CoreMessage) -> bool {
         let mut waiting = self.waiting.lock();
         if waiting.asks.len() >= CAPACITY {
             return false;
@@ -58,7 +58,7 @@ impl Queue {
     pub(super) fn release(&self, buckets: &[Bucket]) {
         let numbers = buckets.iter().map(|bucket| u32::from(bucket.0));
         let mut waiting = self.waiting.lock();
-        if let Some(Asked::Release(release)) = waiting.asks.back_mut() {
+        if let Some(CoreMessage::Release(release)) = waiting.asks.back_mut() {
             release.buckets.extend(numbers);
             release.buckets.sort_unstable();
             release.buckets.dedup();
@@ -66,7 +66,7 @@ impl Queue {
             let buckets = numbers.collect();
             waiting
                 .asks
-                .push_back(Asked::Release(pb::ReleaseBuckets { buckets }));
+                .push_back(CoreMessage::Release(pb::ReleaseBuckets { buckets }));
         }
         drop(waiting);
         self.more.notify_one();

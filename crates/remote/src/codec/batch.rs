@@ -10,7 +10,7 @@ use crate::{
     pieces,
 };
 use base::Millis;
-use journal::batch::{Batch, NotTaken, Sourced, Taken};
+use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 
 /// The longest body of an event from a source inside the cluster, in bytes. An API server stores 1.5 MiB for an
 /// object, and its JSON may be several times as long.
@@ -136,7 +136,7 @@ fn from_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
 
 /// Converts the result of storing a batch of events into a message. Returns `None` if the gateway with the journal
 /// can't be reached, or runs an older release that takes no events from cores, such as changes of objects.
-pub fn from_outcome(outcome: Result<Taken, NotTaken>) -> Option<pb::AppendResponse> {
+pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
         Ok(taken) => Outcome::Taken(pb::Taken {
             accepted: taken.accepted,
@@ -155,10 +155,10 @@ pub fn from_outcome(outcome: Result<Taken, NotTaken>) -> Option<pb::AppendRespon
 }
 
 /// Converts a gateway's message with the result of storing a batch of events.
-pub fn outcome(response: pb::AppendResponse) -> Result<Taken, NotTaken> {
+pub fn outcome(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
     let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
     match response.outcome {
-        Some(Outcome::Taken(taken)) => Ok(Taken {
+        Some(Outcome::Taken(taken)) => Ok(BatchCounts {
             accepted: taken.accepted,
             known: taken.known,
             too_large: taken.too_large,

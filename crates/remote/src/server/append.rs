@@ -14,7 +14,7 @@ use crate::{
     view,
 };
 use base::Bucket;
-use journal::batch::{Batch, NotTaken, Sourced, Taken};
+use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 use peer::PeerIdentity;
 
 /// Maximum time between two messages of a core that sends events from inside the cluster, such as changed objects,
@@ -39,7 +39,7 @@ pub(super) async fn run(
     shared.check_holder(peer, &batch.holder)?;
     // The semaphore is never closed.
     let _permit = shared.batches.acquire().await.ok();
-    let mut taken = Taken::default();
+    let mut taken = BatchCounts::default();
     let mut incoming: Option<Incoming> = None;
     while let Some(what) = next_message(&mut messages).await? {
         let mut events = Vec::new();
@@ -99,7 +99,11 @@ async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Opt
     .transpose()
 }
 
-async fn append(shared: &Shared, batch: &Batch, events: Vec<Sourced>) -> Result<Taken, NotTaken> {
+async fn append(
+    shared: &Shared,
+    batch: &Batch,
+    events: Vec<Sourced>,
+) -> Result<BatchCounts, NotTaken> {
     let bucket = Bucket::of(&batch.ingestor);
     let owner = shared.map.bucket(bucket);
     if let Some(fenced) = view::refusal(owner, &batch.holder, bucket, batch.epoch) {
@@ -116,6 +120,6 @@ async fn append(shared: &Shared, batch: &Batch, events: Vec<Sourced>) -> Result<
     Ok(taken)
 }
 
-fn to_response(outcome: Result<Taken, NotTaken>) -> Result<pb::AppendResponse, Status> {
+fn to_response(outcome: Result<BatchCounts, NotTaken>) -> Result<pb::AppendResponse, Status> {
     codec::from_outcome(outcome).ok_or_else(|| Status::unavailable("the log can't be reached"))
 }

@@ -12,8 +12,8 @@ use super::{Outbox, Shared, to_status};
 use crate::{
     CALLS, FETCHES, SPEC,
     codec::{self, Malformed},
-    metrics::Refused,
-    pb::{self, ask::What as Asked, tell::What as Told},
+    metrics::RefusalReason,
+    pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
     pieces, view,
 };
 use base::{Bucket, Epoch, Holder};
@@ -75,7 +75,7 @@ pub(super) async fn run(
 ) -> Result<(), Status> {
     let opening = tokio::time::timeout(OPEN_TIMEOUT, asks.message()).await;
     let first = opening.map_err(|_elapsed| Status::deadline_exceeded("nothing was asked"))??;
-    let Some(Asked::Open(open)) = first.and_then(|ask| ask.what) else {
+    let Some(CoreMessage::Open(open)) = first.and_then(|ask| ask.what) else {
         return Err(shared.malformed(peer, Malformed("a subscription begins with `open`")));
     };
     let holder = codec::holder(&open.holder).map_err(|error| shared.malformed(peer, error))?;
@@ -83,12 +83,12 @@ pub(super) async fn run(
     let pod = holder.0.split('#').next().unwrap_or_default().to_owned();
     let Some((slot, replaced)) = shared.sessions.admit(&pod) else {
         let why = "too many subscriptions stand";
-        shared.metrics.refuse(peer, Refused::Sessions, why);
+        shared.metrics.refuse(peer, RefusalReason::Sessions, why);
         return Err(Status::resource_exhausted(why));
     };
     if replaced {
         let why = "its oldest subscription ended for a new one";
-        shared.metrics.refuse(peer, Refused::Sessions, why);
+        shared.metrics.refuse(peer, RefusalReason::Sessions, why);
     }
     let subscription = shared.source.open(holder.clone()).await;
     let session = Session {
@@ -101,7 +101,9 @@ pub(super) async fn run(
         fetches: Semaphore::new(FETCHES),
     };
     let log = session.subscription.log().0;
-    session.send(Told::Opened(pb::Opened { log })).await?;
+    session
+        .send(GatewayMessage::Opened(pb::Opened { log }))
+        .await?;
     let _counted = Counted::new(&shared.metrics.sessions);
     let ended = tokio::select! {
         () = slot.ended.cancelled() => Err(Status::aborted("a newer subscription took the place")),
@@ -112,7 +114,7 @@ pub(super) async fn run(
     {
         shared
             .metrics
-            .refuse(peer, Refused::Stalled, status.message());
+            .refuse(peer, RefusalReason::Stalled, status.message());
     }
     ended
 }
@@ -128,7 +130,7 @@ impl Session<'_> {
         }
     }
 
-    async fn send(&self, what: Told) -> Result<(), Status> {
+    async fn send(&self, what: GatewayMessage) -> Result<(), Status> {
         self.out.send(pb::Tell { what: Some(what) }).await
     }
 
@@ -155,7 +157,7 @@ impl Session<'_> {
             let Some(asked) = asked else { return Ok(()) };
             let asked = asked.what.ok_or(Malformed("nothing is asked"));
             match asked.map_err(|error| self.malformed(error))? {
-                Asked::Claim(claim) => {
+                CoreMessage::Claim(claim) => {
                     let claims = codec::claims(claim.claims);
                     let claims = claims.map_err(|error| self.malformed(error))?;
                     let call = claim.call;
@@ -163,18 +165,18 @@ impl Session<'_> {
                     // all messages wait.
                     drop(changes.send(BucketRequest::Claim { call, claims }).await);
                 }
-                Asked::Release(release) => {
+                CoreMessage::Release(release) => {
                     let buckets = codec::buckets(&release.buckets);
                     let buckets = buckets.map_err(|error| self.malformed(error))?;
                     drop(changes.send(BucketRequest::Release(buckets)).await);
                 }
-                Asked::Open(_) => {
+                CoreMessage::Open(_) => {
                     return Err(self.malformed(Malformed("a subscription is opened once")));
                 }
-                Asked::Fetch(fetch) => calls.push(self.fetch(fetch).boxed()),
-                Asked::Commit(commit) => calls.push(self.commit(commit).boxed()),
-                Asked::GetSpec(get) => calls.push(self.spec(get).boxed()),
-                Asked::GetOldest(get) => calls.push(self.oldest(get).boxed()),
+                CoreMessage::Fetch(fetch) => calls.push(self.fetch(fetch).boxed()),
+                CoreMessage::Commit(commit) => calls.push(self.commit(commit).boxed()),
+                CoreMessage::GetSpec(get) => calls.push(self.spec(get).boxed()),
+                CoreMessage::GetOldest(get) => calls.push(self.oldest(get).boxed()),
             }
         }
     }
@@ -252,7 +254,7 @@ impl Session<'_> {
             held: taken,
             refused: refused.iter().map(codec::from_fenced).collect(),
         };
-        self.send(Told::Claimed(claimed)).await
+        self.send(GatewayMessage::Claimed(claimed)).await
     }
 
     /// Tells the core that another one has taken over a bucket, unless the core has got the bucket again in the
@@ -271,7 +273,8 @@ impl Session<'_> {
             self.subscription.release(&[fenced.bucket]);
         }
         held.remove(&fenced.bucket);
-        self.send(Told::Lost(codec::from_fenced(fenced))).await
+        self.send(GatewayMessage::Lost(codec::from_fenced(fenced)))
+            .await
     }
 
     fn fenced_by_map(&self, bucket: Bucket, epoch: Epoch) -> Option<Fenced> {
@@ -279,7 +282,7 @@ impl Session<'_> {
         let fenced = view::refusal(owner, &self.holder, bucket, epoch)?;
         self.shared.metrics.refuse(
             self.peer,
-            Refused::Map,
+            RefusalReason::Map,
             "the ShardMap names another for a bucket",
         );
         Some(fenced)
@@ -307,7 +310,8 @@ impl Session<'_> {
             match self.subscription.ready().await {
                 Ok(uids) => {
                     for ingestors in pieces::split_uids(uids) {
-                        self.send(Told::Ready(pb::Ready { ingestors })).await?;
+                        self.send(GatewayMessage::Ready(pb::Ready { ingestors }))
+                            .await?;
                     }
                 }
                 Err(SubscriptionError::Fenced(fenced)) => self.report_lost(&fenced, None).await?,
@@ -327,7 +331,8 @@ impl Session<'_> {
             return Err(closing);
         };
         let why = Some(why);
-        self.send(Told::Failed(pb::Failed { call, why })).await
+        self.send(GatewayMessage::Failed(pb::Failed { call, why }))
+            .await
     }
 
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
@@ -363,7 +368,10 @@ impl Session<'_> {
         let ingestor = codec::ingestor(commit.ingestor);
         let ingestor = ingestor.map_err(|error| self.malformed(error))?;
         match self.subscription.commit(&ingestor, ends).await {
-            Ok(()) => self.send(Told::Committed(pb::Committed { call })).await,
+            Ok(()) => {
+                self.send(GatewayMessage::Committed(pb::Committed { call }))
+                    .await
+            }
             Err(error) => self.report_failure(call, error).await,
         }
     }
@@ -379,7 +387,8 @@ impl Session<'_> {
             }
             Ok(text) => {
                 let text = text.map(|text| text.as_ref().to_owned());
-                self.send(Told::Spec(pb::Spec { call, text })).await
+                self.send(GatewayMessage::Spec(pb::Spec { call, text }))
+                    .await
             }
             Err(error) => self.report_failure(call, error).await,
         }
@@ -392,7 +401,7 @@ impl Session<'_> {
         match self.subscription.oldest(&ingestor).await {
             Ok(oldest) => {
                 let accepted_at = oldest.map(|at| at.0);
-                self.send(Told::Oldest(pb::Oldest { call, accepted_at }))
+                self.send(GatewayMessage::Oldest(pb::Oldest { call, accepted_at }))
                     .await
             }
             Err(error) => self.report_failure(call, error).await,

@@ -9,7 +9,7 @@ use self::change_tracker::{ChangeTracker, WatcherPosition};
 use super::{super::pieces, Outbox};
 use crate::{codec, pb};
 use base::IngestorUid;
-use journal::{Heard, Source, Tally, facts::Facts};
+use journal::{NewsCursor, Source, Tally, facts::Facts};
 use parking_lot::Mutex;
 
 /// How often changed event counts and states of Ingestors are sent to each watching core.
@@ -27,7 +27,7 @@ struct Latest {
     /// Time until which `tallies` and `facts`, the Ingestors' event counts and states, are new enough to be sent to
     /// cores. After that, the journal is asked for newer ones. `None`: the journal was never asked.
     fresh_until: Option<tokio::time::Instant>,
-    cursor: Heard,
+    cursor: NewsCursor,
     tallies: ChangeTracker<Tally>,
     facts: ChangeTracker<Facts>,
 }

@@ -73,7 +73,7 @@ fn vectors_get_the_same_verdict() {
                     other => other,
                 };
                 // Two are signed by nobody's key, and are also wrong in another way.
-                let also = why == Refused::BadSignature
+                let also = why == TokenError::BadSignature
                     && ["malformed", "unknown_key"].contains(&expected);
                 assert!(
                     also || why.label() == expected,
@@ -173,23 +173,23 @@ fn claims_and_type_are_required() {
         json!({ "repository": null }),
     ] {
         let refused = judged(&claim("repository", "octo/hello"), "JWT", more).unwrap_err();
-        assert_eq!(refused, Refused::BadClaim);
+        assert_eq!(refused, TokenError::BadClaim);
     }
     let typed = |rules: &mut Rules| rules.kind = Some("at+jwt".into());
     assert!(judged(&typed, "application/AT+JWT", json!({})).is_ok());
-    assert_eq!(judged(&typed, "JWT", json!({})), Err(Refused::BadHeader));
+    assert_eq!(judged(&typed, "JWT", json!({})), Err(TokenError::BadHeader));
     let tenant = |rules: &mut Rules| rules.tenant = Some("team".into());
     let token = judged(&tenant, "JWT", json!({ "team": "a" })).unwrap();
     assert_eq!(token.tenant.as_deref(), Some("a"));
     assert_eq!(
         judged(&tenant, "JWT", json!({ "team": 7 })),
-        Err(Refused::BadClaim)
+        Err(TokenError::BadClaim)
     );
     let once = |rules: &mut Rules| rules.id = true;
-    assert_eq!(judged(&once, "JWT", json!({})), Err(Refused::BadClaim));
+    assert_eq!(judged(&once, "JWT", json!({})), Err(TokenError::BadClaim));
     assert_eq!(
         judged(&once, "JWT", json!({ "jti": "a b" })),
-        Err(Refused::BadClaim)
+        Err(TokenError::BadClaim)
     );
     assert_eq!(
         judged(&once, "JWT", json!({ "jti": "7" }))
@@ -208,9 +208,9 @@ fn cached_token_still_expires() {
     for (at, expected) in [
         (NOW, Ok(())),
         (NOW + 720, Ok(())),
-        (NOW + 721, Err(Refused::Expired)),
+        (NOW + 721, Err(TokenError::Expired)),
         (NOW - 120, Ok(())),
-        (NOW - 121, Err(Refused::NotYetValid)),
+        (NOW - 121, Err(TokenError::NotYetValid)),
     ] {
         assert_eq!(
             judge.judge(&token, at).map(|_| ()),
@@ -223,7 +223,7 @@ fn cached_token_still_expires() {
     let last = forged.len() - 10;
     forged[last] = if forged[last] == b'A' { b'B' } else { b'A' };
     let forged = String::from_utf8(forged).unwrap();
-    assert_eq!(judge.judge(&forged, NOW), Err(Refused::BadSignature));
+    assert_eq!(judge.judge(&forged, NOW), Err(TokenError::BadSignature));
 }
 
 #[test]

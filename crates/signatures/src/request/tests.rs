@@ -87,7 +87,7 @@ fn vectors_get_the_same_verdict() {
             ("reject", Err(why)) => {
                 let reason = case["reason"].as_str().unwrap();
                 // The changed key id names a key of another algorithm.
-                let also = reason == "bad_signature" && why == Refused::BadAlgorithm;
+                let also = reason == "bad_signature" && why == SignatureError::BadAlgorithm;
                 assert!(why.label() == reason || also, "{id}: {why:?}, not {reason}");
             }
             (expected, got) => panic!("{id}: expected {expected}, got {got:?}"),
@@ -245,7 +245,7 @@ fn equivalent_components_suffice() {
         let expected = if right {
             Ok("n-1".to_owned())
         } else {
-            Err(Refused::NotCovered)
+            Err(SignatureError::NotCovered)
         };
         assert_eq!(
             verdict.map(|signed| signed.id),
@@ -280,7 +280,7 @@ fn tag_and_nonce_can_be_required() {
     };
     assert_eq!(
         Judge::new(tagged, &keys).judge(&request, NOW),
-        Err(Refused::NotCovered)
+        Err(SignatureError::NotCovered)
     );
     let nonce = Rules {
         nonce: true,

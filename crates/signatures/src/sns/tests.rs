@@ -11,7 +11,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
-fn verdict(case: &Value, certificates: &Value) -> Result<Message, Refused> {
+fn verdict(case: &Value, certificates: &Value) -> Result<Message, MessageError> {
     let topics = case["config"]["topicArns"].as_array().unwrap().iter();
     let topics: Vec<Topic> = topics.map(|arn| text(arn).parse().unwrap()).collect();
     let message = Message::read(&STANDARD.decode(text(&case["body_b64"])).unwrap())?;

@@ -50,10 +50,10 @@ pub(super) fn verifier(
         "sns" => (config, Vec::new()),
         _ => return None,
     };
-    let place = Place {
+    let place = EndpointInfo {
         namespace: "team",
         public_url: "https://hooks.example.test",
-        ..Place::default()
+        ..EndpointInfo::default()
     };
     let entry: Auth = serde_json::from_value(json!({ scheme: entry })).unwrap();
     let values: Vec<_> = values
@@ -126,7 +126,7 @@ fn unknown_key_names_its_url() {
     let ((_, old), (signer, new)) = (key("old"), key("new"));
     let set = |keys: &[&Value]| json!({ "keys": keys }).to_string();
     let first = secret(&set(&[&old]));
-    let verifier = Verifier::of(Place::default(), &entry, &[("", &first)]).unwrap();
+    let verifier = Verifier::of(EndpointInfo::default(), &entry, &[("", &first)]).unwrap();
     let claims = json!({ "iss": "https://issuer.example.test", "aud": "zen", "exp": 100 });
     let token = signer.token(Some("new"), &claims).unwrap();
     let headers = headers(&[("authorization".to_owned(), format!("Bearer {token}"))]);

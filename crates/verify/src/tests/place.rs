@@ -10,7 +10,7 @@ const NOW: i64 = 1_900_000_000;
 
 /// Verifies a request at the endpoint with the namespace and URL in `place`. The request was signed for
 /// `https://staging.example.test`.
-fn judge(auth: &Value, place: Place<'_>) -> Result<(), Refused> {
+fn judge(auth: &Value, place: EndpointInfo<'_>) -> Result<(), Rejection> {
     let auth: Auth = serde_json::from_value(auth.clone()).unwrap();
     let url: Uri = "https://staging.example.test/hooks/team/in"
         .parse()
@@ -44,10 +44,10 @@ fn judge(auth: &Value, place: Place<'_>) -> Result<(), Refused> {
 #[test]
 fn signature_for_other_host_is_refused() {
     let auth = json!({ "httpSignature": { "keys": { "secretRef": { "name": "s" } } } });
-    let at = |public_url, any_host| Place {
+    let at = |public_url, any_host| EndpointInfo {
         public_url,
         any_host,
-        ..Place::default()
+        ..EndpointInfo::default()
     };
     assert!(judge(&auth, at("https://staging.example.test", false)).is_ok());
     assert!(judge(&auth, at("https://hooks.example.test", false)).is_err());
@@ -65,9 +65,9 @@ fn single_use_token_must_expire_within_window() {
             "issuer": "https://issuer.example.test", "audiences": ["zen"], "singleUse": single,
             "keys": { "secretRef": { "name": "s" } }, "algorithms": ["HS256"],
         } });
-        let place = Place {
+        let place = EndpointInfo {
             remembered: Some(remembered),
-            ..Place::default()
+            ..EndpointInfo::default()
         };
         judge(&auth, place)
     };

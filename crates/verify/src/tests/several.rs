@@ -85,10 +85,10 @@ fn passes(auth: &Auth, held: &BTreeMap<String, SecretBytes>, value: &str) -> Opt
     let mut headers: HeaderMap = signed.into_iter().collect();
     headers.insert(HOST, HeaderValue::from_static("hooks.example.test"));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(FORM));
-    let place = Place {
+    let place = EndpointInfo {
         namespace: "team",
         public_url: "https://hooks.example.test",
-        ..Place::default()
+        ..EndpointInfo::default()
     };
     let request = Request {
         headers: &headers,
@@ -178,7 +178,7 @@ fn keys_in_use_are_reported() {
         serde_json::from_value(json!({ "github": { "secretRef": { "name": "s", "key": key } } }))
             .unwrap()
     };
-    let told = |auth: &Auth, held| Verifier::with_held(Place::default(), auth, held);
+    let told = |auth: &Auth, held| Verifier::with_held(EndpointInfo::default(), auth, held);
     let (_, counted) = told(&entry("github"), &app).unwrap();
     let several = counted.several.unwrap();
     assert_eq!(
@@ -229,7 +229,7 @@ fn server_certificate_is_no_authority() {
         ([("new", authority), ("old", authority)], &["new", "old"]),
     ] {
         let held = held(&values.map(|(name, value)| (name, value.as_str())));
-        let (_, counted) = Verifier::with_held(Place::default(), &auth, &held).unwrap();
+        let (_, counted) = Verifier::with_held(EndpointInfo::default(), &auth, &held).unwrap();
         assert_eq!(counted.several.unwrap().keys, keys);
     }
 }

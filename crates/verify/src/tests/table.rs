@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{
-    Accepted, Bad, Descriptor, Outgoing, Place, Refused, Rejected, Request, SCHEMES, Verifier,
-    auth, elsewhere::MUTUAL, secret,
+    Accepted, Bad, Descriptor, EndpointInfo, Outgoing, Rejected, Rejection, Request, SCHEMES,
+    Verifier, auth, elsewhere::MUTUAL, secret,
 };
 
 const NOW: i64 = 1_900_000_000;
@@ -59,7 +59,7 @@ struct Served {
 }
 
 /// Namespace and URL of the endpoint in all tests.
-const PLACE: Place<'_> = Place {
+const ENDPOINT: EndpointInfo<'_> = EndpointInfo {
     namespace: "team",
     public_url: "https://hooks.example.test",
     any_host: false,
@@ -74,7 +74,7 @@ fn served() -> impl Iterator<Item = Served> {
         let entry = auth(scheme.about.name, config.as_object().unwrap());
         Served {
             scheme,
-            verifier: Verifier::at(PLACE, &entry, &[secret(key)]).unwrap(),
+            verifier: Verifier::at(ENDPOINT, &entry, &[secret(key)]).unwrap(),
             entry,
             secret: key,
         }
@@ -134,7 +134,7 @@ impl Served {
     }
 
     /// Asserts that the request is refused, and that the explanation contains nothing secret.
-    fn assert_refused(&self, sent: &Sent) -> Refused {
+    fn assert_refused(&self, sent: &Sent) -> Rejection {
         let refused = self.verifier.judge(sent.request()).unwrap_err();
         let told = &refused.detail;
         assert!(told.len() > 10, "{}: {refused:?}", self.scheme.about.name);

@@ -7,7 +7,7 @@ use std::sync::{
 
 use zen_fabric::journal::{
     IngestorUid, Source as _,
-    batch::{NotTaken, Taken},
+    batch::{BatchCounts, NotTaken},
     remote::limit::SourceLimit,
 };
 
@@ -48,7 +48,7 @@ async fn repeats_spend_no_limit() {
     let core = fleet.core(None).await;
     let remote = core.connect(gateway.address()).await;
     let taken = |accepted, known| {
-        Ok(Taken {
+        Ok(BatchCounts {
             accepted,
             known,
             too_large: 0,

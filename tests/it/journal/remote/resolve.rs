@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use zen_fabric::{
     journal::{
         LogId,
-        remote::resolve::{self, Change, Network},
+        remote::resolve::{self, JournalChange, Network},
     },
     ops::tasks::Tasks,
 };
@@ -52,16 +52,16 @@ impl Network for FakeDns {
     }
 }
 
-async fn attached(changes: &mut mpsc::Receiver<Change>) -> LogId {
+async fn attached(changes: &mut mpsc::Receiver<JournalChange>) -> LogId {
     match soon("a log is attached", changes.recv()).await {
-        Some(Change::Attached(source)) => source.log(),
+        Some(JournalChange::Attached(source)) => source.log(),
         other => panic!("{other:?}"),
     }
 }
 
-async fn detached(changes: &mut mpsc::Receiver<Change>) -> LogId {
+async fn detached(changes: &mut mpsc::Receiver<JournalChange>) -> LogId {
     match soon("a log is detached", changes.recv()).await {
-        Some(Change::Detached(log)) => log,
+        Some(JournalChange::Detached(log)) => log,
         other => panic!("{other:?}"),
     }
 }

@@ -15,7 +15,7 @@ use zen_fabric::{
     journal::{
         Bucket, Claim, Epoch, Holder, IngestorUid, Journal, Local, LogId, RecordId, Source,
         SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, NotTaken, Taken},
+        batch::{Batch, BatchCounts, NotTaken},
         cases::Nothing,
         facts::Facts,
         remote::{
@@ -243,7 +243,7 @@ impl Source for RestartableSource {
         async move { spec }.boxed()
     }
 
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<Taken, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let current = self.current();
         async move {
             match current {

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
-    pb::{self, ask::What as Asked},
+    pb::{self, ask::What as CoreMessage},
     pieces,
 };
 use base::{Bucket, IngestorUid, Millis, Position, SpecDigest};
@@ -24,7 +24,7 @@ impl Inner {
     pub(super) async fn call(
         &self,
         fetching: Option<PartialFetch>,
-        ask: impl FnOnce(u64) -> Asked,
+        ask: impl FnOnce(u64) -> CoreMessage,
     ) -> Result<Answer, SubscriptionError> {
         let (reply, answer) = oneshot::channel();
         let waiting = {
@@ -80,7 +80,7 @@ impl Inner {
         let _permit = self.calls.acquire().await.ok();
         let message: Vec<_> = claims.iter().map(codec::from_claim).collect();
         let answer = self.call(None, |call| {
-            Asked::Claim(pb::ClaimBuckets {
+            CoreMessage::Claim(pb::ClaimBuckets {
                 call,
                 claims: message,
             })
@@ -115,7 +115,7 @@ impl Inner {
         let _permit = self.fetches.acquire().await.ok();
         let fetching = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
         let answer = self.call(Some(fetching), |call| {
-            Asked::Fetch(pb::Fetch {
+            CoreMessage::Fetch(pb::Fetch {
                 call,
                 ingestor: ingestor.0.as_ref().to_owned(),
                 after: after.map(|after| after.0),
@@ -144,7 +144,7 @@ impl Inner {
             let _permit = self.calls.acquire().await.ok();
             let ingestor = ingestor.0.as_ref().to_owned();
             let answer = self.call(None, |call| {
-                Asked::Commit(pb::Commit {
+                CoreMessage::Commit(pb::Commit {
                     call,
                     ingestor,
                     ends,
@@ -164,7 +164,7 @@ impl Inner {
         let _permit = self.calls.acquire().await.ok();
         let bytes = Bytes::copy_from_slice(&digest.0);
         let answer = self.call(None, |call| {
-            Asked::GetSpec(pb::GetSpec {
+            CoreMessage::GetSpec(pb::GetSpec {
                 call,
                 digest: bytes,
             })
@@ -189,7 +189,7 @@ impl Inner {
         let _permit = self.calls.acquire().await.ok();
         let ingestor = ingestor.0.as_ref().to_owned();
         let answer = self.call(None, |call| {
-            Asked::GetOldest(pb::GetOldest { call, ingestor })
+            CoreMessage::GetOldest(pb::GetOldest { call, ingestor })
         });
         let Answer::Oldest(at) = answer.await? else {
             return Err(wrong_answer());

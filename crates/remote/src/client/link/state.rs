@@ -14,7 +14,7 @@ use super::super::{
 };
 use crate::{
     codec::{self, Malformed},
-    pb::{self, ask::What as Asked},
+    pb::{self, ask::What as CoreMessage},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid};
 use journal::{Fenced, SubscriptionError};
@@ -101,7 +101,7 @@ impl State {
             let call = self.pending.register(reply, None);
             self.pending.forget(call);
             let claims = vec![claim];
-            if outbox.try_push(Asked::Claim(pb::ClaimBuckets { call, claims })) {
+            if outbox.try_push(CoreMessage::Claim(pb::ClaimBuckets { call, claims })) {
                 return;
             }
         }
