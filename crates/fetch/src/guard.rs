@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Bounds, Error, Options, address,
     connection::{Connection, KeepAlive, Socket},
-    places::RequestSlots,
+    slots::RequestSlots,
     target::Target,
     trust::Trust,
 };

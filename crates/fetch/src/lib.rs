@@ -12,7 +12,7 @@
 pub mod address;
 mod connection;
 mod guard;
-mod places;
+mod slots;
 mod target;
 mod trust;
 

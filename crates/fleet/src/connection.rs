@@ -33,7 +33,7 @@ use tracing::{debug, warn};
 use super::metrics::{Metrics, Why};
 use base::tasks::Tasks;
 use coordination::{message::Message, names::PodName};
-use peer::{Credentials, Expected, PeerIdentity, Role, told::LogOnce};
+use peer::{Credentials, Expected, PeerIdentity, Role, log_once::LogOnce};
 use proto::fleet::{
     Frame,
     frame::Kind,

@@ -28,9 +28,9 @@ use super::{
     frames::PREFACE,
     handler::{Origin, Shared},
     listener::{OpenConnection, is_crowded},
+    movable::Socket,
     remainder::DrainOnDrop,
     sender_score::SenderScore,
-    serving::Socket,
     watched_socket::WatchedSocket,
 };
 

@@ -2,9 +2,9 @@
 //! (`docs/contract.md`) gives.
 
 mod checks;
-mod greet;
+mod handshakes;
 mod keys;
-mod tell;
+mod logging;
 
 use core::net::IpAddr;
 use std::{
@@ -28,9 +28,9 @@ use super::{
     access::WatchHealth,
     answer::{Answer, Connection, REQUEST_ID, Responder},
     body::{self, BodyBudget, Payload},
-    fetched::KeyFetcher,
     framing::Framing,
     intake::Intake,
+    key_fetcher::KeyFetcher,
     metrics::Metrics,
     options::Options,
     request::{Pending, random_uuid},

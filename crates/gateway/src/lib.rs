@@ -21,21 +21,21 @@ pub mod catalog;
 mod connection;
 mod control;
 mod facts;
-mod fetched;
 mod frames;
 mod framing;
 mod gauges;
 mod handler;
 mod intake;
+mod key_fetcher;
 mod listener;
 mod metrics;
+mod movable;
 pub mod options;
 mod refusals;
 mod remainder;
 mod request;
 pub mod secrets;
 mod sender_score;
-mod serving;
 mod slow_lane;
 mod sources;
 pub mod tls;
@@ -61,10 +61,10 @@ use self::{
     body::BodyBudget,
     control::ControlLoop,
     facts::FactTable,
-    fetched::KeyFetcher,
     gauges::{LoadGauges, RefusalCounters},
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
+    key_fetcher::KeyFetcher,
     listener::{Dispatcher, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,

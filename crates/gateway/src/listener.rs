@@ -16,9 +16,9 @@ use tracing::{debug, warn};
 use super::{
     connection::{self, Peer},
     handler::Shared,
+    movable::{MovableConnection, Socket},
     options::Options,
     sender_score::SenderScore,
-    serving::{MovableConnection, Socket},
     slow_lane::SlowLane,
     tls::Certificates,
 };

@@ -1,7 +1,7 @@
 //! Watches Ingestors, namespaces and Secrets in the Kubernetes API, and reports their changes to the gateway's
 //! catalog.
 
-mod asked;
+mod rereads;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -25,8 +25,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::asked::DirectReads;
-pub(super) use self::asked::RereadQueue;
+use self::rereads::DirectReads;
+pub(super) use self::rereads::RereadQueue;
 use super::{
     access::WatchHealth,
     catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable, name_of},

@@ -20,6 +20,7 @@ pub mod clients;
 mod connect;
 pub mod expiry;
 pub mod identity;
+pub mod log_once;
 pub mod metrics;
 mod pending;
 mod proof;
@@ -28,7 +29,6 @@ mod region;
 mod serve;
 pub mod settling;
 pub mod tls;
-pub mod told;
 mod verify;
 
 pub use connect::{ConnectError, connect, dial, open};
@@ -36,3 +36,9 @@ pub use identity::{Expected, PeerIdentity, Role};
 pub use region::{Region, alike};
 pub use serve::{Allowed, Bounds, serve, serve_changing};
 pub use tls::{Credentials, Files};
+
+/// Path of [`log_once`] in earlier releases.
+#[doc(hidden)]
+pub mod told {
+    pub use crate::log_once::LogOnce as Told;
+}

@@ -25,11 +25,11 @@ use zeroize::Zeroizing;
 use super::{
     expiry,
     identity::{Expected, NotAnIdentity, PeerIdentity},
+    log_once::LogOnce,
     metrics::Metrics,
     refusal::Reason,
     region::{self, Region},
     settling::Settling,
-    told::LogOnce,
     verify::{self, ClientVerifier, IdentityCheck, Issuer, ServerVerifier},
 };
 use base::tasks::Tasks;

@@ -19,8 +19,8 @@ mod home;
 mod link;
 mod metrics;
 mod own;
+mod placement;
 mod server;
-mod way;
 
 use std::{
     collections::BTreeMap,
@@ -40,7 +40,7 @@ use tracing::{info, warn};
 pub use self::{
     codec::{Handed, Outcome},
     own::{Own, RegionState},
-    way::{Placed, PlacementPlan},
+    placement::{Placed, PlacementPlan},
 };
 use self::{file::File, health::RegionHealth, home::Step, link::Link, metrics::Metrics};
 use api::ingestor::Placement;

@@ -4,7 +4,7 @@
 mod batch;
 mod event;
 mod sending;
-mod standing;
+mod states;
 
 use std::{num::NonZeroU32, sync::Arc};
 
@@ -17,7 +17,7 @@ use super::{FETCH_BYTES, FETCH_RECORDS, PIECE, pb};
 pub use batch::{Incoming, MOST_BODY, batch, from_batch, from_outcome, outcome};
 pub use event::{from_record, record};
 pub use sending::{from_sending, from_sent, sending, sent};
-pub use standing::{facts, from_facts, from_tally, tally};
+pub use states::{facts, from_facts, from_tally, tally};
 
 /// The longest UID of an Ingestor, in bytes. A UUID has 36; other UIDs may be longer.
 const MAX_UID: usize = 256;

@@ -21,9 +21,9 @@ pub mod client;
 pub mod codec;
 pub mod limit;
 pub mod metrics;
-mod pieces;
 pub mod resolve;
 pub mod server;
+mod split;
 pub mod view;
 
 use proto::journal as pb;

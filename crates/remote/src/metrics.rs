@@ -6,7 +6,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use tracing::warn;
 
 use base::with_names;
-use peer::{PeerIdentity, told::LogOnce};
+use peer::{PeerIdentity, log_once::LogOnce};
 
 /// Name of [`RefusalReason`] in earlier releases.
 #[doc(hidden)]

@@ -5,7 +5,7 @@
 //! nothing for half a minute is disconnected.
 
 mod append;
-mod out;
+mod outbox;
 mod session;
 mod sessions;
 mod state_feed;
@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
-use self::{out::Outbox, sessions::Sessions, state_feed::StateFeed};
+use self::{outbox::Outbox, sessions::Sessions, state_feed::StateFeed};
 use super::{
     ANSWER, MESSAGE, codec,
     limit::{SourceLimit, Unlimited},

@@ -11,8 +11,8 @@ use x509_parser::{
 };
 
 use crate::{
+    cache::{self, VerifiedCache},
     keys::Unreadable,
-    known::{self, VerifiedCache},
 };
 use base::with_names;
 
@@ -127,7 +127,7 @@ impl Judge {
     /// # Errors
     /// The certificates are refused. The error is the reason.
     pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
-        let name = known::cache_key(chain.iter().map(AsRef::as_ref));
+        let name = cache::cache_key(chain.iter().map(AsRef::as_ref));
         let valid = if let Some(known) = self.known.get(&name) {
             known
         } else {

@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 
 use crate::{
     algorithm::Algorithm,
+    cache::{self, VerifiedCache},
     keys::{Key, Pinned},
-    known::{self, VerifiedCache},
 };
 use base::with_names;
 
@@ -129,7 +129,7 @@ impl Judge {
         if token.len() > LONGEST {
             return Err(TokenError::Malformed);
         }
-        let name = known::cache_key([token.as_bytes()]);
+        let name = cache::cache_key([token.as_bytes()]);
         let token = if let Some(known) = self.known.get(&name) {
             known
         } else {

@@ -10,11 +10,11 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod algorithm;
+mod cache;
 pub mod certificate;
 mod fields;
 pub mod jwt;
 pub mod keys;
-mod known;
 pub mod request;
 pub mod signer;
 pub mod sns;

@@ -22,7 +22,7 @@ pub mod mtls;
 pub mod none;
 pub mod pagerduty;
 mod read;
-mod refused;
+mod rejection;
 mod repeated;
 mod request;
 mod scheme;
@@ -51,9 +51,9 @@ use self::read::{
     check_fresh, decode_lower_hex, delivery_id, header_name, id_from_json, optional_header,
     parse_time, parse_unix_seconds, required_header, secret_text, time_text,
 };
-use self::{refused::title_case, repeated::SecretFinder};
+use self::{rejection::title_case, repeated::SecretFinder};
 pub use self::{
-    refused::{Rejected, Rejection},
+    rejection::{Rejected, Rejection},
     request::{Message, Outgoing, Request},
     scheme::{
         About, Bad, Descriptor, EndpointInfo, GITHUB, Header, Material, Provider, SCHEMES, Scheme,

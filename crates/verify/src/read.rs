@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Rejected, Rejection, Request, Unusable, refused::title_case};
+use super::{Rejected, Rejection, Request, Unusable, rejection::title_case};
 
 /// Maximum length, in characters, of a delivery's id, which becomes part of the event's id.
 const MAX_ID: usize = 255;

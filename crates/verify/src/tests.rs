@@ -1,8 +1,8 @@
 //! Tests the verification of requests: with requests made by the providers' own SDKs, with unusable secrets, and
 //! with configurations that contradict themselves.
 
-mod elsewhere;
-mod place;
+mod endpoint_info;
+mod external_keys;
 mod several;
 mod table;
 
@@ -108,7 +108,7 @@ fn case_verdict(
         certificates: &[],
     };
     let scheme = file.scheme();
-    let verifier = elsewhere::verifier(scheme, case, &file.certificates);
+    let verifier = external_keys::verifier(scheme, case, &file.certificates);
     let own = || Verifier::new(&auth(scheme, &case.config), &secrets);
     let verifier = match verifier.unwrap_or_else(own) {
         Ok(verifier) => verifier,

@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 
-use super::{Rejected, Rejection, decode_lower_hex, list, refused::title_case, sign::hex};
+use super::{Rejected, Rejection, decode_lower_hex, list, rejection::title_case, sign::hex};
 
 /// Format in which a provider writes signatures into a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Tests which endpoints the gateway serves after changes of Ingestors, namespaces and Secrets.
 
-mod kept;
-mod some;
+mod incremental;
+mod partial_keys;
 mod tenants;
 
 use secrecy::SecretSlice;

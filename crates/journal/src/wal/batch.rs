@@ -6,9 +6,9 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 
 use super::{
+    commit_result::CommitResult,
     engine::Engine,
     entry::headers_of,
-    flight::CommitResult,
     stage::{Admission, Prepared},
 };
 use crate::{

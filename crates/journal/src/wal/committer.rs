@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::{
+    commit_result::{CommitFailure, CommitResult},
     engine::{Engine, Next, PROBE_MS},
-    flight::{CommitFailure, CommitResult},
     stage::{Staged, State},
 };
 

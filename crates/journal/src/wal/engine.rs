@@ -21,9 +21,9 @@ use tracing::{info, warn};
 
 use super::{
     cache::Cache,
+    commit_result::CommitFailure,
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
-    flight::CommitFailure,
     format::{BATCH_HEADER, BatchHeader, Seed, SegmentEnd, SegmentId},
     index::count,
     options::{Durability, Options},

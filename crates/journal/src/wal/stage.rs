@@ -17,10 +17,10 @@ pub(super) use self::admit::{Admission, Prepared};
 use super::{
     cache::{Cache, Chunk},
     claims::Subscribers,
+    commit_result::{CommitFailure, CommitResult},
     disk::DiskFile,
     engine::{Engine, RecentEvents, Waiters},
     entry::StoredOrigin,
-    flight::{CommitFailure, CommitResult},
     format::{self, BATCH_HEADER, EntryLocation, Kind, SegmentId},
     index::{FastMap, Index, NewRecord, count},
 };

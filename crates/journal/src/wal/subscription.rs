@@ -8,9 +8,9 @@ use tokio::sync::oneshot;
 
 use super::{
     claims,
+    commit_result::CommitResult,
     engine::Engine,
     entry::{self, LetterEntry},
-    flight::CommitResult,
     format::Kind,
     index::count,
     read::{Entry, read_off_thread},

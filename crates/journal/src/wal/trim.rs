@@ -11,9 +11,9 @@ use std::{borrow::Cow, io, sync::Arc};
 use tracing::{debug, warn};
 
 use super::{
+    commit_result::CommitFailure,
     engine::{Engine, Io},
     entry::{self, CompactKey, LetterEntry},
-    flight::CommitFailure,
     format::{EntryHeader, EntryLocation, Kind, SegmentId},
     scan::{Item, Scanner},
     stage::{Effect, Moved, Staged, StagedBatch, State},

@@ -209,7 +209,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::{ANSWER, PIECE, codec::arbitrary, pieces};
+    use crate::{ANSWER, PIECE, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
     use journal::SubscriptionError;
 
@@ -276,7 +276,7 @@ mod tests {
             let all = records(grown.collect());
             let all = Fetched { records: all, end };
             let (mut answers, call, mut answer) = fetching(limit(all.records.len(), usize::MAX));
-            for piece in pieces::split_records(call, all.clone()) {
+            for piece in split::split_records(call, all.clone()) {
                 prop_assert!(answer.try_recv().is_err(), "only the last piece answers");
                 answers.handle(round_trip(piece)).unwrap();
             }

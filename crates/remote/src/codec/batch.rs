@@ -7,7 +7,7 @@ use super::{Malformed, epoch, event, fenced, from_fenced, holder, ingestor};
 use crate::{
     PIECE,
     pb::{self, append_request::What, append_response::Outcome},
-    pieces,
+    split,
 };
 use base::Millis;
 use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
@@ -103,13 +103,13 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
             continue;
         }
         let before = std::mem::take(&mut gathered);
-        let lists = pieces::split_by_size(before.into_iter(), pb::SourcedEvent::encoded_len);
+        let lists = split::split_by_size(before.into_iter(), pb::SourcedEvent::encoded_len);
         messages.extend(lists.into_iter().map(events_of));
         while !rest.is_empty() {
             messages.push(What::Part(rest.split_to(rest.len().min(PIECE))));
         }
     }
-    let lists = pieces::split_by_size(gathered.into_iter(), pb::SourcedEvent::encoded_len);
+    let lists = split::split_by_size(gathered.into_iter(), pb::SourcedEvent::encoded_len);
     messages.extend(lists.into_iter().map(events_of));
     let message = |what| pb::AppendRequest { what: Some(what) };
     messages.into_iter().map(message).collect()

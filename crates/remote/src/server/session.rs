@@ -14,7 +14,7 @@ use crate::{
     codec::{self, Malformed},
     metrics::RefusalReason,
     pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
-    pieces, view,
+    split, view,
 };
 use base::{Bucket, Epoch, Holder};
 use journal::{Claim, Fenced, Subscription, SubscriptionError};
@@ -309,7 +309,7 @@ impl Session<'_> {
         loop {
             match self.subscription.ready().await {
                 Ok(uids) => {
-                    for ingestors in pieces::split_uids(uids) {
+                    for ingestors in split::split_uids(uids) {
                         self.send(GatewayMessage::Ready(pb::Ready { ingestors }))
                             .await?;
                     }
@@ -350,7 +350,7 @@ impl Session<'_> {
         match self.subscription.fetch(&ingestor, after, limit).await {
             Ok(fetched) => {
                 let count = u64::try_from(fetched.records.len()).unwrap_or_default();
-                for piece in pieces::split_records(call, fetched) {
+                for piece in split::split_records(call, fetched) {
                     self.send(piece).await?;
                 }
                 self.shared.metrics.records.inc_by(count);

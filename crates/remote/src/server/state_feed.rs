@@ -6,7 +6,7 @@ mod change_tracker;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use self::change_tracker::{ChangeTracker, WatcherPosition};
-use super::{super::pieces, Outbox};
+use super::{super::split, Outbox};
 use crate::{codec, pb};
 use base::IngestorUid;
 use journal::{NewsCursor, Source, Tally, facts::Facts};
@@ -116,17 +116,17 @@ fn messages(
     without_tally: Vec<IngestorUid>,
     without_facts: Vec<IngestorUid>,
 ) -> Vec<pb::Standing> {
-    let changed = pieces::split_by_size(changed, prost::Message::encoded_len);
+    let changed = split::split_by_size(changed, prost::Message::encoded_len);
     let changed = changed.into_iter().map(|ingestors| pb::Standing {
         ingestors,
         ..pb::Standing::default()
     });
-    let without_tally = pieces::split_uids(without_tally);
+    let without_tally = split::split_uids(without_tally);
     let without_tally = without_tally.into_iter().map(|names| pb::Standing {
         without_tally: names,
         ..pb::Standing::default()
     });
-    let without_facts = pieces::split_uids(without_facts);
+    let without_facts = split::split_uids(without_facts);
     let without_facts = without_facts.into_iter().map(|names| pb::Standing {
         without_facts: names,
         ..pb::Standing::default()

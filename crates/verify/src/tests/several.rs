@@ -210,7 +210,7 @@ fn keys_in_use_are_reported() {
 /// everybody.
 #[test]
 fn server_certificate_is_no_authority() {
-    let (authority, _) = &*elsewhere::MUTUAL;
+    let (authority, _) = &*external_keys::MUTUAL;
     let issuer = Issuer::new(CertificateParams::default(), KeyPair::generate().unwrap());
     let mut server = CertificateParams::default();
     let name = &mut server.distinguished_name;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     Accepted, Bad, Descriptor, EndpointInfo, Outgoing, Rejected, Rejection, Request, SCHEMES,
-    Verifier, auth, elsewhere::MUTUAL, secret,
+    Verifier, auth, external_keys::MUTUAL, secret,
 };
 
 const NOW: i64 = 1_900_000_000;

@@ -7,9 +7,9 @@ use super::{Effect, Op, PendingKey, State};
 use crate::{
     AppendError,
     wal::{
+        commit_result::CommitResult,
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
-        flight::CommitResult,
         format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
         index::{self, NewRecord, RecordKey, count, keys::KeySlot},
         recover::digest_prefix,

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
     pb::{self, ask::What as CoreMessage},
-    pieces,
+    split,
 };
 use base::{Bucket, IngestorUid, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
@@ -135,7 +135,7 @@ impl Inner {
         ends: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let mut lists = pieces::split_ends(ends);
+        let mut lists = split::split_ends(ends);
         if lists.is_empty() {
             // Send an empty commit all the same, because it tells whether the bucket is still held.
             lists.push(Vec::new());

@@ -1,8 +1,8 @@
 //! Fetches the keys to verify requests with from URLs: ahead of time, and again when a request names a key that is
 //! missing.
 
-mod plan;
-mod shares;
+mod quota;
+mod schedule;
 
 use std::{
     collections::HashMap,
@@ -21,8 +21,8 @@ use tokio::sync::{Mutex as Turn, Notify, Semaphore, mpsc};
 use tracing::warn;
 
 use self::{
-    plan::RefreshSchedule,
-    shares::{UrlPermit, UrlQuota},
+    quota::{UrlPermit, UrlQuota},
+    schedule::RefreshSchedule,
 };
 use super::{
     catalog::{Input, Name},
@@ -234,7 +234,7 @@ impl KeyFetcher {
             }
             let many = format!(
                 "the Ingestors of a namespace may name {} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap",
-                shares::MAX_PER_NAMESPACE
+                quota::MAX_PER_NAMESPACE
             );
             let reported = Input::Url(name.clone(), FetchedKeys::Nothing(many).to_secret_read());
             sender.send(reported).await.ok()?;

@@ -85,7 +85,7 @@ async fn unreachable_url_reports_reason() {
 async fn urls_beyond_limit_report_reason() {
     let resolver = Arc::<Failing>::default();
     let full = fetched(&resolver);
-    let taken: Vec<_> = (0..shares::MAX_PER_NAMESPACE)
+    let taken: Vec<_> = (0..quota::MAX_PER_NAMESPACE)
         .map(|_| full.quota.try_acquire("team"))
         .collect();
     let why = failure_reported_by(Arc::clone(&full)).await;
