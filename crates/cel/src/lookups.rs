@@ -16,7 +16,7 @@ pub struct Lookup {
     pub variable: Variable,
     /// Names of the fields from the outside in: `a` and `b` for `body.a.b`.
     pub path: Vec<Arc<str>>,
-    /// Whether a CEL expression fails if the value that it looks up is missing, such as `body.a`.
+    /// True if a CEL expression fails if the value that it looks up is missing, such as `body.a`.
     pub needed: bool,
     /// Constant strings with which the expression compares the value that it looks up, by `==`, `!=` or `in`.
     pub compared: Vec<Arc<str>>,
@@ -175,8 +175,8 @@ fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
     }
 }
 
-/// Adds to `collect_texts` the constant texts that a part of a CEL expression can give, such as `high` and `low` for `x ?
-/// 'high' : 'low'`. Returns false if this part can give other values, too.
+/// Adds to `collect_texts` the constant texts that a part of a CEL expression can give, such as `high` and `low`
+/// for `x ? 'high' : 'low'`. Returns false if this part can give other values, too.
 fn outcomes(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
     match &node.kind {
         Kind::Const(Value::String(text)) => {

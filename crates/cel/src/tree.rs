@@ -99,7 +99,7 @@ pub(super) struct Entry {
 pub(super) struct Fold {
     pub(super) kind: FoldKind,
     pub(super) range: Node,
-    /// Whether the loop has two variables: index and element, or key and value.
+    /// True if the loop has two variables: index and element, or key and value.
     pub(super) two: bool,
     pub(super) filter: Option<Node>,
     pub(super) body: Node,

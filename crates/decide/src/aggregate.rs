@@ -10,8 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use api::{ObservationSpec, observation::Applied};
 use base::RecordId;
 
-/// Identifies one part (item) of an event, by the event's position in a journal and the part's index. The
-/// Ingestor's `explode` expression may split an event into several parts; otherwise it has one, with the index 0.
+/// Identifies one item of an event, by the event's position in a journal and the part's index. The Ingestor's
+/// `explode` expression may split an event into several parts; otherwise it has one, with the index 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ItemId {
     pub record: RecordId,

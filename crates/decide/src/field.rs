@@ -160,8 +160,8 @@ impl Field {
     }
 }
 
-/// State while an Ingestor's CEL expressions are evaluated for one event, or for one part (item) of a split event:
-/// the variables, the work that is left, and the errors so far.
+/// State while an Ingestor's CEL expressions are evaluated for one event, or for one item of a split event: the
+/// variables, the work that is left, and the errors so far.
 #[derive(Debug)]
 pub(super) struct Evaluation<'r> {
     pub(super) inputs: &'r mut Inputs,

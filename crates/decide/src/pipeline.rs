@@ -38,8 +38,8 @@ pub struct CompileError {
 /// Result of processing one event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Decisions on the parts (items) of the event, by the part's index. An event has several parts if the
-    /// Ingestor's expression `explode` splits it, and else one.
+    /// Decisions on the items of the event, by the part's index. An event has several parts if the Ingestor's
+    /// expression `explode` splits it, and else one.
     pub items: Vec<Verdict>,
     /// CEL expressions that failed on this event, each with its first error. They appear in metrics and in a
     /// condition of the Ingestor.
@@ -69,7 +69,7 @@ pub enum Verdict {
     Write(Box<Item>),
 }
 
-/// An Observation to write, made of an event or of one part (item) of a split event.
+/// An Observation to write, made of an event or of one item of a split event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// The item's index among the items of its event, if the event was split.

@@ -67,9 +67,9 @@ impl Greeting {
 /// Habits of a webhook provider that decide how its events are answered, and how repeated ones are recognized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Habits {
-    /// Whether the provider treats a 202 as a failure and sends the event again.
+    /// True if the provider treats a 202 as a failure and sends the event again.
     pub wants_200: bool,
-    /// Whether the provider puts an id or a time into each event's body, and none into a header. Two requests with
+    /// True if the provider puts an id or a time into each event's body, and none into a header. Two requests with
     /// equal bodies are then the same delivery.
     pub names_in_body: bool,
 }

@@ -58,8 +58,7 @@ impl Quota {
     }
 }
 
-/// A token bucket (rate limiter) that many threads share. It has nothing to do with the buckets (shards) of the
-/// cores' work.
+/// A token bucket (rate limiter) that many threads share. It has nothing to do with the buckets of the cores' work.
 #[derive(Debug)]
 pub struct TokenBucket {
     quota: Quota,

@@ -29,7 +29,7 @@ pub struct Policy {
     pub header: HeaderName,
     /// Time for which a delivery is remembered, so that a repeated one is recognized.
     pub window: Duration,
-    /// Whether requests with equal bodies are the same delivery if they have no id and no signed time.
+    /// True if requests with equal bodies are the same delivery if they have no id and no signed time.
     pub by_content: bool,
 }
 

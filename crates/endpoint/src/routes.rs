@@ -58,14 +58,14 @@ pub struct Route {
     pub state: State,
     /// Rate limit for the endpoint's verified requests.
     pub bucket: Arc<TokenBucket>,
-    /// Whether the journal refused the last event because the Ingestor's part of the disk space is full. The
+    /// True if the journal refused the last event because the Ingestor's part of the disk space is full. The
     /// Ingestor's status reports it.
     pub share_full: Arc<AtomicBool>,
     /// Record of whether only one region stores the endpoint's events although `spec.placement` asks for two.
     pub copies: Arc<Copies>,
 }
 
-/// Whether an endpoint accepts events.
+/// State of an endpoint: open for events, or closed.
 #[derive(Debug)]
 pub enum State {
     Open {
@@ -89,7 +89,7 @@ pub enum State {
 pub struct Absent {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
     headers: Vec<HeaderName>,
-    /// Whether an entry of `auth` that needs a client certificate has no usable keys at present.
+    /// True if an entry of `auth` that needs a client certificate has no usable keys at present.
     mutual: bool,
 }
 
@@ -114,14 +114,14 @@ impl Absent {
     }
 }
 
-/// Digest of an Ingestor's decision spec (rules for events), and data to predict the names of its Observations.
+/// Digest of an Ingestor's decision spec, and data to predict the names of its Observations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
     pub digest: SpecDigest,
     /// Identity of the Ingestor, from which the names of its Observations are derived. `None`: the Ingestor's
-    /// decision spec (rules for events) can't be parsed.
+    /// decision spec can't be parsed.
     pub identity: Option<Arc<Identity>>,
-    /// Whether an event becomes one Observation whose name is known beforehand: the dedup strategy is `event`, and
+    /// True if an event becomes one Observation whose name is known beforehand: the dedup strategy is `event`, and
     /// there is no `explode`.
     pub named: bool,
 }

@@ -89,8 +89,8 @@ pub struct Bounds {
     pub time: Duration,
 }
 
-/// Reason why a request got no response. The user who named the URL sees this text, so it contains no addresses and only
-/// the host of the URL.
+/// Reason why a request got no response. The user who named the URL sees this text, so it contains no addresses and
+/// only the host of the URL.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The URL is invalid, or may not be requested. The text completes the sentence "the URL …".

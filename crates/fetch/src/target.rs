@@ -10,7 +10,7 @@ const LONGEST: usize = 2_048;
 /// Parsed URL to which a request should go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// Whether the URL begins with `http://` instead of `https://`.
+    /// True if the URL begins with `http://` instead of `https://`.
     pub(crate) plain: bool,
     /// Host name or IP address in the URL, in lower case and without brackets.
     pub(crate) host: String,

@@ -31,12 +31,12 @@ const REFUSAL_GRACE: Duration = Duration::from_secs(30);
 /// wouldn't tell, because a watch sends nothing while no Ingestor changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Whether the gateway can see Ingestors: whether it has listed them before, and whether the API server refuses it
+/// State of the gateway's watch of Ingestors: whether it has ever worked, and whether the API server refuses it
 /// now.
 #[derive(Debug, Default)]
 pub(super) struct WatchHealth {
     refusal: watch::Sender<Option<String>>,
-    /// Whether the gateway has listed Ingestors at least once.
+    /// True if the gateway has listed Ingestors at least once.
     has_listed: watch::Sender<bool>,
 }
 

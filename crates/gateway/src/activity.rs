@@ -36,11 +36,11 @@ pub(super) struct Activity {
     /// Time at which the connection became idle or began to receive the current request's header, in milliseconds
     /// after it was opened.
     since: AtomicU64,
-    /// Whether the client has sent the beginning of a request's header, but not yet all of it.
+    /// True if the client has sent the beginning of a request's header, but not yet all of it.
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
     requests: AtomicUsize,
-    /// Whether the gateway has left the body of a request on this connection unread.
+    /// True if the gateway has left the body of a request on this connection unread.
     pub(super) unread: AtomicBool,
     /// Cancelled when the first request of the connection was answered.
     served: CancellationToken,

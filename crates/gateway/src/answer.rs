@@ -68,7 +68,7 @@ impl ResponseFormat {
     }
 }
 
-/// Whether the connection stays open after the response.
+/// Fate of the connection after the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Connection {
     Keep,

@@ -25,9 +25,9 @@ use endpoint::{
 /// only a promise, so more memory is reserved only as the data arrives.
 const INITIAL_CAPACITY: usize = 64 * 1_024;
 
-/// Number of counters that limit how much memory the request bodies of each client take. Tenants (namespaces) have
-/// as many of their own; each set takes 32 KiB. A client's counter follows from its address and a random key, so
-/// nobody can choose to share another's, and the few that do share one have a common limit.
+/// Number of counters that limit how much memory the request bodies of each client take. Tenants have as many of
+/// their own; each set takes 32 KiB. A client's counter follows from its address and a random key, so nobody can
+/// choose to share another's, and the few that do share one have a common limit.
 const COUNTERS: usize = 4_096;
 
 /// Counts the bytes of request bodies in memory: in all, by client and by tenant. The number of atomic counters is
@@ -187,8 +187,9 @@ impl Drop for BodyMemory {
 }
 
 /// Reads a request's body of at most `max` bytes within the time `limit`. `memory` counts the memory that the body
-/// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `may_borrow`: a body
-/// that comes in one piece isn't copied out of its connection's buffer, which HTTP/1 doesn't use until the response.
+/// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `may_borrow`:
+/// a body that comes in one piece isn't copied out of its connection's buffer, which HTTP/1 doesn't use until the
+/// response.
 ///
 /// # Errors
 /// The body is too large (413), comes too slowly (408) or breaks off (400), or the gateway has no memory left for

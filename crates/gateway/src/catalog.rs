@@ -61,8 +61,7 @@ pub struct Catalog {
     default_allowance: Allowance,
     /// Secrets, `ConfigMap`s and URLs with keys that Ingestors reference in `auth`.
     key_objects: AllKeyObjects,
-    /// Ingestors whose decision spec (the rules that turn events into Observations) is being written to the
-    /// journal.
+    /// Ingestors whose decision spec is being written to the journal.
     storing_spec: BTreeSet<Name>,
     /// Routing table with the endpoints of all Ingestors. [`Catalog::settle`] updates it after changes.
     table: Table,

@@ -157,8 +157,8 @@ impl ControlLoop {
         );
     }
 
-    /// Publishes the new routing table and the changed states of Ingestors, such as whether an endpoint accepts
-    /// requests. Also starts the calls to the journal and the watches that have become necessary.
+    /// Publishes the new routing table and the changed states of Ingestors. Also starts the calls to the journal
+    /// and the watches that have become necessary.
     fn publish_changes(&mut self) {
         let changes = self.catalog.settle();
         for action in changes.actions {

@@ -134,9 +134,9 @@ impl FactTable {
         self.notify_change();
     }
 
-    /// Counts a refused request. `endpoint` is the UID and the name of the Ingestor whose endpoint refused it, and `with_current_share`
-    /// the time since the gateway's start. If the request should get a log line, returns how many similar requests
-    /// were left out of the log since the last line.
+    /// Counts a refused request. `endpoint` is the UID and the name of the Ingestor whose endpoint refused it, and
+    /// `with_current_share` the time since the gateway's start. If the request should get a log line, returns how
+    /// many similar requests were left out of the log since the last line.
     pub(super) fn record_refusal(
         &self,
         endpoint: Option<(&IngestorUid, &Arc<str>)>,

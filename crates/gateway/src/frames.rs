@@ -24,7 +24,7 @@ pub(super) struct FrameScanner {
     read: usize,
     /// Number of bytes of the current HTTP/2 frame's payload that haven't arrived yet.
     payload: usize,
-    /// Whether the current frame is the last one of a request's header. `None`: no request's header is being
+    /// Says whether the current frame is the last one of a request's header. `None`: no request's header is being
     /// received.
     header: Option<EndsHeader>,
 }

@@ -243,7 +243,8 @@ impl Shared {
         }
     }
 
-    /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait already.
+    /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait
+    /// already.
     async fn delay_response(&self) {
         if let Ok(_permit) = self.delayed.try_acquire() {
             let draining = self.draining.cancelled();

@@ -57,9 +57,9 @@ const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
 /// keys, and the Ingestor's condition says so.
 const MAX_URLS: usize = 1_024;
 
-/// Maximum number of certificates that the gateway fetches from one host within [`MIN_FETCH_INTERVAL`] for requests to one
-/// namespace. Such a request names the URL of its certificate, and anybody can send one, so each namespace has a
-/// limit of its own. Two would be enough: the host's new certificate and its old one.
+/// Maximum number of certificates that the gateway fetches from one host within [`MIN_FETCH_INTERVAL`] for requests
+/// to one namespace. Such a request names the URL of its certificate, and anybody can send one, so each namespace
+/// has a limit of its own. Two would be enough: the host's new certificate and its old one.
 const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.

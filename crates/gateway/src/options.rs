@@ -16,7 +16,7 @@ pub struct Options {
     pub listen: SocketAddr,
     /// Files with the gateway's TLS certificate and key. `None`: plain HTTP.
     pub tls: Option<TlsFiles>,
-    /// Whether the gateway may serve plain HTTP on an address that other machines can reach.
+    /// True if the gateway may serve plain HTTP on an address that other machines can reach.
     pub allow_plain_http: bool,
     /// URL by which senders reach the gateway: the part of endpoints' URLs before `/hooks`. `None`: the gateway's
     /// own address.

@@ -20,9 +20,9 @@ pub(super) struct SenderScore {
     /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_debt`].
     debt: AtomicU32,
     is_scored: bool,
-    /// Whether the connection has brought an accepted event.
+    /// True if the connection has brought an accepted event.
     accepted: AtomicBool,
-    /// Whether another Tokio runtime is taking the connection over, and its socket is not registered there yet.
+    /// True if another Tokio runtime is taking the connection over, and its socket is not registered there yet.
     moved: AtomicBool,
 }
 
@@ -39,7 +39,8 @@ pub(super) enum Outcome {
 
 impl Outcome {
     /// Returns the new score of a connection after a request with this result. Refused requests raise it. At
-    /// [`SLOW_LANE_THRESHOLD`], the connection moves to a separate thread, so that it takes no CPU time from other senders.
+    /// [`SLOW_LANE_THRESHOLD`], the connection moves to a separate thread, so that it takes no CPU time from other
+    /// senders.
     const fn next_debt(self, debt: u32) -> u32 {
         match self {
             Self::Accepted if debt <= SLOW_LANE_THRESHOLD => 0,

@@ -14,7 +14,7 @@ use endpoint::tenant::Tenant;
 use parking_lot::RwLock;
 use remote::limit::SourceLimit;
 
-/// Limits, for each tenant (namespace), the events that its Ingestors get from inside the cluster.
+/// Limits, for each tenant, the events that its Ingestors get from inside the cluster.
 #[derive(Debug)]
 pub(super) struct SourceLimiter {
     clock: Arc<dyn Clock>,
@@ -31,8 +31,8 @@ impl SourceLimiter {
         }
     }
 
-    /// Stores the tenant (namespace with limits) of each changed Ingestor that gets events from inside the cluster.
-    /// `None`: the Ingestor gets no such events any more.
+    /// Stores the tenant of each changed Ingestor that gets events from inside the cluster. `None`: the Ingestor
+    /// gets no such events any more.
     pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<Arc<Tenant>>)>) {
         if changed.is_empty() {
             return;

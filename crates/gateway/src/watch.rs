@@ -100,8 +100,8 @@ where
         })
 }
 
-/// Sends each change that a Kubernetes watch reports to the catalog (the gateway's view of all Ingestors), until
-/// the catalog or the process ends. `input` converts the change, and `health` learns whether the watch works.
+/// Sends each change that a Kubernetes watch reports to the catalog, until the catalog or the process ends. `input`
+/// converts the change, and `health` learns whether the watch works.
 async fn forward<K, F>(
     what: &'static str,
     changes: impl Stream<Item = Result<WatchChange<K>, watcher::Error>> + Send,

@@ -31,7 +31,7 @@ pub enum AppendError {
     /// Writing or syncing failed: the event may or may not be on disk, and no core will get it.
     #[error("the journal's disk failed: {0}")]
     Disk(String),
-    /// The event names a decision spec (settings of its Ingestor) whose text is not in the journal.
+    /// The event names a decision spec whose text is not in the journal.
     #[error("the decision spec {0:?} is not in the journal")]
     UnknownSpec(SpecDigest),
     #[error("the record has {size} bytes, more than {limit}")]
@@ -55,9 +55,9 @@ pub struct EarlierDelivery {
     pub record: RecordId,
     /// Id that the event got when it was first delivered.
     pub event_id: Arc<str>,
-    /// Decision spec (settings of the Ingestor) under which the first delivery was accepted.
+    /// Decision spec under which the first delivery was accepted.
     pub spec: SpecDigest,
-    /// Whether the event becomes one Observation whose name is computed from the event's id, as in
+    /// True if the event becomes one Observation whose name is computed from the event's id, as in
     /// [`Key::named`](base::Key::named). If so, the response to a repeated delivery can name that Observation.
     pub named: bool,
 }

@@ -16,8 +16,8 @@ pub use BatchCounts as Taken;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub ingestor: IngestorUid,
-    /// The core that owns the Ingestor's bucket (shard). `epoch` is the number of this ownership: the journal
-    /// refuses the events if another core has taken over the bucket since.
+    /// The core that owns the Ingestor's bucket. `epoch` is the number of this ownership: the journal refuses the
+    /// events if another core has taken over the bucket since.
     pub holder: Holder,
     pub epoch: Epoch,
     pub accepted_at: Millis,
@@ -57,7 +57,7 @@ pub enum NotTaken {
     /// Another core owns the Ingestor's bucket.
     #[error(transparent)]
     Fenced(#[from] Fenced),
-    /// The journal doesn't have the Ingestor's settings for processing events (its decision spec) yet.
+    /// The journal doesn't have the Ingestor's decision spec yet.
     #[error("the gateway has no mapping of this Ingestor in force")]
     NoSpec,
     #[error("{0}")]

@@ -334,8 +334,7 @@ impl<'a> Bench<'a> {
         accepted(self.log().append(self.event(ingestor, body)).await.unwrap())
     }
 
-    /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets (shards) with it
-    /// yet.
+    /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets with it yet.
     async fn open(&self, holder: &str) -> Arc<dyn Subscription> {
         let holder = Holder(holder.into());
         if self.journal.is_none() {

@@ -63,8 +63,7 @@ pub struct Tally {
     pub last_accepted_at: Option<Millis>,
 }
 
-/// Number of items (parts into which events were exploded) for each outcome ([`End`]), over all events of an
-/// Ingestor.
+/// Number of items for each outcome ([`End`]), over all events of an Ingestor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemTally {
     pub observed: u64,

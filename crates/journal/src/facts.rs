@@ -8,7 +8,7 @@ use std::{borrow::Cow, fmt};
 use super::changes::{Cursor, Since};
 use base::{IngestorUid, Millis};
 
-/// Whether a gateway can use the Secrets to which an Ingestor refers.
+/// State of the Secrets to which an Ingestor refers: usable, or why not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SecretState {
     /// Every referenced Secret could be read, or none is needed.
@@ -76,8 +76,8 @@ impl SecretState {
 }
 
 /// Values of a Secret that are not used as keys, although the endpoint accepts requests with other keys. A value is
-/// too short, there are too many values, or the scheme (way to verify requests) can't read it. Requests signed with
-/// such a value are refused.
+/// too short, there are too many values, or the scheme can't read it. Requests signed with such a value are
+/// refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unused {
     pub secret: String,
@@ -118,16 +118,13 @@ pub struct RefusedRequests {
 /// Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its decision spec (rules for
-    /// events) is in use, or was refused. `None`: the gateway serves no endpoint for the Ingestor, for example
-    /// because it is disabled.
+    /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its decision spec is in use, or
+    /// was refused. `None`: the gateway serves no endpoint for the Ingestor, for example because it is disabled.
     pub generation: Option<i64>,
-    /// Whether the gateway verifies and accepts requests to the Ingestor: `spec.enabled` is set, no other Ingestor
-    /// has the path, the journal has the Ingestor's rules for events (its decision spec), and an entry of `auth`
-    /// has usable keys.
+    /// True if the gateway verifies and accepts requests to the Ingestor: `spec.enabled` is set, no other Ingestor
+    /// has the path, the journal has the Ingestor's decision spec, and an entry of `auth` has usable keys.
     pub serving: bool,
-    /// Whether the keys of all `auth` entries can be used. If some can't, the endpoint accepts requests by the
-    /// other entries.
+    /// State of the keys of all `auth` entries. If some can't, the endpoint accepts requests by the other entries.
     pub secret: SecretState,
     /// Values of Secrets that are not used as keys, for example because they are too short. There is one item for
     /// each entry of `auth` whose Secret has such values.
@@ -135,9 +132,9 @@ pub struct Facts {
     /// Messages that say which values of a Secret are used as keys. There is one for each Secret with several
     /// values, if the `auth` entry doesn't name its keys in `key`.
     pub keys: Vec<String>,
-    /// Whether the Ingestor's share of the journal is full.
+    /// True if the Ingestor's share of the journal is full.
     pub share_full: bool,
-    /// Whether the last event was stored in only one region, although it should have been in two.
+    /// True if the last event was stored in only one region, although it should have been in two.
     pub single: bool,
     /// Reason why the Ingestor's newest spec was refused. New events are then processed by an earlier spec, or
     /// refused. `None`: the newest spec wasn't refused.
@@ -150,21 +147,18 @@ pub struct Facts {
     pub writes_held: Option<String>,
 }
 
-/// Provides the state of each Ingestor at the gateway, such as whether the endpoint accepts requests. The gateway
-/// implements it; the engine's status updates and `events replay` read it.
+/// Provides the state of each Ingestor at the gateway. The gateway implements it; the engine's status updates and
+/// `events replay` read it.
 pub trait FactSource: Send + Sync + fmt::Debug + 'static {
-    /// Returns the state of one Ingestor, such as whether its endpoint accepts requests. `None`: the gateway
-    /// doesn't know the Ingestor.
+    /// Returns the state of one Ingestor. `None`: the gateway doesn't know the Ingestor.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
 
-    /// Returns the state of each Ingestor that the gateway knows, such as whether its endpoint accepts requests.
-    /// The order is undefined.
+    /// Returns the state of each Ingestor that the gateway knows. The order is undefined.
     fn all(&self) -> Vec<(IngestorUid, Facts)>;
 
-    /// Returns the Ingestors whose state ([`Facts`]), such as whether the endpoint accepts requests, has changed
-    /// since the call that returned this cursor, and the cursor for the next call. `None` instead of a state: the
-    /// gateway doesn't know the Ingestor any more. This default implementation records no changes, and returns
-    /// [`Since::All`]: every state may have changed.
+    /// Returns the Ingestors whose state ([`Facts`]) has changed since the call that returned this cursor, and the
+    /// cursor for the next call. `None` instead of a state: the gateway doesn't know the Ingestor any more. This
+    /// default implementation records no changes, and returns [`Since::All`]: every state may have changed.
     fn since(&self, _cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
         (Cursor::default(), Since::All)
     }

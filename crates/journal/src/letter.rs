@@ -10,8 +10,8 @@ use base::{Event, IngestorUid, Letter, LetterId, Millis};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
     pub id: LetterId,
-    /// Part of the event that could not be processed, and the reason. The event has several parts (items) if the
-    /// Ingestor's `explode` splits it.
+    /// Part of the event that could not be processed, and the reason. The event has several items if the Ingestor's
+    /// `explode` splits it.
     pub letter: Letter,
     /// Time at which this part of the event became a dead letter.
     pub at: Millis,
@@ -24,8 +24,7 @@ pub struct DeadLetter {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LetterSummary {
     pub id: LetterId,
-    /// Which part (item) of the event could not be processed, and the reason. An event that wasn't split has one
-    /// part.
+    /// Which item of the event could not be processed, and the reason. An event that wasn't split has one part.
     pub letter: Letter,
     /// Time at which the journal stored that this part of the event could not be processed.
     pub at: Millis,

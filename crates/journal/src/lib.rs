@@ -10,6 +10,12 @@
 //! its own; its uncommitted records come in order, also on redelivery. A commit records an *end*
 //! for each position under the subscriber's epoch, so that every event is counted exactly once.
 //!
+//! - A *bucket* (shard) is a fixed part of all Ingestors, which one core owns. Its *epoch* is a number that rises
+//!   with each new owner.
+//! - A *decision spec* has the settings of an Ingestor by which its events are processed.
+//! - An *item* is one of the parts into which `explode` splits an event.
+//! - A *tenant* is a namespace, and a *segment* a file of the journal.
+//!
 //! This file declares the data, `port` what an engine implements, in traits of one job each. `whole`
 //! has all of it in one trait, for those who hold a journal. `cases` is the conformance suite that
 //! every engine passes; `wal` is the segment log.
@@ -56,8 +62,8 @@ pub use EarlierDelivery as Seen;
 #[doc(hidden)]
 pub use NewsCursor as Heard;
 
-/// Error of a core's call about a bucket (shard) that it has lost: another core has claimed the bucket, or the same
-/// core has claimed it again under a higher epoch. Nothing was changed.
+/// Error of a core's call about a bucket that it has lost: another core has claimed the bucket, or the same core
+/// has claimed it again under a higher epoch. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bucket {} is held by {} at epoch {}", bucket.0, holder.0, epoch.0)]
 pub struct Fenced {
@@ -71,8 +77,8 @@ pub struct Fenced {
 /// Error of a call on a core's subscription to a journal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubscriptionError {
-    /// The core doesn't have the bucket (shard) in this subscription: it has never claimed it, or another core has
-    /// claimed it since. The subscription's other buckets are not affected.
+    /// The core doesn't have the bucket in this subscription: it has never claimed it, or another core has claimed
+    /// it since. The subscription's other buckets are not affected.
     #[error(transparent)]
     Fenced(#[from] Fenced),
     /// The journal's disk failed or is full. The call had no effect that a core could see, and may be made again.
@@ -98,7 +104,7 @@ pub struct FetchLimit {
 pub struct Fetched {
     /// Fetched events, in the order of their positions in the journal.
     pub records: Vec<Record>,
-    /// Whether the Ingestor's queue has no events after the fetched ones. If so, [`Subscription::ready`] names the
+    /// True if the Ingestor's queue has no events after the fetched ones. If so, [`Subscription::ready`] names the
     /// queue when new events come.
     pub end: bool,
 }
@@ -144,17 +150,16 @@ pub struct Stats {
     pub syncs: u64,
     /// Number of events stored since start.
     pub appended: u64,
-    /// Number of buckets (shards) that have a core at present, which processes the events that this journal has for
-    /// them.
+    /// Number of buckets that have a core at present, which processes the events that this journal has for them.
     pub served: u64,
-    /// Number of claims of a bucket (shard) by a core that the journal has stored since it was opened. A repeated
-    /// claim under the same epoch doesn't count.
+    /// Number of claims of a bucket by a core that the journal has stored since it was opened. A repeated claim
+    /// under the same epoch doesn't count.
     pub claims: u64,
     /// Number of times since the journal was opened that a core could not take over a bucket, because another core
     /// owns it.
     pub claims_refused: u64,
     /// Number of times since the journal was opened that a core could not store outcomes of events, because it had
-    /// lost their bucket (shard): the bucket had been claimed again, usually by another core.
+    /// lost their bucket: the bucket had been claimed again, usually by another core.
     pub commits_refused: u64,
     /// Reason why the journal accepts no events now; `None` while it does.
     pub unavailable: Option<String>,

@@ -28,8 +28,8 @@ pub struct Sending {
     pub name: Box<str>,
     /// The Destination's generation that the core knows. The gateway uses no older one.
     pub generation: i64,
-    /// The core that owns the Destination's bucket (shard). `epoch` is the number of this ownership, which rises
-    /// with each new owner.
+    /// The core that owns the Destination's bucket. `epoch` is the number of this ownership, which rises with each
+    /// new owner.
     pub holder: Holder,
     pub epoch: Epoch,
     /// Observations to send, as JSON. If the list is empty, nothing is sent, and the gateway only answers whether

@@ -49,21 +49,21 @@ pub fn owned(headers: &[(&str, Cow<'_, str>)]) -> Vec<(Box<str>, Box<str>)> {
 pub trait Log: Send + Sync + fmt::Debug + 'static {
     fn log(&self) -> LogId;
 
-    /// Stores `text`, the newest decision spec (settings) of `ingestor`, durably. New events are processed by it
-    /// from then on. The text is kept as long as the Ingestor exists or a stored event names the spec.
+    /// Stores `text`, the newest decision spec of `ingestor`, durably. New events are processed by it from then on.
+    /// The text is kept as long as the Ingestor exists or a stored event names the spec.
     fn put_spec(
         &self,
         ingestor: &IngestorUid,
         text: Arc<str>,
     ) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
 
-    /// Returns the decision spec (settings) by which new events of `ingestor` are processed, so that a restarted
-    /// gateway continues with it.
+    /// Returns the decision spec by which new events of `ingestor` are processed, so that a restarted gateway
+    /// continues with it.
     fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
 
-    /// Forgets a deleted Ingestor, so that its decision spec (settings) and its idempotency keys can be dropped.
-    /// Its unfinished events and their counts stay until they are processed, and its dead letters until they are
-    /// too old.
+    /// Forgets a deleted Ingestor, so that its decision spec and its idempotency keys can be dropped. Its
+    /// unfinished events and their counts stay until they are processed, and its dead letters until they are too
+    /// old.
     fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
 
     /// Stores `event` durably. If two events with the same idempotency key come at the same moment, only one is
@@ -86,12 +86,11 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     /// would write nothing.
     fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
 
-    /// Opens a subscription for the core `holder`. The core gets events only after it has claimed buckets (shards).
-    /// Nothing is written to disk.
+    /// Opens a subscription for the core `holder`. The core gets events only after it has claimed buckets. Nothing
+    /// is written to disk.
     fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
 
-    /// Returns the highest epoch of any bucket (shard), or 0 if no core ever claimed one. A bucket's epoch is a
-    /// number that rises with each new owner.
+    /// Returns the highest epoch of any bucket, or 0 if no core ever claimed one.
     fn highest_epoch(&self) -> Epoch;
 
     /// Waits until an event is processed, and returns its outcome. Returns `None` if the event was processed so
@@ -123,7 +122,7 @@ pub trait Endpoints: Send + Sync + fmt::Debug + 'static {
 }
 
 /// Accepts events that come from inside the cluster, such as changes of Kubernetes objects, and not from a webhook
-/// request. Only the core that owns an Ingestor's bucket (shard) may append them.
+/// request. Only the core that owns an Ingestor's bucket may append them.
 pub trait Intake: Send + Sync + fmt::Debug + 'static {
     /// Stores the events of a source, such as a watch of Kubernetes objects, durably and in their order. They are
     /// processed by the Ingestor's current settings (the decision spec in force). Events that the journal has
@@ -167,14 +166,14 @@ pub trait Letters: Send + Sync + fmt::Debug + 'static {
 pub trait Queues: Send + Sync + fmt::Debug + 'static {
     fn log(&self) -> LogId;
 
-    /// Opens a subscription for the core `holder`. The core gets events only after it has claimed buckets (shards).
+    /// Opens a subscription for the core `holder`. The core gets events only after it has claimed buckets.
     fn open(
         &self,
         holder: Holder,
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>>;
 
-    /// Returns the highest epoch that the journal has stored for any bucket (shard). If the object `ShardMap` is
-    /// lost, the cores create a new one with higher epochs, so that the journal accepts the new owners.
+    /// Returns the highest epoch that the journal has stored for any bucket. If the object `ShardMap` is lost, the
+    /// cores create a new one with higher epochs, so that the journal accepts the new owners.
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
 
     /// Returns whether the journal belongs to this process. The process ends when such a journal closes. Any other
@@ -195,23 +194,20 @@ pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     /// numbers are zero if the Ingestor had no events.
     fn tally(&self, ingestor: &IngestorUid) -> Tally;
 
-    /// Returns the state of an Ingestor at the gateway, such as whether its endpoint accepts requests. `None`: the
-    /// gateway doesn't know the Ingestor.
+    /// Returns the state of an Ingestor at the gateway. `None`: the gateway doesn't know the Ingestor.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
 
-    /// Returns the state of each Ingestor at the gateway, such as whether its endpoint accepts requests. The order
-    /// is undefined.
+    /// Returns the state of each Ingestor at the gateway. The order is undefined.
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
 
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) changed since an earlier call.
     /// `heard` is the mark that the earlier call returned.
     fn news(&self, heard: NewsCursor) -> News;
 
-    /// Returns a counter that rises whenever the gateway's [`Facts`] of an Ingestor change, such as whether its
-    /// endpoint accepts requests.
+    /// Returns a counter that rises whenever the gateway's [`Facts`] of an Ingestor change.
     fn changes(&self) -> watch::Receiver<u64>;
 
-    /// Returns the decision spec (settings) by which an Ingestor's new events are processed. `None`: there is none,
-    /// or the gateway can't be asked now.
+    /// Returns the decision spec by which an Ingestor's new events are processed. `None`: there is none, or the
+    /// gateway can't be asked now.
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
 }

@@ -30,12 +30,12 @@ use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position};
 #[doc(hidden)]
 pub use NewsCursor as Heard;
 
-/// Request of a core to take over one bucket (shard).
+/// Request of a core to take over one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub bucket: Bucket,
-    /// Epoch under which the core claims the bucket: a number that rises with each new owner. `None`: the journal
-    /// chooses a new one, which is the same for all claims of one call of `Subscription::claim`.
+    /// Epoch under which the core claims the bucket. `None`: the journal chooses a new one, which is the same for
+    /// all claims of one call of `Subscription::claim`.
     pub epoch: Option<Epoch>,
 }
 
@@ -56,23 +56,22 @@ pub struct News {
     /// Ingestors with new event counts, such as the number of accepted events. `None`: the journal has nothing of
     /// the Ingestor any more.
     pub tallies: Since<(IngestorUid, Option<Tally>)>,
-    /// Ingestors with a new state at the gateway ([`Facts`]), such as whether the endpoint accepts requests.
-    /// `None`: the gateway doesn't know the Ingestor any more.
+    /// Ingestors with a new state at the gateway ([`Facts`]). `None`: the gateway doesn't know the Ingestor any
+    /// more.
     pub facts: Since<(IngestorUid, Option<Facts>)>,
 }
 
-/// A core's subscription to a journal: the queues of the Ingestors whose buckets (shards) the core has claimed.
-/// Dropping the subscription ends it. The journal still remembers the epoch of each bucket, a number that rises
-/// with each new owner, and refuses calls of earlier owners.
+/// A core's subscription to a journal: the queues of the Ingestors whose buckets the core has claimed. Dropping the
+/// subscription ends it. The journal still remembers the epoch of each bucket, and refuses calls of earlier owners.
 ///
 /// The futures are cancel-safe; a cancelled claim or commit may still be carried out.
 pub trait Subscription: Send + Sync + fmt::Debug + 'static {
     fn log(&self) -> LogId;
 
-    /// Claims buckets (shards) for this core, each under an epoch: a number that rises with each new owner. The
-    /// journal stores core and epoch before it serves the bucket's events, and then refuses calls with a lower
-    /// epoch, and calls of other cores with the same epoch. If this core already has the bucket, it continues
-    /// without a pause, and outcomes that are just being stored count under the new epoch.
+    /// Claims buckets for this core, each under an epoch. The journal stores core and epoch before it serves the
+    /// bucket's events, and then refuses calls with a lower epoch, and calls of other cores with the same epoch. If
+    /// this core already has the bucket, it continues without a pause, and outcomes that are just being stored
+    /// count under the new epoch.
     ///
     /// Returns the refused claims, for which nothing was changed; all others succeeded.
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>>;
@@ -81,13 +80,11 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
     /// finished. The journal keeps the bucket's epoch and this core's name until another core claims the bucket.
     fn release(&self, buckets: &[Bucket]);
 
-    /// Returns the epoch of this core's claim to the bucket (shard): a number that rises with each new owner.
-    /// `None`: this subscription doesn't have the bucket.
+    /// Returns the epoch of this core's claim to the bucket. `None`: this subscription doesn't have the bucket.
     fn epoch(&self, bucket: Bucket) -> Option<Epoch>;
 
-    /// Waits until new events are stored for Ingestors in this core's buckets (shards), and returns these
-    /// Ingestors. After the core has claimed a bucket, all Ingestors in it that have unfinished events are
-    /// returned, too.
+    /// Waits until new events are stored for Ingestors in this core's buckets, and returns these Ingestors. After
+    /// the core has claimed a bucket, all Ingestors in it that have unfinished events are returned, too.
     ///
     /// If another core has claimed a bucket, this fails once with
     /// [`SubscriptionError::Fenced`]; the bucket has left this subscription by then. The other
@@ -103,8 +100,8 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>>;
 
-    /// Returns the text of a decision spec (settings of an Ingestor). Each unfinished event contains the digest of
-    /// the spec by which it must be processed.
+    /// Returns the text of a decision spec. Each unfinished event contains the digest of the spec by which it must
+    /// be processed.
     fn spec(
         &self,
         digest: SpecDigest,

@@ -6,15 +6,14 @@ use std::sync::Arc;
 use crate::{Claim, Journal, Subscription, SubscriptionError};
 use base::{BUCKETS, Bucket, Holder};
 
-/// Returns claims for all buckets (shards), by which one core takes over the events of all Ingestors. The journal
-/// chooses the epoch, which is the number of the new ownership.
+/// Returns claims for all buckets, by which one core takes over the events of all Ingestors. The journal chooses
+/// the epoch, which is the number of the new ownership.
 #[must_use]
 pub fn everything() -> Vec<Claim> {
     claims((0..BUCKETS).map(Bucket))
 }
 
-/// Returns claims for these buckets (shards). The journal chooses the epoch, which is the number of the new
-/// ownership.
+/// Returns claims for these buckets. The journal chooses the epoch, which is the number of the new ownership.
 pub fn claims(buckets: impl IntoIterator<Item = Bucket>) -> Vec<Claim> {
     let claim = |bucket| Claim {
         bucket,
@@ -23,7 +22,7 @@ pub fn claims(buckets: impl IntoIterator<Item = Bucket>) -> Vec<Claim> {
     buckets.into_iter().map(claim).collect()
 }
 
-/// Opens a core's subscription to a journal, and claims these buckets (shards).
+/// Opens a core's subscription to a journal, and claims these buckets.
 ///
 /// # Errors
 /// The journal is closed, its disk fails, or a bucket is refused.

@@ -42,8 +42,7 @@ pub fn add(sum: &mut Tally, one: &Tally) {
     sum.last_accepted_at = sum.last_accepted_at.max(*last_accepted_at);
 }
 
-/// Merges the states of one Ingestor at several gateways, such as whether its endpoint accepts requests. `None`: no
-/// gateway knows the Ingestor.
+/// Merges the states of one Ingestor at several gateways. `None`: no gateway knows the Ingestor.
 ///
 /// The Ingestor is served if any gateway serves it, and the generation is the lowest of all. What
 /// stands in a sender's way at one gateway is kept: the worst state of a Secret, a full share of

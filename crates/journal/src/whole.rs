@@ -48,7 +48,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     /// Stores events from a source inside the cluster, such as changed Kubernetes objects. This default
     /// implementation refuses them. It is for a journal that can't check whether the calling core owns the
-    /// Ingestor's bucket (shard).
+    /// Ingestor's bucket.
     fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async { Err(NotTaken::Unsupported) }.boxed()
     }
@@ -173,8 +173,7 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
 
     /// Stores events from inside the cluster durably, as [`Intake::append_all`] does. This default implementation
-    /// refuses them. It is for a journal that can't check whether the calling core owns the Ingestor's bucket
-    /// (shard).
+    /// refuses them. It is for a journal that can't check whether the calling core owns the Ingestor's bucket.
     fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async { Err(NotTaken::Unsupported) }.boxed()
     }

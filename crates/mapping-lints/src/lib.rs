@@ -21,7 +21,7 @@ pub struct Finding {
     /// Path of the field that can't work, below the Ingestor's `spec`.
     pub field: String,
     pub why: String,
-    /// Whether this mistake keeps every event of the Ingestor from becoming an Observation.
+    /// True if this mistake keeps every event of the Ingestor from becoming an Observation.
     pub fatal: bool,
 }
 

@@ -13,7 +13,7 @@ const MAX_NAME: usize = 253;
 /// Role of a process in its fleet: core or gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// Processes events and writes Observations, for the buckets (shards) that it owns.
+    /// Processes events and writes Observations, for the buckets that it owns.
     Core,
     /// Receives events from senders, and stores them in its journal.
     Gateway,

@@ -34,9 +34,9 @@ pub struct Handed {
     /// The Ingestor's name.
     pub name: String,
     pub event_id: Arc<str>,
-    /// Whether two events of this Ingestor with the same id and different bodies count as two events.
+    /// True if two events of this Ingestor with the same id and different bodies count as two events.
     pub apart: bool,
-    /// Whether two events of this Ingestor with the same id and different bodies count as one event, because its
+    /// True if two events of this Ingestor with the same id and different bodies count as one event, because its
     /// provider writes the body anew when it sends an event again.
     pub rewritten: bool,
     pub traceparent: Option<Box<str>>,
@@ -53,7 +53,7 @@ pub enum Outcome {
     Stored {
         /// Id under which the other region has stored the event.
         event_id: Arc<str>,
-        /// Whether the other region had stored the same delivery before.
+        /// True if the other region had stored the same delivery before.
         again: bool,
     },
     /// The other region did not store the event, for this reason. A third region may take it.

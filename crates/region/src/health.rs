@@ -37,7 +37,7 @@ pub(super) fn is_given_up(since: Duration, length: usize) -> bool {
     since > PROBE_INTERVAL + hand_over_timeout(length)
 }
 
-/// Whether a region takes events, as far as this gateway knows.
+/// Health of a region, as far as this gateway knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RegionHealth {
     Takes,

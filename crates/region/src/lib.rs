@@ -86,12 +86,12 @@ pub enum Error {
     Metrics(#[from] prometheus::Error),
 }
 
-/// Whether a region takes events, as one of its gateways says.
+/// Answer of a region's gateway to the question whether the region takes events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Availability {
     /// Why the region takes no events. `None`: it takes them.
     pub refuses: Option<String>,
-    /// Whether only this gateway takes no events or is about to end, so that other gateways of its region may still
+    /// True if only this gateway takes no events or is about to end, so that other gateways of its region may still
     /// take them. A gateway of another region that hears this should open a new connection, which may reach one of
     /// those.
     pub alone: bool,
@@ -127,7 +127,7 @@ pub struct Regions {
     metrics: Metrics,
     topology: ArcSwap<Topology>,
     allowed: Allowed,
-    /// Whether this region takes events, as its gateway sees it.
+    /// Availability of this region, as its gateway sees it.
     availability: ArcSwap<Availability>,
 }
 

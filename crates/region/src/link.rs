@@ -262,9 +262,9 @@ impl Link {
         Answer::Failed(why)
     }
 
-    /// Returns the present connection to the region, or waits up to [`RECONNECT_WAIT`] for a new one if there is none. The
-    /// connection with the number `lost` doesn't count, because it was interrupted. `None`: no connection was made
-    /// in time.
+    /// Returns the present connection to the region, or waits up to [`RECONNECT_WAIT`] for a new one if there is
+    /// none. The connection with the number `lost` doesn't count, because it was interrupted. `None`: no connection
+    /// was made in time.
     async fn wait_for_connection(&self, lost: Option<u64>) -> Option<Connection> {
         let mut connections = self.connection.subscribe();
         let next = connections.wait_for(|connection| {

@@ -11,13 +11,13 @@ const OUTAGE_GRACE: Duration = Duration::from_secs(30);
 /// State of a region, as one of its gateways sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegionState {
-    /// Whether an operator has drained the region.
+    /// True if an operator has drained the region.
     pub drained: bool,
     /// Why this gateway's journal takes no events. `None`: it takes them.
     pub full: Option<String>,
-    /// Whether any core reads this gateway's journal.
+    /// True if any core reads this gateway's journal.
     pub cores: bool,
-    /// Whether the API server answers.
+    /// True if the API server answers.
     pub api: bool,
 }
 

@@ -36,7 +36,7 @@ struct Served {
 /// Event that another region has handed over.
 struct ReceivedEvent {
     event: Handed,
-    /// Whether the other region's gateway that sent the event has given up waiting for an answer.
+    /// True if the other region's gateway that sent the event has given up waiting for an answer.
     given_up: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
     _room: OwnedSemaphorePermit,

@@ -59,7 +59,7 @@ fn bucket(number: u32) -> Result<Bucket, Malformed> {
     }
 }
 
-/// Parses a list of buckets (shards). Refuses a list that is longer than the number of all buckets.
+/// Parses a list of buckets. Refuses a list that is longer than the number of all buckets.
 pub fn buckets(numbers: &[u32]) -> Result<Vec<Bucket>, Malformed> {
     if numbers.len() > usize::from(BUCKETS) {
         return Err(Malformed("more buckets than there are"));

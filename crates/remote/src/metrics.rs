@@ -23,7 +23,7 @@ with_names! {
         /// There were too many subscriptions to the journal. Either the core's Pod had too many, so that its oldest
         /// one was ended, or all Pods together had.
         Sessions = "sessions",
-        /// The core asked for a bucket (shard) that the `ShardMap` gives to another core.
+        /// The core asked for a bucket that the `ShardMap` gives to another core.
         Map = "map",
         /// The core didn't read the answers to its requests in time.
         Stalled = "stalled",

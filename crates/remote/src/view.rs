@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use base::{Bucket, Epoch, Holder};
 use journal::Fenced;
 
-/// Core that owns a bucket (shard) according to a `ShardMap`, the object with the owners of all buckets.
+/// Core that owns a bucket according to a `ShardMap`, the object with the owners of all buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     pub version: u64,
@@ -29,8 +29,8 @@ pub trait MapView: Send + Sync + fmt::Debug + 'static {
     fn changes(&self) -> watch::Receiver<u64>;
 }
 
-/// [`MapView`] of a gateway that has no `ShardMap`, the object that assigns buckets (shards) to cores. So the
-/// gateway never refuses a bucket to a core because the map assigns it to another core.
+/// [`MapView`] of a gateway that has no `ShardMap`, the object that assigns buckets to cores. So the gateway never
+/// refuses a bucket to a core because the map assigns it to another core.
 #[derive(Debug, Default)]
 pub struct NoMap {
     changes: watch::Sender<u64>,
@@ -46,8 +46,8 @@ impl MapView for NoMap {
     }
 }
 
-/// Returns an error for the core `holder` if the `ShardMap` assigns the bucket (shard) to another core. `None`: it
-/// doesn't, or the map is older than `epoch`, the version that assigned the bucket to `holder`.
+/// Returns an error for the core `holder` if the `ShardMap` assigns the bucket to another core. `None`: it doesn't,
+/// or the map is older than `epoch`, the version that assigned the bucket to `holder`.
 #[must_use]
 pub fn refusal(
     named: Option<Named>,

@@ -38,7 +38,7 @@ pub struct Rules {
     pub claims: Vec<(String, Vec<String>)>,
     /// Name of the claim that holds the tenant. The token must have this claim.
     pub tenant: Option<String>,
-    /// Whether the token must have an id, in the claim `jti`.
+    /// True if the token must have an id, in the claim `jti`.
     pub id: bool,
     /// Accepted difference, in seconds, between the clocks of the token's issuer and of the gateway.
     pub skew: u32,

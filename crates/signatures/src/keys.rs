@@ -72,8 +72,7 @@ enum Parsed {
 #[error("{0}")]
 pub struct Unreadable(String);
 
-/// Whether a key comes from a Secret, or from a place that is public, such as a URL. A public place must hold no
-/// secret keys.
+/// Origin of a key: a Secret, or a place that is public, such as a URL. A public place must hold no secret keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// The key comes from a URL or a `ConfigMap`.

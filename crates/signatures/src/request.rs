@@ -58,7 +58,7 @@ pub struct Rules {
     pub tolerance: u32,
     /// Required `tag` of the signature. `None`: any.
     pub tag: Option<String>,
-    /// Whether the signature must have a `nonce`.
+    /// True if the signature must have a `nonce`.
     pub nonce: bool,
 }
 

@@ -33,8 +33,8 @@ pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Returns the description of a scheme (a way to verify requests) in which only the body is signed. It has what all
-/// such schemes have in common, and each provider adds its headers.
+/// Returns the description of a scheme in which only the body is signed. It has what all such schemes have in
+/// common, and each provider adds its headers.
 pub(super) const fn about(name: &'static str, summary: &'static str, holds: &'static str) -> About {
     About {
         name,

@@ -40,7 +40,7 @@ pub struct HttpSignature {
     judge: Refreshable<Judge>,
     /// Scheme and host of the URL that senders use.
     public: (String, String),
-    /// Whether a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
+    /// True if a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
     /// the host of the gateway's public URL, which is in the field `public`.
     any_host: bool,
 }

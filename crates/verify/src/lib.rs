@@ -107,7 +107,7 @@ pub struct Accepted<'a> {
     /// Name of a header that may identify the event. Some senders give each retry a new signed id, and name the
     /// event in this header.
     pub event_name: Option<&'static str>,
-    /// Whether the provider may change the body when it repeats a delivery. If so, the id alone identifies the
+    /// True if the provider may change the body when it repeats a delivery. If so, the id alone identifies the
     /// delivery.
     pub is_rewritten: bool,
 }
@@ -167,7 +167,7 @@ pub struct Verifier {
     unsigned: String,
     /// Finds the secrets of this `auth` entry in texts that a sender wrote, because such texts must not be stored.
     repeated: SecretFinder,
-    /// Whether all secrets of this `auth` entry are binary data. That is a likely mistake, since most secrets are
+    /// True if all secrets of this `auth` entry are binary data. That is a likely mistake, since most secrets are
     /// text.
     is_binary: bool,
 }

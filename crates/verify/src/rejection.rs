@@ -20,7 +20,7 @@ pub enum Rejected {
     UnsupportedVersion,
     /// The request id that the scheme `zen` requires is missing.
     RequestId,
-    /// The request's signature is valid, but was made for an endpoint of another tenant (namespace).
+    /// The request's signature is valid, but was made for an endpoint of another tenant.
     OtherTenant,
     /// The request names an unknown key. A newer key set may have it.
     UnknownKey,

@@ -217,7 +217,7 @@ pub(super) fn fields(fields: &[(&str, &str)]) -> Signed {
     fields.iter().map(field).collect()
 }
 
-/// Description of a scheme (a way to verify requests), which is the same for all endpoints.
+/// Description of a scheme, which is the same for all endpoints.
 #[derive(Clone, Copy, Debug)]
 pub struct About {
     /// Name of the scheme's field in `auth`, such as `standardWebhooks`.
@@ -245,7 +245,7 @@ pub struct Provider {
     pub name: &'static str,
     /// Media types of the provider's requests.
     pub sends: &'static [&'static str],
-    /// Whether the provider always sends one of the media types in `sends`. If not, its users can choose others.
+    /// True if the provider always sends one of the media types in `sends`. If not, its users can choose others.
     pub always: bool,
     /// More headers in which the provider, or a program with the same scheme, sends the signature. Like the
     /// signature's own header, they are never stored in the journal.
@@ -266,12 +266,12 @@ pub struct SecretFormat {
 pub struct Header {
     /// Name of the header in lower case.
     pub name: Cow<'static, str>,
-    /// Whether the header may be stored with the event, so that the Ingestor's expressions can read it. Headers
+    /// True if the header may be stored with the event, so that the Ingestor's expressions can read it. Headers
     /// with a signature, key or password may not.
     pub stored: bool,
 }
 
-/// Kind of request that a scheme (way to verify requests) should refuse, or recognize as a repeated delivery.
+/// Kind of request that a scheme should refuse, or recognize as a repeated delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bad {
     /// The request has no signature and no key.
@@ -291,7 +291,7 @@ pub struct Material<'a> {
     pub secrets: &'a [&'a [u8]],
     /// Name of each value in `secrets`, as in the `data` of its Secret or `ConfigMap`. The order is the same.
     pub names: &'a [&'a str],
-    /// Whether the keys come from a public source: a `ConfigMap` or a URL. If so, they can't be shared secrets.
+    /// True if the keys come from a public source: a `ConfigMap` or a URL. If so, they can't be shared secrets.
     pub public: bool,
     pub place: EndpointInfo<'a>,
 }
@@ -303,7 +303,7 @@ pub struct EndpointInfo<'a> {
     pub namespace: &'a str,
     /// URL by which senders reach the gateway, up to `/hooks`.
     pub public_url: &'a str,
-    /// Whether requests may be signed for any host, because the operator has configured no public URL.
+    /// True if requests may be signed for any host, because the operator has configured no public URL.
     pub any_host: bool,
     /// Number of seconds for which the gateway recognizes a repeated delivery. `None`: unknown.
     pub remembered: Option<u64>,
@@ -312,8 +312,8 @@ pub struct EndpointInfo<'a> {
 /// Function that creates the verifier of an `auth` entry. It returns `None` if the entry is of another scheme.
 type Make = fn(&Auth, &Material<'_>) -> Option<Result<Box<dyn Verify>, Unusable>>;
 
-/// A scheme (way to verify requests) as a description and a set of functions, so that other code can use all
-/// schemes in the same way. Only `Descriptor::of` makes it.
+/// A scheme as a description and a set of functions, so that other code can use all schemes in the same way. Only
+/// `Descriptor::of` makes it.
 pub struct Descriptor {
     pub about: About,
     names: fn(&Auth) -> bool,

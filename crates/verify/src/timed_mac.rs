@@ -41,9 +41,8 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     fn headers(time: &str, signature: &str) -> Signed;
 }
 
-/// Returns the description of a scheme (way to verify requests) whose signatures cover the time and the body. It
-/// has what all such schemes share, and each provider adds its headers. `holds` describes the required value of the
-/// Secret.
+/// Returns the description of a scheme whose signatures cover the time and the body. It has what all such schemes
+/// share, and each provider adds its headers. `holds` describes the required value of the Secret.
 pub(super) const fn about(name: &'static str, summary: &'static str, holds: &'static str) -> About {
     About {
         name,

@@ -49,8 +49,8 @@ pub enum Unfit {
     Format {
         /// Description of the format that the values of the Secret must have.
         holds: &'static str,
-        /// Fault of the first of the Secret's values that don't have this format. `None`: the scheme (way to verify
-        /// requests) gives no explanation.
+        /// Fault of the first of the Secret's values that don't have this format. `None`: the scheme gives no
+        /// explanation.
         why: Option<String>,
     },
 }

@@ -47,7 +47,7 @@ pub(super) struct JsonError {
     what: &'static str,
     line: usize,
     column: usize,
-    /// Whether the text has an earlier mistake that this tolerant reader has accepted, such as `NaN`. A strict
+    /// True if the text has an earlier mistake that this tolerant reader has accepted, such as `NaN`. A strict
     /// reader would have stopped there, and not at the mistake that this error describes.
     pub(super) later: bool,
 }
@@ -67,7 +67,7 @@ type Read<T> = Result<T, &'static str>;
 struct Reader<'t, 'l, M> {
     text: &'t str,
     at: usize,
-    /// Whether the text had something so far that a strict JSON reader refuses.
+    /// True if the text had something so far that a strict JSON reader refuses.
     tolerated: bool,
     limits: &'l mut Limits,
     build: M,

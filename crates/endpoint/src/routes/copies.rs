@@ -16,7 +16,7 @@ pub struct Copies {
     /// Time since when only one region has stored the endpoint's events instead of two, in milliseconds of the
     /// gateway's uptime plus 1. 0: two regions store them.
     lacking: AtomicU64,
-    /// Whether events are accepted although only one region stores them instead of two.
+    /// True if events are accepted although only one region stores them instead of two.
     single: AtomicBool,
 }
 

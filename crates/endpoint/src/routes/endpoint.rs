@@ -45,7 +45,7 @@ pub struct Endpoint {
     pub accepted: StatusCode,
     /// Webhook provider whose validation request the endpoint answers before events come.
     pub handshake: Option<Handshake>,
-    /// Whether an entry of `auth` needs a client certificate.
+    /// True if an entry of `auth` needs a client certificate.
     pub mutual: bool,
     /// Headers that are never stored in the journal, because they carry credentials.
     pub hidden: Vec<HeaderName>,

@@ -36,7 +36,7 @@ pub(super) struct Entry {
     endpoint: Result<Arc<Endpoint>, InvalidEndpoint>,
     bucket: Option<Arc<TokenBucket>>,
     share_full: Arc<AtomicBool>,
-    /// Whether the Ingestor's `spec.source` has changed since the route to its endpoint was computed. `moved` says
+    /// True if the Ingestor's `spec.source` has changed since the route to its endpoint was computed. `moved` says
     /// whether the endpoint's path has changed, too.
     edited: bool,
     moved: bool,
@@ -135,9 +135,9 @@ impl Entry {
         self.ingestor.spec.source.inside().is_some()
     }
 
-    /// Compares the Ingestor's rules for events (its decision spec) with those in force. Returns the new text to
-    /// write to the journal if the two differ and the new rules compile. Only one write runs at a time, so that the
-    /// last text written is the newest.
+    /// Compares the Ingestor's decision spec with those in force. Returns the new text to write to the journal if
+    /// the two differ and the new rules compile. Only one write runs at a time, so that the last text written is
+    /// the newest.
     pub(super) fn spec_to_store(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
         if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
@@ -200,8 +200,8 @@ impl Entry {
         }
     }
 
-    /// Computes the route to the Ingestor's endpoint, and the Ingestor's state, such as whether the endpoint
-    /// accepts requests. Returns the state if it has changed: a core writes it into the Ingestor's status.
+    /// Computes the route to the Ingestor's endpoint, and the Ingestor's state. Returns the state if it has
+    /// changed: a core writes it into the Ingestor's status.
     pub(super) fn rebuild(
         &mut self,
         owns: bool,
@@ -416,8 +416,8 @@ fn secret_state(holder: Holder, name: &str, fault: KeyFault) -> SecretState {
     SecretState::NoKeys { why }
 }
 
-/// Returns what the gateway needs of a decision spec (an Ingestor's rules for events): its digest, and data to
-/// predict the names of the Ingestor's Observations. That data is missing if `text` can't be parsed.
+/// Returns what the gateway needs of a decision spec: its digest, and data to predict the names of the Ingestor's
+/// Observations. That data is missing if `text` can't be parsed.
 fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
     let read: Option<DecisionSpec> = serde_json::from_str(text).ok();
     let named =

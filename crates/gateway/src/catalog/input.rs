@@ -20,7 +20,7 @@ use journal::{SpecText, facts::Facts};
 )]
 #[derive(Debug)]
 pub enum Input {
-    /// All Ingestors of the cluster were listed, each with its decision spec (event rules) from the journal.
+    /// All Ingestors of the cluster were listed, each with its decision spec from the journal.
     IngestorsListed(Listing),
     /// All Ingestors of one namespace were listed. This happens if the gateway watches only some namespaces.
     IngestorsListedIn(String, Listing),
@@ -49,7 +49,7 @@ pub enum Input {
     Url(Name, SecretRead),
     /// The API server refuses the gateway's watch of Secrets or `ConfigMap`s.
     SecretsForbidden(WatchKey),
-    /// The journal has stored an Ingestor's rules for events (its decision spec), or has failed to store them.
+    /// The journal has stored an Ingestor's decision spec, or has failed to store them.
     SpecPut {
         /// Ingestor whose rules for events the journal has stored, or failed to store.
         ingestor: IngestorUid,
@@ -94,13 +94,13 @@ pub struct Unreadable {
     pub uid: IngestorUid,
 }
 
-/// An Ingestor as the API server shows it, with its decision spec (rules for its events) from the journal.
+/// An Ingestor as the API server shows it, with its decision spec from the journal.
 #[derive(Debug)]
 pub struct Found {
     /// The Ingestor as the watch shows it, with its status.
     pub ingestor: Ingestor,
-    /// Newest decision spec (rules for the Ingestor's events) that the journal has stored. A restarted gateway
-    /// continues with it, and doesn't store it again. `None`: the journal has none.
+    /// Newest decision spec that the journal has stored. A restarted gateway continues with it, and doesn't store
+    /// it again. `None`: the journal has none.
     pub in_force: Option<SpecText>,
 }
 
@@ -129,8 +129,8 @@ pub enum Action {
 pub struct Settled {
     /// Calls to the journal, in the order in which they must be made.
     pub actions: Vec<Action>,
-    /// Ingestors whose state has changed, such as whether the endpoint accepts requests. Cores write the state into
-    /// the Ingestor's status. `None`: the Ingestor was deleted.
+    /// Ingestors whose state has changed. Cores write the state into the Ingestor's status. `None`: the Ingestor
+    /// was deleted.
     pub facts: Vec<(IngestorUid, Option<Facts>)>,
     /// Ingestors whose events come from inside the cluster, with the tenant whose limits apply. `None`: the
     /// Ingestor has no such source, or was deleted.

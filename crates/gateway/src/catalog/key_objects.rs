@@ -85,7 +85,8 @@ impl KeyObjects {
         let users = self.references.users(&name.0, &name.1);
         let users: Vec<_> = users.map(|user| (name.0.clone(), user.clone())).collect();
         if users.is_empty() {
-            // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old value.
+            // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old
+            // value.
             self.read.remove(&name);
             return users;
         }
@@ -101,7 +102,8 @@ impl KeyObjects {
         namespace: &str,
         mut all: BTreeMap<String, SecretRead>,
     ) -> Vec<Name> {
-        // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an old value.
+        // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an
+        // old value.
         for name in self
             .changed_references
             .iter()

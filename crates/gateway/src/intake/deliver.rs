@@ -49,7 +49,7 @@ pub(super) struct Verified {
     /// Address of the client. `None`: another region has verified the request.
     pub(super) client: Option<IpAddr>,
     pub(super) traceparent: Option<Box<str>>,
-    /// Whether the request's body was compressed when it was received.
+    /// True if the request's body was compressed when it was received.
     pub(super) is_unpacked: bool,
     pub(super) format: ResponseFormat,
     pub(super) body: Bytes,

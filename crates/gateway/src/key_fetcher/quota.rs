@@ -20,7 +20,8 @@ pub(super) struct UrlPermit<'a> {
 }
 
 impl UrlQuota {
-    /// Counts another URL with senders' keys for a namespace. `None`: it already has the maximum ([`MAX_PER_NAMESPACE`]).
+    /// Counts another URL with senders' keys for a namespace. `None`: it already has the maximum
+    /// ([`MAX_PER_NAMESPACE`]).
     pub(super) fn try_acquire<'a>(&'a self, namespace: &'a str) -> Option<UrlPermit<'a>> {
         let mut all = self.0.lock();
         let followed = all.entry(namespace.to_owned()).or_default();

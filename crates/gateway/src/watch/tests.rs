@@ -47,7 +47,7 @@ enum Mode {
 
 type Content = StreamBody<BoxStream<'static, io::Result<Frame<Bytes>>>>;
 
-/// Whether the test's API server still has the resource versions from before an outage.
+/// Fate of the resource versions from before an outage of the test's API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum History {
     Kept,

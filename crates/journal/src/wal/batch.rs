@@ -81,15 +81,15 @@ async fn stage_events(
     Ok(taken)
 }
 
-/// Refuses a batch of events unless it comes from the core that owns the Ingestor's bucket (shard).
+/// Refuses a batch of events unless it comes from the core that owns the Ingestor's bucket.
 fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
     let bucket = Bucket::of(&batch.ingestor).0;
     let index = &engine.state().index;
     Ok(index.may_claim(&batch.holder, batch.epoch, bucket)?)
 }
 
-/// Returns the decision spec (settings) by which the Ingestor's new events are processed. Fails if the batch, which
-/// has events from inside the cluster, doesn't come from the core that owns the Ingestor's bucket (shard).
+/// Returns the decision spec by which the Ingestor's new events are processed. Fails if the batch, which has events
+/// from inside the cluster, doesn't come from the core that owns the Ingestor's bucket.
 fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
     check_owner(engine, batch)?;
     let state = engine.state();

@@ -24,8 +24,7 @@ use base::{Bucket, Epoch, Holder};
 #[derive(Debug)]
 pub(super) struct Subscriber {
     holder: Holder,
-    /// Buckets (shards) that the subscribed core has claimed, each with its epoch, a number that rises with each
-    /// new owner.
+    /// Buckets that the subscribed core has claimed, each with its epoch.
     buckets: BTreeMap<u16, Epoch>,
     /// Buckets that the subscribed core has lost to another one, and has not been told of yet.
     lost: VecDeque<Fenced>,
@@ -46,7 +45,7 @@ impl Subscriber {
 }
 
 /// All subscriptions, by number. Each connects a core to the journal. `by_bucket` lists which of them hold each
-/// bucket (shard): one, or several of the same core if it has connected again.
+/// bucket: one, or several of the same core if it has connected again.
 #[derive(Debug, Default)]
 pub(super) struct Subscribers {
     pub(super) all: BTreeMap<u64, Subscriber>,
@@ -97,9 +96,9 @@ impl Subscribers {
         }
     }
 
-    /// Takes a bucket (shard) away from the cores that claimed it under a lower epoch, because the core `holder`
-    /// has claimed it under `epoch`. Each core is connected to the journal by a subscription, and `except` is that
-    /// of `holder`.
+    /// Takes a bucket away from the cores that claimed it under a lower epoch, because the core `holder` has
+    /// claimed it under `epoch`. Each core is connected to the journal by a subscription, and `except` is that of
+    /// `holder`.
     fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
         for id in ids.into_iter().filter(|id| *id != except) {
@@ -137,7 +136,7 @@ impl Subscribers {
 }
 
 impl State {
-    /// Gives a core the buckets (shards) that it has claimed, after the claim was written to disk.
+    /// Gives a core the buckets that it has claimed, after the claim was written to disk.
     pub(super) fn apply_claim(
         &mut self,
         id: u64,
@@ -155,8 +154,8 @@ impl State {
         answer(reply, Ok(refused));
     }
 
-    /// Gives the core `holder` the buckets (shards) that it has claimed under `epoch`. Cores that claimed them
-    /// under a lower epoch lose them.
+    /// Gives the core `holder` the buckets that it has claimed under `epoch`. Cores that claimed them under a lower
+    /// epoch lose them.
     fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
         let mut new = BTreeSet::new();
         for bucket in buckets {
@@ -180,8 +179,8 @@ impl State {
     }
 }
 
-/// State of a call that claims buckets (shards): the claims that were refused at once, and channels for the results
-/// of those that are being written.
+/// State of a call that claims buckets: the claims that were refused at once, and channels for the results of those
+/// that are being written.
 struct Claiming {
     refused: Vec<Fenced>,
     staged: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
@@ -204,8 +203,8 @@ pub(super) async fn claim(
     Ok(claiming.refused)
 }
 
-/// Adds a core's claims of buckets (shards) to the next group commit, as one journal entry for all buckets with the
-/// same epoch. The core gets a bucket at once if the journal has already stored the same claim.
+/// Adds a core's claims of buckets to the next group commit, as one journal entry for all buckets with the same
+/// epoch. The core gets a bucket at once if the journal has already stored the same claim.
 fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, SubscriptionError> {
     let mut state = engine.state();
     let holder = match state.subscribers.all.get(&id) {
@@ -249,8 +248,8 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
     Ok(claiming)
 }
 
-/// Groups the claimed buckets (shards) by epoch. A bucket that is claimed several times counts once, under its
-/// highest epoch.
+/// Groups the claimed buckets by epoch. A bucket that is claimed several times counts once, under its highest
+/// epoch.
 fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
     let unnamed = claims.iter().filter(|claim| claim.epoch.is_none());
     let mut unnamed = unnamed.map(|claim| claim.bucket.0).peekable();

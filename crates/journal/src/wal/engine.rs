@@ -61,15 +61,14 @@ pub(super) struct Engine {
 #[derive(Debug)]
 pub(super) struct Io {
     pub(super) active: Option<ActiveSegment>,
-    /// Where the newest segment (journal file) ends, once it is closed. `None` while a segment is open.
+    /// Where the newest segment ends, once it is closed. `None` while a segment is open.
     pub(super) previous: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
     pub(super) trim: Option<Trim>,
     /// Time at which the journal failed to free disk space, because it could not read or remove a segment. `None`:
     /// it hasn't failed, or may try again.
     pub(super) trim_failed: Option<Millis>,
-    /// Whether the last removal of a segment is not durable yet: the file may be back
-    /// after a power cut.
+    /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
     pub(super) removal_unsynced: bool,
     last_probe: Option<Millis>,
     last_sweep: Millis,
@@ -79,14 +78,14 @@ pub(super) struct Io {
 }
 
 impl Io {
-    /// Returns the newest segment (journal file), which the header of the next one will name as its predecessor.
+    /// Returns the newest segment, which the header of the next one will name as its predecessor.
     pub(super) fn newest(&self) -> Option<SegmentId> {
         let closed = self.previous.map(|cut| cut.segment);
         self.active.as_ref().map(|active| active.id).or(closed)
     }
 }
 
-/// The segment (journal file) that is being written.
+/// The segment that is being written.
 #[derive(Clone, Debug)]
 pub(super) struct ActiveSegment {
     pub(super) id: SegmentId,
@@ -95,7 +94,7 @@ pub(super) struct ActiveSegment {
     pub(super) used: u64,
 }
 
-/// Whether [`Engine::cycle`] should be called again at once to write more.
+/// Next step after [`Engine::cycle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     /// More data waits to be written.
@@ -189,7 +188,7 @@ impl Engine {
         }
     }
 
-    /// Creates a new segment (journal file) to see whether the disk works again.
+    /// Creates a new segment to see whether the disk works again.
     fn probe_disk(&self, io: &mut Io, now: Millis) {
         io.last_probe = Some(now);
         match self.rotate(io, now) {
@@ -249,7 +248,7 @@ impl Engine {
     }
 
     /// Writes up to three batches: old entries that are still needed, then outcomes of events, cores' claims of
-    /// buckets (shards) and settings of Ingestors, and then new events. Then syncs once and applies them.
+    /// buckets and settings of Ingestors, and then new events. Then syncs once and applies them.
     fn write(
         &self,
         io: &mut Io,

@@ -63,8 +63,8 @@ pub(super) fn end_from_code(code: u8) -> Option<End> {
     ENDS.get(usize::from(code)).copied()
 }
 
-/// Returns the number of items (parts of an event) for each outcome, for an event with only one item: 1 for the
-/// outcome `read_end`, and 0 for the others.
+/// Returns the number of items for each outcome, for an event with only one item: 1 for the outcome `read_end`, and
+/// 0 for the others.
 pub(super) fn single_item(end: End) -> Items {
     let mut items = Items::default();
     match end {
@@ -185,7 +185,7 @@ pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
 // === Tallies ===
 
 /// Event counts of an Ingestor, its current settings (decision spec), and whether it was deleted. Each segment
-/// (journal file) begins with a snapshot of this for all Ingestors.
+/// begins with a snapshot of this for all Ingestors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,

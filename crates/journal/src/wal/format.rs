@@ -44,14 +44,14 @@ pub(super) fn parse_file_name(name: &str) -> Option<SegmentId> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryLocation {
     pub(super) segment: SegmentId,
-    /// Offset of the entry's header in the segment (journal file), in bytes. 32 bits are enough for it, because a
-    /// segment has at most 1 GiB and one more batch of entries.
+    /// Offset of the entry's header in the segment, in bytes. 32 bits are enough for it, because a segment has at
+    /// most 1 GiB and one more batch of entries.
     pub(super) offset: u32,
     /// Length of the entry in bytes, header and payload together.
     pub(super) len: u32,
 }
 
-/// Where a segment (journal file) ends. Data behind it is ignored for ever.
+/// Where a segment ends. Data behind it is ignored for ever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentEnd {
     pub(super) segment: SegmentId,
@@ -72,7 +72,7 @@ pub(super) struct BatchHeader {
     /// Bytes of the entries that follow this batch header.
     pub(super) len: u32,
     pub(super) count: u32,
-    /// Whether this batch is the snapshot of all Ingestors' counters with which each segment begins.
+    /// True if this batch is the snapshot of all Ingestors' counters with which each segment begins.
     pub(super) snapshot: bool,
     /// The offset up to which this segment was durable when the batch was written.
     pub(super) durable: u64,

@@ -36,8 +36,8 @@ use tenants::Tenants;
 /// A map whose keys no sender of events can choose, so that they need no slow hash that resists attacks.
 pub(super) type FastMap<K, V> = HashMap<K, V, DefaultHashBuilder>;
 
-/// Time, in milliseconds, for which a decision spec (settings of an Ingestor) is still kept when no event and no
-/// Ingestor uses it any more. A request that began before may still bring an event for it: its body may take 10 s.
+/// Time, in milliseconds, for which a decision spec is still kept when no event and no Ingestor uses it any more. A
+/// request that began before may still bring an event for it: its body may take 10 s.
 const SPEC_GRACE_MS: i64 = 60_000;
 
 /// An Ingestor in the journal, with its queue and event counts. The rest of the journal refers to it by its index
@@ -53,30 +53,30 @@ pub(super) struct Ingestor {
     pub(super) letters: u32,
 }
 
-/// Text of a decision spec (settings of an Ingestor), kept while an Ingestor or an event needs it.
+/// Text of a decision spec, kept while an Ingestor or an event needs it.
 #[derive(Debug)]
 pub(super) struct Spec {
     pub(super) digest: SpecDigest,
     pub(super) text: Arc<str>,
     pub(super) location: EntryLocation,
     pub(super) ingestor: u32,
-    /// Number of unfinished events that must be processed by this decision spec (settings of an Ingestor).
+    /// Number of unfinished events that must be processed by this decision spec.
     records: u64,
-    /// Number of Ingestors whose new events are processed by this decision spec (settings). It is 0 once newer
-    /// settings have replaced it.
+    /// Number of Ingestors whose new events are processed by this decision spec. It is 0 once newer settings have
+    /// replaced it.
     in_force: u32,
-    /// Time at which this decision spec (settings) last applied to new events of an Ingestor.
+    /// Time at which this decision spec last applied to new events of an Ingestor.
     last_used: Millis,
 }
 
-/// Dead letters of one event: one for each part (item) of the event that could not be processed.
+/// Dead letters of one event: one for each item of the event that could not be processed.
 #[derive(Clone, Debug)]
 pub(super) struct Letters {
     pub(super) location: EntryLocation,
     pub(super) at: Millis,
     pub(super) ingestor: u32,
-    /// For each dead letter, the index of the part (item) of the event that could not be processed, and whether the
-    /// dead letter was replayed.
+    /// For each dead letter, the index of the item of the event that could not be processed, and whether the dead
+    /// letter was replayed.
     pub(super) items: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.
     pub(super) replays: Option<u64>,
@@ -84,7 +84,7 @@ pub(super) struct Letters {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Segment {
-    /// Size of the segment (journal file) on disk, in bytes.
+    /// Size of the segment on disk, in bytes.
     pub(super) bytes: u64,
     /// How many entries in the segment are still needed.
     pub(super) live: u64,
@@ -100,7 +100,7 @@ pub(super) struct NewRecord {
     pub(super) origin: StoredOrigin,
     pub(super) key: Option<RecordKey>,
     pub(super) location: EntryLocation,
-    /// Whether the event was copied from an old journal file, so that the file can be removed. The event counts
+    /// True if the event was copied from an old journal file, so that the file can be removed. The event counts
     /// contain such an event already.
     pub(super) carried: bool,
 }
@@ -121,7 +121,7 @@ pub(super) struct Index {
     /// Ingestors whose event counts may have changed, by their indexes in `ingestors`.
     changed: Changes<u32>,
     pub(super) specs: Vec<Option<Spec>>,
-    /// Indexes of the free places in `specs`. New decision specs (settings of Ingestors) are put there first.
+    /// Indexes of the free places in `specs`. New decision specs are put there first.
     free_specs: Vec<u32>,
     spec_numbers: FastMap<SpecDigest, u32>,
     pub(super) keys: Keys,
@@ -404,8 +404,8 @@ impl Index {
 
     // === Time ===
 
-    /// Drops idempotency keys, dead letters and decision specs (settings of Ingestors) that are too old, and
-    /// tenants whose Ingestors are gone.
+    /// Drops idempotency keys, dead letters and decision specs that are too old, and tenants whose Ingestors are
+    /// gone.
     pub(super) fn expire(&mut self, now: Millis) {
         let ingestors = &self.ingestors;
         self.tenants.retain(|number| {
@@ -442,9 +442,8 @@ impl Index {
 
     // === Reading a log ===
 
-    /// Takes over an Ingestor's counters from the snapshot at the beginning of a segment (journal file). They
-    /// replace the counters that were computed from older segments, which are incomplete if some of those were
-    /// removed.
+    /// Takes over an Ingestor's counters from the snapshot at the beginning of a segment. They replace the counters
+    /// that were computed from older segments, which are incomplete if some of those were removed.
     pub(super) fn restore_snapshot(&mut self, snapshot: &IngestorSnapshot<'_>, now: Millis) {
         let number = self.number_by_name(snapshot.ingestor);
         if let Some(digest) = snapshot.in_force

@@ -40,7 +40,7 @@ pub struct Options {
     pub mutant: Option<Mutant>,
 }
 
-/// Whether storing an event waits for the disk's sync.
+/// Point at which an event is acknowledged: after the disk's sync, or without one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
     /// An event is acknowledged after the sync.
@@ -56,21 +56,21 @@ pub enum Durability {
 pub enum Mutant {
     /// Deliberate mistake: data is never synced.
     NoDataSync,
-    /// Deliberate mistake, which the crash tests must find: the directory is not synced after a new segment
-    /// (journal file) was created.
+    /// Deliberate mistake, which the crash tests must find: the directory is not synced after a new segment was
+    /// created.
     NoDirectorySync,
     /// Deliberate mistake: events are acknowledged before they are synced.
     AnswerBeforeSync,
     /// Deliberate mistake, which the crash tests must find: after a failed sync, the journal goes on writing to the
-    /// same segment (journal file).
+    /// same segment.
     ReuseAfterFailedSync,
-    /// Deliberate mistake: if a new segment (journal file) can't be begun, its header is left on disk.
+    /// Deliberate mistake: if a new segment can't be begun, its header is left on disk.
     KeepHeaderAfterFailedSync,
     /// Deliberate mistake: at start, data that a crash may have left unsynced is only synced. After a failed sync,
     /// that isn't enough: the data must be written again first.
     TrustCleanPages,
-    /// Deliberate mistake, which the crash tests must find: a segment (journal file) is removed before the removal
-    /// of the previous one is durable.
+    /// Deliberate mistake, which the crash tests must find: a segment is removed before the removal of the previous
+    /// one is durable.
     UnorderedRemovals,
 }
 
@@ -169,15 +169,15 @@ impl Options {
     }
 
     /// Returns how many bytes of events one group commit takes; further events wait for the next one. It is half a
-    /// segment (journal file), so that a segment never grows much beyond its size, and at most 16 MiB, so that
-    /// memory stays bounded.
+    /// segment, so that a segment never grows much beyond its size, and at most 16 MiB, so that memory stays
+    /// bounded.
     pub(super) fn stage_bytes(&self) -> usize {
         usize::try_from((self.segment_bytes / 2).min(16 * MIB)).unwrap_or(usize::MAX)
     }
 
-    /// Returns the offset up to which a segment (journal file) takes events. If the disk has no room for another
-    /// segment, the last sixteenth of this one still takes outcomes of events, and copies of entries that are still
-    /// needed from old segments. The old segments can then be removed.
+    /// Returns the offset up to which a segment takes events. If the disk has no room for another segment, the last
+    /// sixteenth of this one still takes outcomes of events, and copies of entries that are still needed from old
+    /// segments. The old segments can then be removed.
     pub(super) fn append_limit(&self) -> u64 {
         self.segment_bytes - self.segment_bytes / 16
     }

@@ -20,7 +20,7 @@ use base::{IngestorUid, LetterId, RecordId};
 /// anyway.
 const GAP: u32 = 16 * 1024;
 
-/// Maximum number of bytes of a segment (journal file) that are read in one go.
+/// Maximum number of bytes of a segment that are read in one go.
 const READ_MAX: u64 = 1024 * 1024;
 
 /// Where the bytes of a journal entry come from. An open file stays readable after its removal.
@@ -289,8 +289,8 @@ impl Engine {
 struct StoredLetters {
     record: RecordId,
     payload: Bytes,
-    /// For each dead letter, the index of the part (item) of the event that could not be processed, and whether the
-    /// dead letter was replayed.
+    /// For each dead letter, the index of the item of the event that could not be processed, and whether the dead
+    /// letter was replayed.
     items: Vec<(u32, bool)>,
 }
 

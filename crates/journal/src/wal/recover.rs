@@ -32,7 +32,7 @@ pub enum RecoverError {
         #[source]
         source: io::Error,
     },
-    /// No segment (journal file) has a readable header, but one holds data.
+    /// No segment has a readable header, but one holds data.
     #[error(
         "no segment of the journal has a readable header, but {file} holds data; restore the directory, or move it away"
     )]
@@ -86,7 +86,7 @@ struct Candidate {
     header: Option<SegmentHeader>,
 }
 
-/// A segment (journal file). `cut` is the offset at which it ends according to the next segment's header.
+/// A segment. `cut` is the offset at which it ends according to the next segment's header.
 struct ChainedSegment {
     id: SegmentId,
     file: Arc<dyn DiskFile>,
@@ -216,9 +216,9 @@ fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, Reco
     Ok(candidates)
 }
 
-/// Handles a directory in which no segment (journal file) has a readable header. If a segment has data behind its
-/// header, that is damage, because the header is synced before anything follows it. If none has, the journal was
-/// never begun, and the files are removed.
+/// Handles a directory in which no segment has a readable header. If a segment has data behind its header, that is
+/// damage, because the header is synced before anything follows it. If none has, the journal was never begun, and
+/// the files are removed.
 fn recover_empty(
     disk: &dyn Disk,
     options: &Options,
@@ -297,10 +297,9 @@ fn segment_chain(
     Ok(chain)
 }
 
-/// Checks that the journal itself has removed the segment (journal file) `missing`, which a newer segment names as
-/// the one before it. The journal removes its oldest segment first, and each removal is durable before the next
-/// one. So if an even older segment is still there and holds entries, `missing` was not removed but lost, and this
-/// fails.
+/// Checks that the journal itself has removed the segment `missing`, which a newer segment names as the one before
+/// it. The journal removes its oldest segment first, and each removal is durable before the next one. So if an even
+/// older segment is still there and holds entries, `missing` was not removed but lost, and this fails.
 fn check_no_gap(
     candidates: &BTreeMap<SegmentId, Candidate>,
     missing: SegmentId,
@@ -320,7 +319,7 @@ fn check_no_gap(
     Ok(())
 }
 
-/// Makes those parts of segments (journal files) durable that a crash may have left unsynced.
+/// Makes those parts of segments durable that a crash may have left unsynced.
 #[cfg_attr(
     not(feature = "testing"),
     expect(unused_variables, reason = "for a planted mistake")
@@ -363,7 +362,7 @@ fn make_durable(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
     file.sync()
 }
 
-/// Offset at which a segment (journal file) ends, and how much of it is surely durable.
+/// Offset at which a segment ends, and how much of it is surely durable.
 struct SegmentExtent {
     end: u64,
     /// Offset from which on a crash may have left the segment unsynced. `None`: the next segment says where this

@@ -11,12 +11,11 @@ use super::{
     index::count,
 };
 
-/// How many bytes of a segment (journal file) are read at once: enough for full disk speed, little beside the
-/// memory of the process.
+/// How many bytes of a segment are read at once: enough for full disk speed, little beside the memory of the
+/// process.
 const CHUNK: usize = 256 * 1024;
 
-/// Next finding of a scanner in a segment (journal file): a batch's header, an entry, damage, or an incomplete
-/// write.
+/// Next finding of a scanner in a segment: a batch's header, an entry, damage, or an incomplete write.
 #[derive(Debug)]
 pub(super) enum Item<'a> {
     Batch(BatchHeader),
@@ -242,8 +241,8 @@ impl<'f> Scanner<'f> {
     }
 }
 
-/// Returns the offset up to which the segment (journal file) was surely synced. Each batch in it names the offset
-/// that was synced before the batch was written, and the highest one is returned. `None`: there is no batch.
+/// Returns the offset up to which the segment was surely synced. Each batch in it names the offset that was synced
+/// before the batch was written, and the highest one is returned. `None`: there is no batch.
 pub(super) fn durable_mark(
     file: &dyn DiskFile,
     seed: Seed,

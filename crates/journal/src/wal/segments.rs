@@ -17,8 +17,8 @@ use base::Millis;
 use super::options::Mutant;
 
 impl Engine {
-    /// Opens a new segment (journal file). Its header says where the previous segment ends, and its first batch is
-    /// a snapshot of every Ingestor's counters and of who holds which bucket.
+    /// Opens a new segment. Its header says where the previous segment ends, and its first batch is a snapshot of
+    /// every Ingestor's counters and of who holds which bucket.
     pub(super) fn rotate(&self, io: &mut Io, now: Millis) -> io::Result<()> {
         let id = io.next_segment;
         io.next_segment = id.saturating_add(1);
@@ -123,8 +123,8 @@ impl Engine {
         }
     }
 
-    /// Encodes the event counts of every Ingestor, and which core holds each bucket (shard), for the beginning of a
-    /// new segment (journal file). Returns the encoded entries, their number, and the position of the next event.
+    /// Encodes the event counts of every Ingestor, and which core holds each bucket, for the beginning of a new
+    /// segment. Returns the encoded entries, their number, and the position of the next event.
     fn snapshot(&self) -> (Vec<u8>, u32, u64) {
         let state = self.state();
         let index = &state.index;

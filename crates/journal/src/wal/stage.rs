@@ -29,7 +29,7 @@ use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
 
 pub(super) type Reply = oneshot::Sender<Result<(), SubscriptionError>>;
 
-/// Channel that answers a core's claim with the buckets (shards) that could not be taken over.
+/// Channel that answers a core's claim with the buckets that could not be taken over.
 pub(super) type ClaimReply = oneshot::Sender<Result<Vec<Fenced>, SubscriptionError>>;
 
 /// Change in memory once an entry of the journal is durable, such as a new event in its Ingestor's queue.
@@ -143,7 +143,7 @@ impl StagedBatch {
         });
     }
 
-    /// Sets the segment (journal file) and offset at which the batch was written.
+    /// Sets the segment and offset at which the batch was written.
     pub(super) fn set_written_at(&mut self, segment: SegmentId, offset: u64) {
         self.written_at = (segment, offset);
     }
@@ -179,14 +179,14 @@ fn location_of((segment, at): (SegmentId, u64), op: &Op) -> EntryLocation {
 /// Everything that waits to be written to the journal by the next group commit.
 #[derive(Debug, Default)]
 pub(super) struct Staged {
-    /// Entries that are no events: outcomes of events, cores' claims of buckets (shards), and decision specs
-    /// (settings). They may also use the last sixteenth of a segment (journal file), which takes no events: an
-    /// event with an outcome isn't needed any more, so outcomes help to free room.
+    /// Entries that are no events: outcomes of events, cores' claims of buckets, and decision specs. They may also
+    /// use the last sixteenth of a segment, which takes no events: an event with an outcome isn't needed any more,
+    /// so outcomes help to free room.
     pub(super) control: StagedBatch,
     pub(super) events: StagedBatch,
     /// Result of the group commit for the callers that store events. Callers that store other entries, such as
-    /// outcomes, wait for `control_result`. The results may differ: if the disk has no room for another segment
-    /// (journal file), events fail, but other entries may succeed.
+    /// outcomes, wait for `control_result`. The results may differ: if the disk has no room for another segment,
+    /// events fail, but other entries may succeed.
     pub(super) events_result: Arc<CommitResult>,
     pub(super) control_result: Arc<CommitResult>,
 }
@@ -230,7 +230,7 @@ pub(super) struct State {
     /// Why the journal refuses events now; `None` while it accepts them.
     pub(super) refusal: Option<CommitFailure>,
     pub(super) closing: bool,
-    /// Whether the thread that writes the journal is asleep and must be woken.
+    /// True if the thread that writes the journal is asleep and must be woken.
     pub(super) committer_idle: bool,
     /// How many events the last group commit had.
     pub(super) last_events: usize,
@@ -241,8 +241,8 @@ pub(super) struct State {
     pub(super) claims: Claims,
 }
 
-/// Counts since the journal was opened: buckets (shards) that cores have claimed, refused claims, and refused
-/// attempts to store outcomes, because the core had lost the bucket.
+/// Counts since the journal was opened: buckets that cores have claimed, refused claims, and refused attempts to
+/// store outcomes, because the core had lost the bucket.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Claims {
     pub(super) taken: u64,
@@ -429,8 +429,8 @@ impl State {
         }
     }
 
-    /// Returns a new epoch for buckets (shards) that get a new owner. It is higher than any that was ever stored
-    /// for them or waits to be stored.
+    /// Returns a new epoch for buckets that get a new owner. It is higher than any that was ever stored for them or
+    /// waits to be stored.
     pub(super) fn next_epoch(&mut self, buckets: impl Iterator<Item = u16>) -> Epoch {
         let stored = buckets
             .filter_map(|bucket| self.index.epoch(bucket))

@@ -70,7 +70,7 @@ struct FetchPlan {
     sources: Vec<super::read::Source>,
 }
 
-/// An Ingestor's queue of events in a bucket (shard) that this core has claimed, with the epoch of the claim.
+/// An Ingestor's queue of events in a bucket that this core has claimed, with the epoch of the claim.
 #[derive(Clone, Copy)]
 struct ClaimedQueue {
     epoch: Epoch,
@@ -91,7 +91,7 @@ impl WalSubscription {
     }
 
     /// Finds the queue of an Ingestor's events. Fails if the core that has this subscription doesn't own the
-    /// Ingestor's bucket (shard).
+    /// Ingestor's bucket.
     fn claimed_queue(
         &self,
         state: &State,
@@ -116,8 +116,8 @@ impl WalSubscription {
     }
 
     /// Returns whether to try again to store outcomes of events that the journal has refused, because they came
-    /// under an outdated claim to the Ingestor's bucket (shard). A new attempt helps if this core itself has
-    /// claimed the bucket again, under a higher epoch, and so still has it.
+    /// under an outdated claim to the Ingestor's bucket. A new attempt helps if this core itself has claimed the
+    /// bucket again, under a higher epoch, and so still has it.
     fn should_retry_commit(
         &self,
         ingestor: &IngestorUid,

@@ -20,12 +20,12 @@ use super::{
 };
 use base::{IngestorUid, Millis};
 
-/// The segment (journal file) that is being freed, and how far it was read.
+/// The segment that is being freed, and how far it was read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trim {
     segment: SegmentId,
     at: Option<(u64, u64)>,
-    /// Whether the whole segment was read and its entries that are still needed were written again.
+    /// True if the whole segment was read and its entries that are still needed were written again.
     read: bool,
 }
 
@@ -38,8 +38,8 @@ const CARRY_MAX: usize = 1024 * 1024;
 const READ_MIN: u64 = 256 * 1024;
 
 impl Engine {
-    /// Returns how many bytes of old segments (journal files) to read now. Their needed entries are copied, so that
-    /// the files can be removed. `None`: the disk holds little that isn't needed.
+    /// Returns how many bytes of old segments to read now. Their needed entries are copied, so that the files can
+    /// be removed. `None`: the disk holds little that isn't needed.
     ///
     /// The goal is disk ≤ 2 × live + 2 segments: one of the two is being written, and the other
     /// may just have been closed. Trimming begins at 1.5 × live and reads ever more for each
@@ -146,9 +146,9 @@ impl Engine {
         }
     }
 
-    /// Returns how many bytes of old segments (journal files) to read if the disk has no room for another one: the
-    /// size of one segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has
-    /// room, or nothing can be freed now.
+    /// Returns how many bytes of old segments to read if the disk has no room for another one: the size of one
+    /// segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has room, or
+    /// nothing can be freed now.
     fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
         io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
         let refusal = self.state().refusal.clone();
@@ -195,9 +195,9 @@ impl Engine {
         }
     }
 
-    /// Writes those decision specs (settings of Ingestors) again whose entries in `segment`, an old journal file,
-    /// were lost; their texts are still in memory. Returns true if there are any. The file then stays until they
-    /// are durable in a newer one.
+    /// Writes those decision specs again whose entries in `segment`, an old journal file, were lost; their texts
+    /// are still in memory. Returns true if there are any. The file then stays until they are durable in a newer
+    /// one.
     fn restore_specs(&self, segment: SegmentId) -> bool {
         let mut guard = self.state();
         let state = &mut *guard;

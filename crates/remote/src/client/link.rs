@@ -133,8 +133,7 @@ impl Inner {
         state.pending.fail_all(error);
     }
 
-    /// Opens a new connection to the gateway, and asks on it for the events of every bucket (shard) that the core
-    /// owns.
+    /// Opens a new connection to the gateway, and asks on it for the events of every bucket that the core owns.
     async fn connect(&self, queue: &Arc<Queue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
         queue.try_push(CoreMessage::Open(pb::Open { holder }));

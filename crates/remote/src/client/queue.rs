@@ -53,8 +53,8 @@ impl Queue {
         true
     }
 
-    /// Adds a message by which the core gives up buckets (shards). If the last message in the queue does the same,
-    /// it is extended instead.
+    /// Adds a message by which the core gives up buckets. If the last message in the queue does the same, it is
+    /// extended instead.
     pub(super) fn release(&self, buckets: &[Bucket]) {
         let numbers = buckets.iter().map(|bucket| u32::from(bucket.0));
         let mut waiting = self.waiting.lock();
@@ -91,8 +91,8 @@ impl Queue {
         }
     }
 
-    /// Returns the messages in this queue, such as requests for buckets (shards), as the stream that is sent to the
-    /// gateway. The stream ends when the queue is ended.
+    /// Returns the messages in this queue, such as requests for buckets, as the stream that is sent to the gateway.
+    /// The stream ends when the queue is ended.
     pub(super) fn stream(self: Arc<Self>) -> impl Stream<Item = pb::Ask> + Send + 'static {
         stream::unfold(self, |queue| async move {
             loop {

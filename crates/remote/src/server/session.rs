@@ -26,9 +26,9 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Wait after a disk failure before the journal is asked again which Ingestors have new events.
 const DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// Maximum number of attempts to claim a bucket (shard) for a core. If an attempt succeeds, but another core takes
-/// the bucket right after it, the gateway tries once more. That attempt is refused, and the refusal tells the core
-/// who the new owner is.
+/// Maximum number of attempts to claim a bucket for a core. If an attempt succeeds, but another core takes the
+/// bucket right after it, the gateway tries once more. That attempt is refused, and the refusal tells the core who
+/// the new owner is.
 const CLAIM_ATTEMPTS: usize = 3;
 
 /// Request of a core to get buckets or to give them up. Such requests are executed in the order in which they
@@ -60,8 +60,8 @@ struct Session<'a> {
     out: &'a Outbox<pb::Tell>,
     holder: Holder,
     subscription: Arc<dyn Subscription>,
-    /// Buckets that the core believes it owns, with their epochs (numbers of the assignment). The lock is kept
-    /// while the core is told of a change, so that it learns of all changes in their order.
+    /// Buckets that the core believes it owns, with their epochs. The lock is kept while the core is told of a
+    /// change, so that it learns of all changes in their order.
     held: Mutex<BTreeMap<Bucket, Epoch>>,
     fetches: Semaphore,
 }

@@ -87,7 +87,7 @@ struct Sent {
     headers: HeaderMap,
     body: Vec<u8>,
     now: i64,
-    /// Whether the client has sent its TLS certificate.
+    /// True if the client has sent its TLS certificate.
     shown: bool,
 }
 

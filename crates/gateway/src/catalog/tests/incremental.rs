@@ -6,8 +6,8 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use super::*;
 use endpoint::routes::Route;
 
-/// Creates a random message to the catalog (the gateway's view of all Ingestors), such as that a Secret has
-/// changed. It uses one of a few names, so that messages often affect the same objects.
+/// Creates a random message to the catalog, such as that a Secret has changed. It uses one of a few names, so that
+/// messages often affect the same objects.
 fn input(random: &mut StdRng) -> Input {
     let number = random.random_range(0..12_u8);
     let name = format!("i{number}");

@@ -15,7 +15,7 @@ pub(in crate::wal) struct CompactKey<'a> {
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) window: u64,
     pub(in crate::wal) end: Option<(End, Items)>,
-    /// Whether the name of the event's Observation follows from the event's id, as in
+    /// True if the name of the event's Observation follows from the event's id, as in
     /// [`Key::named`](base::Key::named).
     pub(in crate::wal) named: bool,
     pub(in crate::wal) event_id: &'a str,

@@ -10,9 +10,9 @@ use base::{Epoch, Letter, Millis};
 /// letter for each failed part, and the whole event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct LetterEntry<'a> {
-    /// Epoch (number of the bucket's ownership) under which a core stored the event's outcome. When the journal is
-    /// read at start, outcomes of cores that had already lost the bucket are ignored. `None`: the entry is a copy
-    /// that was made to free disk space, and the outcome has already been counted.
+    /// Epoch under which a core stored the event's outcome. When the journal is read at start, outcomes of cores
+    /// that had already lost the bucket are ignored. `None`: the entry is a copy that was made to free disk space,
+    /// and the outcome has already been counted.
     pub(in crate::wal) epoch: Option<Epoch>,
     pub(in crate::wal) end: End,
     pub(in crate::wal) items: Items,
@@ -27,7 +27,7 @@ pub(in crate::wal) struct LetterEntry<'a> {
 const MESSAGE_MAX: usize = 4096;
 
 /// Maximum length, in bytes, of all error messages for one event together. If very many parts of the event failed,
-/// their messages are shortened, because the entry must fit into a segment (journal file) beside the event.
+/// their messages are shortened, because the entry must fit into a segment beside the event.
 const MESSAGES_MAX: usize = 4 * 1024 * 1024;
 
 pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {

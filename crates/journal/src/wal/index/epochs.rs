@@ -12,15 +12,14 @@ impl Index {
         self.epochs.get(usize::from(bucket))?.as_ref()
     }
 
-    /// Returns the highest epoch of any bucket (shard), or 0 if no core ever claimed one. A bucket's epoch rises
-    /// with each new owner.
+    /// Returns the highest epoch of any bucket, or 0 if no core ever claimed one.
     pub(in crate::wal) fn highest_epoch(&self) -> Epoch {
         let epochs = self.epochs.iter().flatten().map(|(epoch, _)| *epoch);
         epochs.max().unwrap_or_default()
     }
 
-    /// Checks whether the core `holder` may take over the bucket (shard) under `epoch`, which must be higher than
-    /// that of another owner.
+    /// Checks whether the core `holder` may take over the bucket under `epoch`, which must be higher than that of
+    /// another owner.
     pub(in crate::wal) fn may_claim(
         &self,
         holder: &Holder,
@@ -39,9 +38,8 @@ impl Index {
         }
     }
 
-    /// Gives the core `holder` those of the buckets (shards) that it may take over, and returns the others. The
-    /// result depends only on earlier entries of the journal, so that it is the same when the journal is read
-    /// again.
+    /// Gives the core `holder` those of the buckets that it may take over, and returns the others. The result
+    /// depends only on earlier entries of the journal, so that it is the same when the journal is read again.
     pub(in crate::wal) fn claim(
         &mut self,
         holder: &Holder,
@@ -60,7 +58,7 @@ impl Index {
     }
 
     /// Checks whether a core may still store outcomes for this Ingestor's events: no other core has taken over the
-    /// Ingestor's bucket (shard) since the core got it under `epoch`.
+    /// Ingestor's bucket since the core got it under `epoch`.
     pub(in crate::wal) fn may_commit(&self, number: u32, epoch: Epoch) -> Result<(), Fenced> {
         let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
             return Ok(());
@@ -79,8 +77,8 @@ impl Index {
         }
     }
 
-    /// Returns all buckets (shards) by the core that owns them and the epoch of its claim, for the snapshot at the
-    /// beginning of a journal file.
+    /// Returns all buckets by the core that owns them and the epoch of its claim, for the snapshot at the beginning
+    /// of a journal file.
     pub(in crate::wal) fn holders(&self) -> BTreeMap<(Epoch, Holder), Vec<u16>> {
         let mut all: BTreeMap<_, Vec<u16>> = BTreeMap::new();
         for (bucket, held) in (0..BUCKETS).zip(&self.epochs) {

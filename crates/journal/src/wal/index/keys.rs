@@ -30,8 +30,8 @@ const fn position_hash(position: u64) -> u64 {
     product ^ (product >> 32)
 }
 
-/// A remembered idempotency key, by which a repeated event is recognized. The event's id and its decision spec
-/// (settings of the Ingestor) are on disk, at `location`.
+/// A remembered idempotency key, by which a repeated event is recognized. The event's id and its decision spec are
+/// on disk, at `location`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct KeySlot {
     pub(in crate::wal) hash: KeyHash,
@@ -101,8 +101,8 @@ pub(in crate::wal) struct Keys {
     /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
     /// whose turn it is, and how many more keys it loses before [`Keys::largest_holder`] looks for the next one.
     evicting: Option<(u32, usize)>,
-    /// For each event, by its position in the journal: how many of its items (the parts into which it was split)
-    /// had each outcome. Events with exactly one item are left out, because the event's own outcome says it.
+    /// For each event, by its position in the journal: how many of its items had each outcome. Events with exactly
+    /// one item are left out, because the event's own outcome says it.
     items: HashMap<u64, Items>,
     per_ingestor: usize,
     total: usize,
@@ -331,8 +331,8 @@ impl Keys {
     }
 
     /// Removes and returns an idempotency key if there are too many. If `ingestor` has more keys than one Ingestor
-    /// may have, it loses its oldest one. If all Ingestors together have too many, the tenant (namespace) with the
-    /// most keys must give one up: the oldest key of its Ingestor with the most.
+    /// may have, it loses its oldest one. If all Ingestors together have too many, the tenant with the most keys
+    /// must give one up: the oldest key of its Ingestor with the most.
     pub(in crate::wal) fn evict(&mut self, ingestor: u32, tenants: &Tenants) -> Option<KeySlot> {
         let own = self.lists.get(&ingestor).map_or(0, |list| list.count);
         let holder = if usize::try_from(own).unwrap_or(usize::MAX) > self.per_ingestor {
@@ -348,9 +348,9 @@ impl Keys {
         Some(left)
     }
 
-    /// Returns the Ingestor with the most idempotency keys, in the tenant (namespace) with the most keys. Finding
-    /// it takes a look at every Ingestor. So the same one is returned again until about a thousandth of the allowed
-    /// number of keys has been dropped.
+    /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. Finding it takes a
+    /// look at every Ingestor. So the same one is returned again until about a thousandth of the allowed number of
+    /// keys has been dropped.
     fn largest_holder(&mut self, tenants: &Tenants) -> Option<u32> {
         if let Some((holder, more)) = &mut self.evicting
             && *more > 0

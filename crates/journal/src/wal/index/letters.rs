@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::{Index, Letters, count};
 use base::{LetterId, Millis};
 
-/// Index of a dead letter that stands for a whole event, and not for one of the parts (items) into which it was
-/// split. If it is replayed, all dead letters of the event count as replayed.
+/// Index of a dead letter that stands for a whole event, and not for one of the items into which it was split. If
+/// it is replayed, all dead letters of the event count as replayed.
 const ALL: u32 = u32::MAX;
 
 impl Index {

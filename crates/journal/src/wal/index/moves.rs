@@ -75,8 +75,8 @@ impl Index {
         }
     }
 
-    /// Drops the entries that the index still has for a segment (journal file) that is about to be removed, and
-    /// returns their number. These entries are lost: the journal has read the whole file, and could not read them.
+    /// Drops the entries that the index still has for a segment that is about to be removed, and returns their
+    /// number. These entries are lost: the journal has read the whole file, and could not read them.
     pub(in crate::wal) fn lose_segment(&mut self, segment: SegmentId) -> usize {
         let mut lost = 0;
         let mut records = Vec::new();

@@ -58,8 +58,7 @@ impl Index {
         number
     }
 
-    /// Adds a decision spec (rules for an Ingestor's events) to the index in memory. Its text is already on disk,
-    /// at `location`.
+    /// Adds a decision spec to the index in memory. Its text is already on disk, at `location`.
     pub(in crate::wal) fn put_spec(
         &mut self,
         ingestor: u32,
@@ -95,8 +94,7 @@ impl Index {
         self.add_live(location.segment, location.len);
     }
 
-    /// Sets the decision spec (settings) by which an Ingestor's new events are processed. `None`: it has none any
-    /// more.
+    /// Sets the decision spec by which an Ingestor's new events are processed. `None`: it has none any more.
     pub(in crate::wal) fn put_in_force(
         &mut self,
         number: u32,
@@ -120,7 +118,7 @@ impl Index {
         }
     }
 
-    /// Marks an Ingestor as deleted, so that its decision spec (settings) and its idempotency keys can be dropped.
+    /// Marks an Ingestor as deleted, so that its decision spec and its idempotency keys can be dropped.
     pub(in crate::wal) fn forget(&mut self, number: u32, now: Millis) {
         self.put_in_force(number, None, now);
         if let Some(ingestor) = self.ingestor_mut(number) {

@@ -5,15 +5,14 @@ use std::{collections::HashMap, sync::Arc};
 
 use serde::Deserialize;
 
-/// Tenants (namespaces) and their Ingestors. Each Ingestor is given by the number that the journal's index has for
-/// it.
+/// Tenants and their Ingestors. Each Ingestor is given by the number that the journal's index has for it.
 #[derive(Debug, Default)]
 pub(in crate::wal) struct Tenants {
     by_ingestor: HashMap<u32, Arc<str>>,
     members: HashMap<Arc<str>, Vec<u32>>,
 }
 
-/// The part of a decision spec that names the Ingestor's tenant (namespace).
+/// The part of a decision spec that names the Ingestor's tenant.
 #[derive(Deserialize)]
 struct Spec {
     ingestor: Identity,
@@ -25,8 +24,8 @@ struct Identity {
 }
 
 impl Tenants {
-    /// Records to which tenant (namespace) an Ingestor belongs, according to the text of one of its decision specs
-    /// (settings). If the text names none, the Ingestor belongs to no tenant.
+    /// Records to which tenant an Ingestor belongs, according to the text of one of its decision specs. If the text
+    /// names none, the Ingestor belongs to no tenant.
     pub(super) fn join(&mut self, ingestor: u32, text: &str) {
         if self.by_ingestor.contains_key(&ingestor) {
             return;
@@ -39,8 +38,7 @@ impl Tenants {
         self.members.entry(tenant).or_default().push(ingestor);
     }
 
-    /// Keeps only the Ingestors for which `lives` returns true, and removes all others from their tenants
-    /// (namespaces).
+    /// Keeps only the Ingestors for which `lives` returns true, and removes all others from their tenants.
     pub(super) fn retain(&mut self, lives: impl Fn(u32) -> bool) {
         self.by_ingestor.retain(|ingestor, _| lives(*ingestor));
         self.members.retain(|_, members| {
@@ -53,12 +51,12 @@ impl Tenants {
         self.by_ingestor.get(&ingestor).map(|tenant| &**tenant)
     }
 
-    /// Returns how many tenants (namespaces) have an Ingestor.
+    /// Returns how many tenants have an Ingestor.
     pub(in crate::wal) fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Returns all Ingestors of the same tenant (namespace), this one included. Empty: the tenant isn't known.
+    /// Returns all Ingestors of the same tenant, this one included. Empty: the tenant isn't known.
     pub(in crate::wal) fn in_same_tenant(&self, ingestor: u32) -> &[u32] {
         let members = self.tenant_of(ingestor).and_then(|of| self.members.get(of));
         members.map(Vec::as_slice).unwrap_or_default()

@@ -42,8 +42,8 @@ pub(in crate::wal) struct Prepared {
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
 pub(in crate::wal) enum Admission {
-    /// The event is accepted, and waits for the group commit that writes it. The `CommitResult` reports when the event is
-    /// durable, or that the commit failed.
+    /// The event is accepted, and waits for the group commit that writes it. The `CommitResult` reports when the
+    /// event is durable, or that the commit failed.
     Staged(Arc<CommitResult>, RecordId),
     /// The event must wait for a group commit under way, which writes the same idempotency key or is full. The
     /// caller tries again after it.
@@ -102,7 +102,7 @@ impl Drop for Prepared {
 
 impl Engine {
     /// Adds an event to the next group commit. It isn't added if its idempotency key came before, if the journal
-    /// doesn't have its decision spec (the Ingestor's settings), or if there is no room for it.
+    /// doesn't have its decision spec, or if there is no room for it.
     pub(in crate::wal) fn admit(&self, prepared: &Prepared) -> Result<Admission, AppendError> {
         let len = prepared.payload.len() + ENTRY_HEADER;
         let mut guard = self.state();
@@ -172,18 +172,17 @@ impl Engine {
         })
     }
 
-    /// Returns how many bytes of events the journal still takes. An old segment (journal file) takes up room until
-    /// it is removed.
+    /// Returns how many bytes of events the journal still takes. An old segment takes up room until it is removed.
     pub(in crate::wal) fn room(&self, state: &State) -> u64 {
         let live = self.options.live_limit().saturating_sub(state.live_bytes());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
         live.min(disk).saturating_sub(state.pending_total)
     }
 
-    /// Returns whether the room that is left in the journal is reserved for other tenants (namespaces). The last
-    /// eighth of the journal takes no events of a tenant that has more than its part: all of the journal divided by
-    /// the number of tenants. So a single tenant can use all of it, and none can fill it up for the others, however
-    /// many Ingestors it has.
+    /// Returns whether the room that is left in the journal is reserved for other tenants. The last eighth of the
+    /// journal takes no events of a tenant that has more than its part: all of the journal divided by the number of
+    /// tenants. So a single tenant can use all of it, and none can fill it up for the others, however many
+    /// Ingestors it has.
     pub(in crate::wal) fn is_reserved_for_others(
         &self,
         state: &State,

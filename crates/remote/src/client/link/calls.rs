@@ -58,8 +58,8 @@ impl Inner {
     }
 
     /// Turns a refusal into a temporary error, so that the caller tries again, if the gateway names this same core
-    /// as the owner of the bucket (shard). The request was then refused only because its epoch, the number of the
-    /// bucket's assignment, was old. The core is about to get the new one.
+    /// as the owner of the bucket. The request was then refused only because its epoch, the number of the bucket's
+    /// assignment, was old. The core is about to get the new one.
     pub(super) fn retry_if_own_epoch(&self, error: SubscriptionError) -> SubscriptionError {
         match error {
             SubscriptionError::Fenced(fenced)

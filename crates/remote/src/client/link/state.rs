@@ -22,26 +22,25 @@ use journal::{Fenced, SubscriptionError};
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) buckets: BTreeMap<Bucket, Epoch>,
-    /// Buckets (shards) that other cores own, with their owners, as far as the gateway has reported them.
+    /// Buckets that other cores own, with their owners, as far as the gateway has reported them.
     pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
     pub(super) lost: VecDeque<Fenced>,
     /// Ingestors with new events that the core hasn't been told about yet. It is told about an Ingestor only when
-    /// the gateway has confirmed it as the owner of the Ingestor's bucket (shard).
+    /// the gateway has confirmed it as the owner of the Ingestor's bucket.
     pub(super) dirty: BTreeSet<IngestorUid>,
     pub(super) pending: PendingCalls,
     /// Queue of messages to the gateway. `None`: there is no connection on which the gateway has confirmed this
     /// core as the owner of its buckets.
     pub(super) outbox: Option<Arc<Queue>>,
-    /// Request by which the core claims its buckets (shards) again after the connection broke: the request's
-    /// number, and the queue of messages on the new connection. When the gateway has answered it, the queue moves
-    /// to `outbox`, and this is `None`.
+    /// Request by which the core claims its buckets again after the connection broke: the request's number, and the
+    /// queue of messages on the new connection. When the gateway has answered it, the queue moves to `outbox`, and
+    /// this is `None`.
     pub(super) reclaim: Option<(u64, Arc<Queue>)>,
 }
 
 impl State {
-    /// Processes the gateway's answer to a core's request for buckets (shards). If the core no longer wants one of
-    /// them, it tells the gateway to release it. Answers must be processed in the order in which the gateway sends
-    /// them.
+    /// Processes the gateway's answer to a core's request for buckets. If the core no longer wants one of them, it
+    /// tells the gateway to release it. Answers must be processed in the order in which the gateway sends them.
     pub(super) fn handle_claimed(
         &mut self,
         claimed: pb::Claimed,
@@ -85,9 +84,9 @@ impl State {
         Ok(())
     }
 
-    /// Records that another core has taken over a bucket (shard). If the gateway names this same core as the owner,
-    /// but with a higher epoch (number of the assignment), the core has only missed the answer to an earlier
-    /// request. It then asks for the bucket again, at that epoch.
+    /// Records that another core has taken over a bucket. If the gateway names this same core as the owner, but
+    /// with a higher epoch, the core has only missed the answer to an earlier request. It then asks for the bucket
+    /// again, at that epoch.
     pub(super) fn handle_lost(&mut self, fenced: Fenced, holder: &Holder) {
         if fenced.holder == *holder
             && let Some(outbox) = &self.outbox
@@ -111,9 +110,9 @@ impl State {
         }
     }
 
-    /// Refuses a request about an Ingestor if another core is known to own the Ingestor's bucket (shard). The
-    /// gateway might accept the request, because it may not know yet that this core has given up the bucket. In all
-    /// other cases the gateway decides.
+    /// Refuses a request about an Ingestor if another core is known to own the Ingestor's bucket. The gateway might
+    /// accept the request, because it may not know yet that this core has given up the bucket. In all other cases
+    /// the gateway decides.
     pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
         match self.owned_by_others.get(&bucket) {
@@ -122,8 +121,8 @@ impl State {
         }
     }
 
-    /// Returns the next news for the core. If it has lost a bucket (shard), that is an error that names the new
-    /// owner, and otherwise the Ingestors with new events. `None`: there is no news.
+    /// Returns the next news for the core. If it has lost a bucket, that is an error that names the new owner, and
+    /// otherwise the Ingestors with new events. `None`: there is no news.
     pub(super) fn take_news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
         if let Some(fenced) = self.lost.pop_front() {
             return Some(Err(fenced.into()));
