@@ -1,0 +1,55 @@
+//! Completes the index while the journal is read at start.
+
+use super::{Index, count, tally::reconcile_after_loss};
+use crate::{Tally, wal::entry::IngestorSnapshot};
+use base::Millis;
+
+impl Index {
+    /// Takes over an Ingestor's counters from the snapshot at the beginning of a segment. They replace the counters
+    /// that were computed from older segments, which are incomplete if some of those were removed.
+    pub(in crate::wal) fn restore_snapshot(
+        &mut self,
+        snapshot: &IngestorSnapshot<'_>,
+        now: Millis,
+    ) {
+        let number = self.number_by_name(snapshot.ingestor);
+        if let Some(digest) = snapshot.in_force
+            && self.spec_number(&digest).is_none()
+        {
+            // The text may come further on in the log.
+            self.reference_spec(digest);
+            if let Some(spec) = self
+                .spec_number(&digest)
+                .and_then(|spec| self.spec_mut(spec))
+            {
+                spec.records = 0;
+            }
+        }
+        self.put_in_force(number, snapshot.in_force, now);
+        if let Some(ingestor) = self.ingestor_mut(number) {
+            let backlog_bytes = ingestor.tally.backlog_bytes;
+            ingestor.tally = Tally {
+                backlog_bytes,
+                ..snapshot.tally
+            };
+            ingestor.forgotten = snapshot.forgotten;
+        }
+    }
+
+    /// Finishes the index after the journal was read at start: sorts entries that were read out of order, drops
+    /// idempotency keys that are too old or too many, and corrects the event counts if events are missing.
+    pub(in crate::wal) fn finish_recovery(&mut self, now: Millis) {
+        self.keys.sort_after_recovery();
+        self.expire(now);
+        for number in self.keys.ingestors() {
+            self.evict_excess_keys(number);
+        }
+        let mut damaged = 0;
+        self.changed.note_all();
+        for ingestor in &mut self.ingestors {
+            ingestor.queue.sort_after_recovery();
+            damaged += reconcile_after_loss(&mut ingestor.tally, count(ingestor.queue.len()));
+        }
+        self.damaged += damaged;
+    }
+}
