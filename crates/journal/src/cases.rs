@@ -334,6 +334,18 @@ impl<'a> Bench<'a> {
         accepted(self.log().append(self.event(ingestor, body)).await.unwrap())
     }
 
+    /// Appends an event with an idempotency key that is remembered for `window`.
+    async fn append_keyed(
+        &self,
+        ingestor: &IngestorUid,
+        body: &str,
+        key: &str,
+        window: Duration,
+    ) -> Appended {
+        let event = keyed(self.event(ingestor, body), key, window);
+        self.log().append(event).await.unwrap()
+    }
+
     /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets with it yet.
     async fn open(&self, holder: &str) -> Arc<dyn Subscription> {
         let holder = Holder(holder.into());
@@ -448,6 +460,12 @@ fn limit(records: u32) -> FetchLimit {
         records: NonZeroU32::new(records).unwrap(),
         bytes: 1 << 20,
     }
+}
+
+/// Commits the outcome of one event.
+async fn commit(subscription: &dyn Subscription, ingestor: &IngestorUid, id: RecordId, end: End) {
+    let ends = vec![ended(id, end)];
+    subscription.commit(ingestor, ends).await.unwrap();
 }
 
 async fn fetch_all(subscription: &dyn Subscription, ingestor: &IngestorUid) -> Vec<Record> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::{FutureExt as _, future::join_all};
 
-use super::{Bench, Subject, bodies, ended, fetch_all, limit, uid};
+use super::{Bench, Subject, bodies, commit, ended, fetch_all, limit, uid};
 use crate::{Claim, End, Ended, Fenced, Subscription, SubscriptionError, Tally};
 use base::{Bucket, Epoch, Holder, IngestorUid, Letter};
 
@@ -123,9 +123,7 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
     named.sort();
     assert_eq!(named, [a.clone(), b.clone()]);
     assert_eq!(bodies(&fetch_all(core.as_ref(), &a).await), ["a0", "a1"]);
-    core.commit(&a, vec![ended(id, End::Observed)])
-        .await
-        .unwrap();
+    commit(&*core, &a, id, End::Observed).await;
     bench.assert_counts(&a, |tally| tally.observed, 1);
 }
 
@@ -217,14 +215,9 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
     assert_eq!(core.ready().await.unwrap(), std::slice::from_ref(&b));
     let late = core.commit(&a, vec![ended(of_a_id, End::Filtered)]).await;
     assert_eq!(late, Err(fenced_by(of_a, 7, "core-1#1").into()));
-    core.commit(&b, vec![ended(of_b_id, End::Observed)])
-        .await
-        .unwrap();
+    commit(&*core, &b, of_b_id, End::Observed).await;
     assert_eq!(other.ready().await.unwrap(), std::slice::from_ref(&a));
-    other
-        .commit(&a, vec![ended(of_a_id, End::Observed)])
-        .await
-        .unwrap();
+    commit(&*other, &a, of_a_id, End::Observed).await;
     for ingestor in [&a, &b] {
         bench.assert_counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
     }

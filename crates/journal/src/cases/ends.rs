@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 
-use super::{Bench, Subject, ended, fetch_all, limit, uid};
+use super::{Bench, Subject, commit, ended, fetch_all, limit, uid};
 use crate::{Claim, End, Ended, Items, SubscriptionError, subscriber::everything};
 use base::{BUCKETS, Bucket, Epoch, Holder};
 
@@ -44,10 +44,7 @@ pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
     );
     assert_eq!(bench.log().stats().backlog, 1, "nothing was changed");
     assert_eq!(second.ready().await.unwrap(), std::slice::from_ref(&a));
-    second
-        .commit(&a, vec![ended(id, End::Filtered)])
-        .await
-        .unwrap();
+    commit(&*second, &a, id, End::Filtered).await;
     bench.assert_counts(&a, |tally| tally.filtered, 1);
 }
 
@@ -123,10 +120,7 @@ pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
         let subscription = bench.subscribe().await;
         subscription.commit(&a, ends.clone()).await.unwrap();
         // The first end of a record stands: committing another one for it changes nothing.
-        subscription
-            .commit(&a, vec![ended(ids[1], End::Observed)])
-            .await
-            .unwrap();
+        commit(&*subscription, &a, ids[1], End::Observed).await;
         let tally = bench.tally(&a);
         assert_eq!((tally.requests, tally.backlog), (10, 6), "{round}");
         assert_eq!(
@@ -155,8 +149,7 @@ pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     let bench = Bench::new(subject);
     let a = uid("a");
     bench.put_spec(&a).await;
-    let event = super::keyed(bench.event(&a, "one"), "k", super::DAY);
-    let id = super::accepted(bench.log().append(event).await.unwrap());
+    let id = super::accepted(bench.append_keyed(&a, "one", "k", super::DAY).await);
     let unkeyed = bench.append(&a, "two").await;
     let subscription = bench.subscribe().await;
     assert!(
@@ -174,10 +167,7 @@ pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     assert_eq!(outcome, Some(with_name));
     // The record's key is still remembered, and its end with it; the Observation's name is not.
     assert_eq!(bench.log().ended(id).await, Some(ended(id, End::Observed)));
-    subscription
-        .commit(&a, vec![ended(unkeyed, End::Filtered)])
-        .await
-        .unwrap();
+    commit(&*subscription, &a, unkeyed, End::Filtered).await;
     assert_eq!(
         bench.log().ended(unkeyed).await,
         None,
@@ -189,8 +179,7 @@ pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>
     let mut bench = Bench::new(subject);
     let a = uid("a");
     let digest = bench.put_spec(&a).await;
-    let event = super::keyed(bench.event(&a, "one"), "k", super::DAY);
-    let id = super::accepted(bench.log().append(event).await.unwrap());
+    let id = super::accepted(bench.append_keyed(&a, "one", "k", super::DAY).await);
     bench.log().forget(&a).await.unwrap();
     bench.log().forget(&uid("never seen")).await.unwrap();
     assert_eq!(bench.log().spec_in_force(&a), None);
@@ -200,10 +189,7 @@ pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>
     assert_eq!(fetch_all(subscription.as_ref(), &a).await.len(), 1);
     assert!(subscription.spec(digest).await.unwrap().is_some());
     assert_eq!(bench.log().stats().backlog, 1);
-    subscription
-        .commit(&a, vec![ended(id, End::Observed)])
-        .await
-        .unwrap();
+    commit(&*subscription, &a, id, End::Observed).await;
     let stats = bench.log().stats();
     assert_eq!((stats.backlog, stats.keys), (0, 0));
     if let Some(journal) = &bench.journal {

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{Bench, DAY, Limits, Subject, accepted, advance, ended, keyed, uid};
+use super::{Bench, DAY, Limits, Subject, accepted, advance, commit, keyed, uid};
 use crate::{AppendError, Appended, EarlierDelivery, End};
 
 pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
@@ -37,10 +37,7 @@ pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
         if round == 1 {
             // The end releases the record; its key must still be remembered.
             let subscription = bench.subscribe().await;
-            subscription
-                .commit(&a, vec![ended(record, End::Observed)])
-                .await
-                .unwrap();
+            commit(&*subscription, &a, record, End::Observed).await;
         }
         bench.crash();
     }
@@ -78,38 +75,18 @@ pub(super) async fn a_key_is_forgotten_after_its_window(subject: Subject<'_>) {
     let a = uid("a");
     bench.put_spec(&a).await;
     let minute = Duration::from_mins(1);
-    let first = accepted(
-        bench
-            .log()
-            .append(keyed(bench.event(&a, "body"), "k", minute))
-            .await
-            .unwrap(),
-    );
+    let first = accepted(bench.append_keyed(&a, "body", "k", minute).await);
     advance(
         subject.clock(),
         minute.saturating_sub(Duration::from_millis(1)),
     );
-    let again = bench
-        .log()
-        .append(keyed(bench.event(&a, "body"), "k", minute))
-        .await
-        .unwrap();
+    let again = bench.append_keyed(&a, "body", "k", minute).await;
     assert!(matches!(again, Appended::Replayed(_)), "{again:?}");
     advance(subject.clock(), Duration::from_millis(1));
-    let second = accepted(
-        bench
-            .log()
-            .append(keyed(bench.event(&a, "other"), "k", minute))
-            .await
-            .unwrap(),
-    );
+    let second = accepted(bench.append_keyed(&a, "other", "k", minute).await);
     assert_ne!(first, second);
     bench.crash();
-    let again = bench
-        .log()
-        .append(keyed(bench.event(&a, "other"), "k", minute))
-        .await
-        .unwrap();
+    let again = bench.append_keyed(&a, "other", "k", minute).await;
     assert!(matches!(again, Appended::Replayed(earlier) if earlier.record == second));
     assert_eq!(bench.log().stats().backlog, 2);
 }
@@ -126,16 +103,22 @@ pub(super) async fn the_oldest_keys_of_the_largest_holder_leave(subject: Subject
     bench.put_spec(&small).await;
     for n in 0..10 {
         advance(subject.clock(), Duration::from_secs(1));
-        let event = keyed(bench.event(&large, "body"), &format!("k{n}"), DAY);
-        accepted(bench.log().append(event).await.unwrap());
+        accepted(
+            bench
+                .append_keyed(&large, "body", &format!("k{n}"), DAY)
+                .await,
+        );
     }
     assert_eq!(
         (bench.log().stats().keys, bench.log().stats().keys_evicted),
         (8, 2)
     );
     for n in 0..6 {
-        let event = keyed(bench.event(&small, "body"), &format!("s{n}"), DAY);
-        accepted(bench.log().append(event).await.unwrap());
+        accepted(
+            bench
+                .append_keyed(&small, "body", &format!("s{n}"), DAY)
+                .await,
+        );
     }
     for round in 0..2 {
         assert_eq!(bench.log().stats().keys, 12, "{round}");
@@ -145,8 +128,9 @@ pub(super) async fn the_oldest_keys_of_the_largest_holder_leave(subject: Subject
             "{round}"
         );
         for n in 0..6 {
-            let event = keyed(bench.event(&small, "body"), &format!("s{n}"), DAY);
-            let again = bench.log().append(event).await.unwrap();
+            let again = bench
+                .append_keyed(&small, "body", &format!("s{n}"), DAY)
+                .await;
             assert!(
                 matches!(again, Appended::Replayed(_)),
                 "the small holder keeps its keys: {again:?}"

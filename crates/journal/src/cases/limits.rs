@@ -1,6 +1,6 @@
 //! Test cases for the journal's size limits, and for closing the journal.
 
-use super::{Bench, Limits, Subject, ended, fetch_all, uid};
+use super::{Bench, Limits, Subject, commit, ended, fetch_all, uid};
 use crate::{AppendError, End, SubscriptionError};
 
 pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
@@ -35,10 +35,7 @@ pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
         bench.crash();
     }
     let subscription = bench.subscribe().await;
-    subscription
-        .commit(&a, vec![ended(ids[0], End::Observed)])
-        .await
-        .unwrap();
+    commit(&*subscription, &a, ids[0], End::Observed).await;
     bench.append(&a, &body).await;
 }
 

@@ -4,7 +4,7 @@ use std::{borrow::Cow, num::NonZeroU32, sync::Arc};
 
 use futures::FutureExt as _;
 
-use super::{Bench, Subject, bodies, ended, fetch_all, limit, uid};
+use super::{Bench, Subject, bodies, commit, ended, fetch_all, limit, uid};
 use crate::{AppendError, End, FetchLimit};
 use base::{Event, SpecDigest};
 
@@ -106,10 +106,7 @@ pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
             .unwrap()
             .records;
         assert_eq!(bodies(&records), [format!("b{n}")]);
-        subscription
-            .commit(&busy, vec![ended(id, End::Observed)])
-            .await
-            .unwrap();
+        commit(&*subscription, &busy, id, End::Observed).await;
     }
     bench.assert_counts(&busy, |tally| tally.observed, 100);
     assert_eq!(fetch_all(subscription.as_ref(), &stalled).await.len(), 20);
@@ -212,10 +209,7 @@ pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(subject: Subje
         bench.crash();
     }
     let subscription = bench.subscribe().await;
-    subscription
-        .commit(&a, vec![ended(id, End::Filtered)])
-        .await
-        .unwrap();
+    commit(&*subscription, &a, id, End::Filtered).await;
     super::advance(subject.clock(), super::DAY);
     drop(subscription);
     bench.crash();
