@@ -34,7 +34,7 @@ pub use measure::{Mark, TAKEOVER};
 /// little more.
 pub const DRAINED_WITHIN: Duration = Duration::from_secs(40);
 
-/// What a scenario needs beside its faults. The default load reaches each of a dozen Ingestors several times a
+/// Fleet and load of a scenario. The default load reaches each of a dozen Ingestors several times a
 /// second: enough to measure a takeover with a precision of 0.1 s, and less than half of what two cores can do.
 #[derive(Clone, Debug)]
 pub struct Setup {

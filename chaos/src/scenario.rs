@@ -31,7 +31,7 @@ pub struct Options {
     pub older: Option<PathBuf>,
     /// Folder in which each scenario creates a folder for its logs and other files.
     pub scratch: PathBuf,
-    /// Whether scenarios run in their short form, which tests only their steps.
+    /// True if scenarios run in their short form, which tests only their steps.
     pub short: bool,
 }
 

@@ -49,7 +49,7 @@ pub struct Ledger {
 pub type Shared = Arc<Mutex<Ledger>>;
 
 impl Key {
-    /// Returns the Ingestor's bucket (shard).
+    /// Returns the Ingestor's bucket.
     #[must_use]
     pub fn bucket(&self) -> Bucket {
         Bucket::of(&IngestorUid(self.uid.as_str().into()))

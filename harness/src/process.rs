@@ -34,7 +34,7 @@ pub struct Node {
     ready_file: PathBuf,
     /// Content of the ready file, the JSON file that the process writes once it is ready.
     pub ready: Value,
-    /// Whether the process should run. If it exits while this is `true`, it has ended by itself.
+    /// True if the process should run. If it exits while this is `true`, it has ended by itself.
     wanted: bool,
     /// CPU seconds that the process used before its last restart.
     spent: f64,

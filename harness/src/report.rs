@@ -20,7 +20,7 @@ pub struct Measured {
     /// Goal in words; empty if there is none.
     pub bar: String,
     pub result: String,
-    /// Whether the goal is met; `None` if there is no goal, or too little was measured to say.
+    /// True if the goal is met, false if not; `None` if there is no goal, or too little was measured to say.
     pub met: Option<bool>,
     /// Additional figures, as pairs of name and value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -210,7 +210,7 @@ impl<'a> Run<'a> {
                 _ if stop.load(Ordering::Relaxed) => self.sent,
                 Pace::Closed if now >= end => self.sent,
                 Pace::Closed => window.at_most,
-                // What is due exactly at the end is not part of the window.
+                // An event that is due exactly at the end is not part of the window.
                 Pace::Open(rate) => due_by(now.min(At(end.0 - 1)).since(self.start), rate),
             };
             let due = due.min(window.at_most);

@@ -35,7 +35,7 @@ struct Cli {
     /// Only write the report again, from the stored results
     #[arg(long)]
     render: bool,
-    /// What to measure; without names: all of it
+    /// Rows to measure; without names: all of them
     rows: Vec<Row>,
 }
 

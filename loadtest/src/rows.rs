@@ -28,7 +28,7 @@ pub(crate) enum Row {
     Memory,
     /// CPU time of one more Ingestor, in a small and in a large fleet
     Ingestors,
-    /// What the verification of an HMAC or of a token costs
+    /// Cost of the verification of an HMAC or of a token
     Verification,
     /// How a sender fares beside a flood of unsigned requests, and beside a busy tenant
     Neighbours,

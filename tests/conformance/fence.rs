@@ -240,7 +240,7 @@ async fn nobody_else_writes_a_status() {
     let gone = write(&admin, &ingestor, &json!({ "owner": null })).await;
     assert!(matches!(gone.code, 403 | 422), "{gone}");
 
-    // What `zen-fabric abandon` writes.
+    // `zen-fabric abandon` writes this.
     write(
         &admin,
         &ingestor,

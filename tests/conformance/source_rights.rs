@@ -44,8 +44,7 @@ async fn ready(t: &Bench, path: &str, reason: &str) -> String {
 async fn condition_grants_missing_right() {
     // The engine would write into the statuses of other tests' Ingestors.
     let cluster = RealCluster::start().await.unwrap();
-    let they = Identities::new(&cluster).await;
-    let t = &they.admin;
+    let t = &Identities::new(&cluster).await.admin;
     let fabric = Fabric::start(&cluster).await;
     t.post(&t.zen("ingestors"), &follower()).await.created();
 

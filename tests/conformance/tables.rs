@@ -56,7 +56,7 @@ pub(crate) async fn of_a_custom_resource(t: &Bench) {
     let cells = rows[0]["cells"].as_array().unwrap();
     assert_eq!(json!(cells[..5]), json!(["a", "blue", 7, "True", "hi"]));
     assert!(age_like(&cells[5]), "{}", cells[5]);
-    // What is absent is null.
+    // An absent value is null.
     let cells = rows[1]["cells"].as_array().unwrap();
     assert_eq!(json!(cells[..5]), json!(["b", "blue", 1, null, null]));
     assert_eq!(rows[0]["object"]["kind"], "PartialObjectMetadata");

@@ -143,8 +143,7 @@ async fn observations(t: &Bench) -> usize {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
-    let they = Identities::new(&cluster).await;
-    let t = &they.admin;
+    let t = &Identities::new(&cluster).await.admin;
     create_ingestor(t).await;
     open_secrets(t).await;
     let count = "count/observations.zen.watcher.io";
@@ -182,8 +181,7 @@ async fn events_wait_for_quota() {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn works_with_shipped_roles() {
     let cluster = RealCluster::start().await.unwrap();
-    let they = Identities::new(&cluster).await;
-    let t = &they.admin;
+    let t = &Identities::new(&cluster).await.admin;
     create_ingestor(t).await;
     let fabric = Fabric::start(&cluster).await;
 

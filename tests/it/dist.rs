@@ -26,7 +26,7 @@ fn release_is_complete() {
     let helm = provided::find("helm").unwrap();
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path();
-    let said = stdout_of(release().arg(out));
+    let messages = stdout_of(release().arg(out));
     stdout_of(
         Command::new("sha256sum")
             .args(["--check", "SHA256SUMS"])
@@ -38,7 +38,9 @@ fn release_is_complete() {
 
     let chart = out.join(format!("zen-fabric-{version}.tgz"));
     let rendered = stdout_of(Command::new(helm).args(["template", "x"]).arg(chart));
-    let digest = said.split_whitespace().find(|it| it.starts_with("sha256:"));
+    let digest = messages
+        .split_whitespace()
+        .find(|it| it.starts_with("sha256:"));
     let image = format!("image: ghcr.io/owner/zen-fabric@{}\n", digest.unwrap());
     assert!(rendered.contains(&image), "{image}: {rendered}");
 
@@ -74,10 +76,10 @@ fn release_is_complete() {
 #[test]
 fn release_refuses_other_tag() {
     let output = release().env("TAG", "v9.9.9").output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
+    let messages = String::from_utf8(output.stderr).unwrap();
     assert!(
-        !output.status.success() && said.contains("the tag is v9.9.9"),
-        "{said}"
+        !output.status.success() && messages.contains("the tag is v9.9.9"),
+        "{messages}"
     );
 }
 

@@ -217,7 +217,7 @@ fn every_value_of_the_chart_exists() {
                 continue;
             };
             count += 1;
-            // What stands below an object without fields is the user's own.
+            // Keys below an object without fields are the user's own.
             let mut value = &values;
             for part in found.as_str().split('.') {
                 if value.as_object().is_some_and(|fields| fields.is_empty()) {

@@ -106,7 +106,7 @@ fn every_rule_has_a_case() {
         let rows = tables
             .into_iter()
             .filter_map(|table| cases[table].as_array());
-        let said: Vec<&str> = rows
+        let expected: Vec<&str> = rows
             .flatten()
             .filter(|row| row["refused"].is_string())
             .filter_map(|row| row["says"].as_str())
@@ -119,7 +119,7 @@ fn every_rule_has_a_case() {
         assert!(!messages.is_empty());
         for message in messages {
             assert!(
-                said.iter().any(|says| message.contains(says)),
+                expected.iter().any(|says| message.contains(says)),
                 "{kind}: no case breaks the rule {message:?}"
             );
         }

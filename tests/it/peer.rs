@@ -272,10 +272,7 @@ async fn regions_are_known_by_ca() {
     let error = peer::open(&address, &caller.credentials, &at_ap).await;
     let error = error.unwrap_err();
     assert_eq!(error.reason, Reason::UnknownIssuer);
-    assert!(
-        error.to_string().contains("gateway of region ap"),
-        "{error}"
-    );
+    assert_contains(&error.to_string(), "gateway of region ap");
     std::fs::write(dir.path().join("ap/tls.crt"), "nothing").unwrap();
     assert!(region("ap").unwrap_err().to_string().contains("authority"));
 }

@@ -133,7 +133,7 @@ pub(crate) fn secret_command(name: &str) -> Option<String> {
 
 #[test]
 fn samples_bring_namespace_and_secret_command() {
-    // What the one for GitHub needs has been made by `dev`, with a secret that is already in use.
+    // The sample for GitHub uses what `dev` has made, with a secret that is already in use.
     for name in samples::SAMPLES
         .into_iter()
         .filter(|name| *name != "github")

@@ -171,16 +171,10 @@ async fn uses_time_of_capture() {
     let (exit, report) = inputs.verify(&capture, "--at 2026-01-31T12:10:00Z").await;
     let (_, reason, explanation) = first_failure(&report);
     assert_eq!((exit, &*reason), (1, "stale"), "{report}");
-    assert!(
-        explanation.contains("signed 600 s ago, 300 s are allowed"),
-        "{explanation}"
-    );
-    assert!(
-        explanation.contains("only the time is wrong"),
-        "{explanation}"
-    );
+    assert_contains(&explanation, "signed 600 s ago, 300 s are allowed");
+    assert_contains(&explanation, "only the time is wrong");
     let (_, report) = inputs.verify(&capture, "").await;
-    assert!(first_failure(&report).2.contains("--at"), "{report}");
+    assert_contains(&first_failure(&report).2, "--at");
 }
 
 #[tokio::test]
@@ -188,10 +182,7 @@ async fn finds_double_encoded_secret() {
     let inputs = Inputs::new(&by_github(), STANDARD.encode(KEY));
     let (exit, report) = inputs.verify(signed_with(KEY), "").await;
     assert_eq!(exit, 1);
-    assert!(
-        first_failure(&report).2.contains("base64 once too often"),
-        "{report}"
-    );
+    assert_contains(&first_failure(&report).2, "base64 once too often");
 }
 
 #[tokio::test]
@@ -202,17 +193,11 @@ async fn finds_unencoded_secret() {
     let (exit, report) = inputs.verify(&capture, "").await;
     assert_eq!(exit, 1);
     let (.., explanation) = first_failure(&report);
-    assert!(
-        explanation.contains("plain text under `data`"),
-        "{explanation}"
-    );
+    assert_contains(&explanation, "plain text under `data`");
     // Whoever signs with another key hears what the gateway can say of the Secret.
     let capture = signed_with(KEY);
     let (_, report) = inputs.verify(&capture, "").await;
-    assert!(
-        first_failure(&report).2.contains("holds no text"),
-        "{report}"
-    );
+    assert_contains(&first_failure(&report).2, "holds no text");
 }
 
 #[tokio::test]
@@ -223,7 +208,7 @@ async fn explains_closed_endpoint() {
     let (exit, report) = inputs.verify(&capture, "").await;
     let (check, reason, explanation) = first_failure(&report);
     assert_eq!((exit, &*check, &*reason), (1, "keys", "closed"));
-    assert!(explanation.contains("it has no key token"), "{explanation}");
+    assert_contains(&explanation, "it has no key token");
 }
 
 #[tokio::test]

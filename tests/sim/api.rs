@@ -67,7 +67,7 @@ pub(crate) struct Api {
     pub(crate) compacted: usize,
     /// Number of times that replicas have read the ShardMap, the object with the owners of all buckets.
     pub(crate) map_reads: usize,
-    /// Whether an admission policy of the simulated API forbids replicas to delete objects.
+    /// True if an admission policy of the simulated API forbids replicas to delete objects.
     pub(crate) protects: bool,
     keys: Vec<Key>,
 }
@@ -297,7 +297,7 @@ impl Api {
                     self.note(now, object, None);
                     Answer::Absent
                 }
-                Err(refusal) => say(&refusal),
+                Err(refusal) => to_answer(&refusal),
             };
         }
         self.answer(now, object, answer)
@@ -484,11 +484,11 @@ fn status_read(value: &Value) -> StatusRead {
 }
 
 fn refused(answer: Result<store::Answer, Refusal>) -> Result<Value, Answer> {
-    answer.map(body).map_err(|refusal| say(&refusal))
+    answer.map(body).map_err(|refusal| to_answer(&refusal))
 }
 
 /// Converts an error of the API server to the answer that a replica gets.
-fn say(refusal: &Refusal) -> Answer {
+fn to_answer(refusal: &Refusal) -> Answer {
     match (refusal.code, refusal.reason) {
         (404, _) => Answer::Absent,
         (409, "AlreadyExists") => Answer::Exists,

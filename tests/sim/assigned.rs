@@ -37,7 +37,7 @@ pub(crate) fn broken() -> Option<(&'static str, String)> {
     SEEN.with_borrow_mut(|seen| seen.broken.take())
 }
 
-fn print(of: &impl Hash) -> u64 {
+fn hash_of(of: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::default();
     of.hash(&mut hasher);
     hasher.finish()
@@ -46,14 +46,14 @@ fn print(of: &impl Hash) -> u64 {
 /// Calls the product's function that assigns buckets to replicas, and checks its result.
 pub(crate) fn checked(wanted: &Wanted) -> Layout {
     let layout = assign(wanted);
-    let (question, answer) = (print(wanted), print(&layout));
+    let (question, answer) = (hash_of(wanted), hash_of(&layout));
     SEEN.with_borrow_mut(|seen| {
         let known = seen.answers.insert(question, answer);
         if known.is_some_and(|known| known != answer) {
             let what = format!("equal inputs, two assignments: {wanted:?}");
             seen.broken = Some(("I6", what));
         } else if known.is_none()
-            && let Some(what) = unbound(wanted, &layout)
+            && let Some(what) = wrong_move(wanted, &layout)
         {
             seen.broken = Some(("I5", what));
         }
@@ -63,7 +63,7 @@ pub(crate) fn checked(wanted: &Wanted) -> Layout {
 
 /// Describes a wrong move of a bucket that has load (invariant I5), or returns `None`. A bucket must not leave a
 /// Pod whose load is within its limit, and must not go to a Pod whose load is above it.
-fn unbound(wanted: &Wanted, layout: &Layout) -> Option<String> {
+fn wrong_move(wanted: &Wanted, layout: &Layout) -> Option<String> {
     let before = accounts(wanted);
     let mut after: BTreeMap<_, u64> = BTreeMap::new();
     let load = |bucket| u64::from(wanted.loads.get(bucket).copied().unwrap_or(0));

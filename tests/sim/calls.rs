@@ -83,7 +83,7 @@ impl World {
                 .push(self.now + delay, Event::Call(Box::new(call)));
         }
         if worker {
-            self.worked(pod);
+            self.pause_if_planned(pod);
         }
     }
 
@@ -524,7 +524,7 @@ impl World {
                 view.owners.insert(bucket, (epoch, owner));
             }
         }
-        let ended = self.logs[log].saw(view);
+        let ended = self.logs[log].update_view(view);
         for (bucket, holder, refused) in ended {
             self.end_subscription(log, bucket, &holder, refused);
         }

@@ -94,7 +94,7 @@ struct Written {
 pub(crate) struct Check {
     /// First violation of an invariant in this run.
     pub(crate) violation: Option<Violation>,
-    /// Whether the run only counts the late writes of buckets' former owners, and reports no violations. That is so
+    /// True if the run only counts the late writes of buckets' former owners, and reports no violations. That is so
     /// in the test that compares the product with simpler leader elections, which don't prevent such writes.
     pub(crate) counting: bool,
     /// Number of accepted writes of a bucket's former owner, to a journal or to an Ingestor's status, after the new
@@ -127,7 +127,7 @@ pub(crate) struct Check {
     /// Leaders that others had declared dead although they ran, with the time at which they learned of it. Each is
     /// identified by its Pod and process number.
     deposed: BTreeMap<(usize, u32), Time>,
-    /// Whether a replica had to wait for the leader Lease to expire before it could lead, because it had lost the
+    /// True if a replica had to wait for the leader Lease to expire before it could lead, because it had lost the
     /// leadership shortly before.
     pub(crate) damped: bool,
     /// Time at which each replica joined the ShardMap.
@@ -423,7 +423,7 @@ impl Check {
     }
 
     /// Checks after a simulation run that the ShardMap and the leader did not change without a reason.
-    pub(crate) fn stood_still(&mut self, now: Time) {
+    pub(crate) fn check_stability(&mut self, now: Time) {
         if self.family == Family::Calm && self.last_map > SETTLED {
             let text = format!(
                 "nothing happened, and the map was written at {} s",

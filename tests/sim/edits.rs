@@ -81,7 +81,7 @@ pub(crate) enum MapEdit {
 pub(crate) struct Numbers {
     pub(crate) version: i64,
     pub(crate) term: i64,
-    /// Whether the edit deletes the ShardMap and creates it again, so that the API server can't compare the old and
+    /// True if the edit deletes the ShardMap and creates it again, so that the API server can't compare the old and
     /// the new one.
     pub(crate) anew: bool,
 }
@@ -174,7 +174,7 @@ impl MapEdit {
             self.change(&mut map, lives);
             value["spec"] = encode(&Object::Map, &Record::Map(map.into()))["spec"].clone();
         }
-        self.spoil(&mut value["spec"]);
+        self.corrupt(&mut value["spec"]);
     }
 
     fn change(self, map: &mut ShardMapSpec, lives: &[Holder]) {
@@ -269,7 +269,7 @@ impl MapEdit {
         }
     }
 
-    fn spoil(self, spec: &mut Value) {
+    fn corrupt(self, spec: &mut Value) {
         let owner = spec["assignments"]
             .as_array_mut()
             .and_then(|all| all.first_mut());

@@ -467,13 +467,13 @@ impl World {
 
     /// Checks whether all replicas and gateways work normally after the repairs. It is a violation if they don't in
     /// time.
-    pub(crate) fn look(&mut self) {
+    pub(crate) fn check_recovery(&mut self) {
         if self.check.counting {
             self.done = self.now >= self.plan.heal + 20 * SECOND;
             self.queue.push(self.now + SECOND, Event::Look);
             return;
         }
-        match self.ails() {
+        match self.health_problem() {
             None => self.done = true,
             Some(what) if self.now >= self.plan.heal + self.healing() => {
                 self.check.fault(self.now, "I3", what);

@@ -37,7 +37,7 @@ impl World {
                 id: (bucket, log, ticket),
             },
         );
-        self.worked(pod);
+        self.pause_if_planned(pod);
     }
 
     /// Processes a replica's request when it arrives at a simulated journal.
@@ -134,7 +134,7 @@ impl World {
 
     /// Processes a journal's answer when it arrives at a replica.
     pub(crate) fn from_log(&mut self, pod: usize, life: u32, id: LaneId, answer: LogAnswer) {
-        if self.put_off(pod, life, |at| Event::Lane {
+        if self.postpone(pod, life, |at| Event::Lane {
             pod: at,
             life,
             id,
@@ -157,7 +157,7 @@ impl World {
                     self.queue.push(self.now + MS, Event::Push { log, key });
                 }
                 if committed {
-                    self.dirty(pod, life, bucket);
+                    self.mark_status_dirty(pod, life, bucket);
                 }
             }
             LogAnswer::Records(records) => {
@@ -166,11 +166,11 @@ impl World {
                 }
             }
             LogAnswer::Broken => {
-                lane.broke(None);
+                lane.resubscribe(None);
                 self.later(pod, life, bucket, log);
             }
             LogAnswer::Refused(refused) => {
-                lane.broke(Some(&refused));
+                lane.resubscribe(Some(&refused));
                 self.later(pod, life, bucket, log);
                 self.fenced(pod, life, bucket, &refused);
             }
@@ -180,7 +180,7 @@ impl World {
 
     /// Postpones an event of the simulation if the replica that it concerns is suspended; returns whether it is.
     /// The replica's sockets hold the data meanwhile.
-    pub(crate) fn put_off(
+    pub(crate) fn postpone(
         &mut self,
         pod: usize,
         life: u32,
@@ -217,7 +217,7 @@ impl World {
 
     /// Repeats a replica's request to a journal that got no answer.
     pub(crate) fn retry_lane(&mut self, pod: usize, life: u32, id: LaneId) {
-        if self.put_off(pod, life, |at| Event::Retry { pod: at, life, id }) {
+        if self.postpone(pod, life, |at| Event::Retry { pod: at, life, id }) {
             return;
         }
         let Some(lane) = self.lane(pod, life, id) else {

@@ -67,7 +67,7 @@ pub(crate) struct View {
 
 #[derive(Debug)]
 pub(crate) struct Log {
-    /// Whether the gateway with this journal runs.
+    /// True if the gateway with this journal runs.
     pub(crate) up: bool,
     /// Last ShardMap that the gateway has read.
     pub(crate) view: View,
@@ -147,7 +147,7 @@ impl Log {
 
     /// Stores a newer ShardMap. Returns the replicas to which the journal stops sending the events of a bucket,
     /// because the bucket has another owner now.
-    pub(crate) fn saw(&mut self, view: View) -> Vec<(Bucket, Holder, Rejection)> {
+    pub(crate) fn update_view(&mut self, view: View) -> Vec<(Bucket, Holder, Rejection)> {
         // As `roles/map/follower.rs` does it, except that nothing here is ever read of a former
         // object.
         if view.uid == self.view.uid && view.version <= self.view.version {

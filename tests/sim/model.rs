@@ -1,7 +1,7 @@
 //! Model checker for the election of a leader and the moves of buckets. It explores every possible order of events
 //! for two or three replicas with the product's coordination logic and two buckets.
 //!
-//! What is under way arrives in *every* order. Beside that, each way has at most so many
+//! Messages under way arrive in *every* order. Beside that, each way has at most so many
 //! *deviations*, at every point where one is possible: a process crashes (and comes back, or not),
 //! an answer is lost, a request or message is held and arrives at any later time, a watch shows
 //! nothing for a while. Time goes on when nothing is under way.
@@ -90,7 +90,7 @@ struct Scope {
     deviations: u8,
     /// Period in which faults may happen, in microseconds.
     window: u64,
-    /// Whether the model checker adds faults to every simulated course of events, whatever its first event
+    /// True if the model checker adds faults to every simulated course of events, whatever its first event
     /// ([`Beginning`]) is. If false, it adds them only where the leader exits or dies at the beginning.
     full: bool,
 }
@@ -112,7 +112,7 @@ impl Scope {
 
     /// Returns the state with which the model checker begins: replicas that have started without faults and share
     /// the buckets.
-    fn formed(&self) -> Fleet {
+    fn initial_fleet(&self) -> Fleet {
         let mut fleet = Fleet::new(self.replicas, self.kind);
         while fleet.now < FORMED {
             if fleet.flying.is_empty() {
@@ -134,7 +134,7 @@ impl Model for Scope {
     type Action = Step;
 
     fn init_states(&self) -> Vec<Fleet> {
-        let formed = self.formed();
+        let formed = self.initial_fleet();
         let leader = formed.leader().unwrap();
         let other = (leader + 1) % self.replicas;
         let begin = |beginning| {
@@ -145,8 +145,8 @@ impl Model for Scope {
             }
             match beginning {
                 Beginning::Calm => {}
-                Beginning::LeaderDrains => fleet.tell(leader, Input::Drain),
-                Beginning::OtherDrains => fleet.tell(other, Input::Drain),
+                Beginning::LeaderDrains => fleet.input(leader, Input::Drain),
+                Beginning::OtherDrains => fleet.input(other, Input::Drain),
                 Beginning::LeaderDies => fleet.crash(leader, None),
                 Beginning::OtherReturns => fleet.crash(other, Some(SECOND / 5)),
             }
@@ -196,7 +196,7 @@ impl Model for Scope {
                 fleet.arrive(&flight, true);
             }
             Step::Tick => fleet.tick(self.kind),
-            Step::Lands(index) => fleet.land(index),
+            Step::Lands(index) => fleet.deliver_held(index),
             deviation => {
                 fleet.left -= 1;
                 fleet.end = fleet.now + HEALING;

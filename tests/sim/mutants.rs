@@ -176,7 +176,7 @@ fn every_mutant_is_found() {
             continue;
         }
         let budget = case.budget();
-        let sum = run::many(from, budget, case.setup());
+        let sum = run::run_many(from, budget, case.setup());
         let family = case.only.map_or_else(
             || format!("{budget}"),
             |only| format!("{budget} of {only:?}"),
@@ -205,7 +205,7 @@ fn only_baselines_double_effects() {
             only: None,
             counting: true,
         };
-        run::many(1, count, setup)
+        run::run_many(1, count, setup)
     };
     println!("| baseline | double effects | in schedules of {count} |\n|---|---|---|");
     let of = |name, planted| {

@@ -34,7 +34,7 @@ pub(crate) struct Plan {
     pub(crate) bookmarks: Time,
     /// Mean time between two events that gateways accept.
     pub(crate) pace: Time,
-    /// Whether some replicas start with an earlier release, which has the previous version of the coordination
+    /// True if some replicas start with an earlier release, which has the previous version of the coordination
     /// protocol.
     pub(crate) mixed: bool,
     /// Faults and other changes of the simulation run, with their times.

@@ -92,7 +92,7 @@ impl World {
             seen_marked: Default::default(),
             ended: false,
         });
-        self.tell(pod, format_args!("starts (process {life})"));
+        self.trace_replica(pod, format_args!("starts (process {life})"));
         let local = clock.local(self.now);
         if let Some(process) = self.pods[pod].life(life) {
             process.coordinator.handle_timeout(local);
@@ -119,7 +119,7 @@ impl World {
     /// Kills the process of a replica at once, and sets the new state of its Pod.
     pub(crate) fn kill(&mut self, pod: usize, phase: Phase) {
         if self.pods[pod].process.take().is_some() {
-            self.tell(pod, format_args!("is gone"));
+            self.trace_replica(pod, format_args!("is gone"));
         }
         self.pods[pod].phase = phase;
         self.check_memory();
@@ -168,7 +168,7 @@ impl World {
         if self.trace.is_written()
             && let Some(line) = brief(&input)
         {
-            self.tell(pod, format_args!("← {line}"));
+            self.trace_replica(pod, format_args!("← {line}"));
         }
         self.learn(pod, life, &input);
         let Some(process) = self.pods[pod].life(life) else {
@@ -212,7 +212,7 @@ impl World {
     }
 
     /// Delivers a message of another replica to the one that runs in a Pod.
-    pub(crate) fn hear(&mut self, pod: usize, from: Holder, message: Message) {
+    pub(crate) fn receive_message(&mut self, pod: usize, from: Holder, message: Message) {
         let Some(life) = self.pods[pod].process.as_ref().map(|process| process.life) else {
             return;
         };
@@ -240,7 +240,7 @@ impl World {
                     process.freeze_after = None;
                     process.paused = true;
                     process.frozen.push_back(action);
-                    self.tell(
+                    self.trace_replica(
                         pod,
                         format_args!("stops (SIGSTOP) with decisions not carried out"),
                     );
@@ -271,7 +271,7 @@ impl World {
 
     fn perform(&mut self, pod: usize, action: Action) {
         if self.trace.is_written() {
-            self.tell(pod, format_args!("→ {}", brief_action(&action)));
+            self.trace_replica(pod, format_args!("→ {}", brief_action(&action)));
         }
         let Some(process) = &mut self.pods[pod].process else {
             return;
@@ -380,7 +380,7 @@ impl World {
                 work.raise(epoch, holder.clone());
                 let (life, dirty) = (process.life, work.status.dirty);
                 if dirty {
-                    self.dirty(pod, life, bucket);
+                    self.mark_status_dirty(pod, life, bucket);
                 }
             }
             Some(_) | None => {
@@ -458,7 +458,7 @@ impl World {
 
     /// Suspends a replica's process if the simulation has planned this for its next request to process events. The
     /// function is called after each such request, to a journal or to the API server.
-    pub(crate) fn worked(&mut self, pod: usize) {
+    pub(crate) fn pause_if_planned(&mut self, pod: usize) {
         let stops = self.pods[pod]
             .process
             .as_mut()
@@ -472,7 +472,7 @@ impl World {
     pub(crate) fn stop(&mut self, pod: usize) {
         if let Some(process) = &mut self.pods[pod].process {
             process.paused = true;
-            self.tell(pod, format_args!("stops (SIGSTOP)"));
+            self.trace_replica(pod, format_args!("stops (SIGSTOP)"));
         }
     }
 
@@ -492,7 +492,7 @@ impl World {
         process.resumed = now;
         let frozen = std::mem::take(&mut process.frozen);
         let inbox = std::mem::take(&mut process.inbox);
-        self.tell(pod, format_args!("goes on (SIGCONT)"));
+        self.trace_replica(pod, format_args!("goes on (SIGCONT)"));
         for action in frozen {
             self.perform(pod, action);
         }

@@ -29,10 +29,10 @@ pub(crate) struct Pod {
     pub(crate) build: u32,
     pub(crate) protocol: u32,
     pub(crate) zone: usize,
-    /// Whether the Pod has lost its process and will get a new one at a time that is already planned. At that time
+    /// True if the Pod has lost its process and will get a new one at a time that is already planned. At that time
     /// `phase` becomes [`Phase::Wanted`], the state of a Pod with a process.
     pub(crate) returning: bool,
-    /// Whether the Pod gets a new UID with its next process.
+    /// True if the Pod gets a new UID with its next process.
     pub(crate) renewed: bool,
     /// Number of processes that the Pod has had so far.
     pub(crate) lives: u32,
@@ -59,14 +59,14 @@ pub(crate) struct Process {
     pub(crate) life: u32,
     pub(crate) clock: LocalClock,
     pub(crate) coordinator: Coordinator,
-    /// Whether the process is suspended (SIGSTOP). Inputs for it wait meanwhile.
+    /// True if the process is suspended (SIGSTOP). Inputs for it wait meanwhile.
     pub(crate) paused: bool,
     /// Version of the ShardMap that the replica follows.
     pub(crate) followed: u64,
     /// Number of actions after which the process is suspended, so that it stops between a decision and its
     /// consequences. `None`: no suspension is planned.
     pub(crate) freeze_after: Option<u32>,
-    /// Whether the simulation will suspend the process during its next request to process events, such as one that
+    /// True if the simulation will suspend the process during its next request to process events, such as one that
     /// creates an Observation. The request may then stay in the process's memory until the process resumes.
     pub(crate) freeze_at_work: bool,
     /// Inputs for the coordination logic that wait until the process resumes.
@@ -76,12 +76,12 @@ pub(crate) struct Process {
     pub(crate) frozen: VecDeque<Action>,
     /// Time of the coordination logic's next timer, in the time of the simulation.
     pub(crate) wake_at: Option<Time>,
-    /// Whether the replica may start writes, which requires a recent renewal of its Lease.
+    /// True if the replica may start writes, which requires a recent renewal of its Lease.
     pub(crate) gate: bool,
     /// Name under which the replica works: its Pod and the number of restarts. `None`: it has not joined the others
     /// yet.
     pub(crate) holder: Option<Holder>,
-    /// Whether the replica drains: it gives up its buckets to exit.
+    /// True if the replica drains: it gives up its buckets to exit.
     pub(crate) draining: bool,
     /// Time at which the replica was asked to give up its buckets and exit.
     pub(crate) asked: Time,
@@ -107,7 +107,7 @@ pub(crate) struct Process {
     /// Lease. Each process of a Pod is a replica with a new name. So these are earlier processes, or this one
     /// itself if others have wrongly declared it dead.
     pub(crate) seen_marked: BTreeSet<Holder>,
-    /// Whether the replica has reported that it exits.
+    /// True if the replica has reported that it exits.
     pub(crate) ended: bool,
 }
 
@@ -125,7 +125,7 @@ pub(crate) struct Waiting {
 pub(crate) struct Watch {
     /// Number of changes in the API that the watch has reported; `None` before its first list of objects.
     pub(crate) shown: Option<usize>,
-    /// Whether the next report of the watch is already scheduled in the simulation.
+    /// True if the next report of the watch is already scheduled in the simulation.
     pub(crate) due: bool,
     /// Time until which the watch is broken without the replica noticing.
     pub(crate) dead_until: Time,
@@ -134,7 +134,7 @@ pub(crate) struct Watch {
 /// A replica's knowledge of one other replica, to which it regularly opens a connection to see whether it answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Peer {
-    /// Whether the other replica answers, refuses connections or is silent, as this replica's coordination logic
+    /// State of the link to the other replica (it answers, refuses or is silent), as this replica's coordination logic
     /// was last told. `None`: it was told nothing yet.
     pub(crate) told: Option<Link>,
     /// Time since which the other replica has left this one's connections without any answer. `None`: it answers,

@@ -42,7 +42,7 @@ pub(crate) struct Setup {
     pub(crate) planted: Planted,
     /// Kind of simulation runs; `None` for all kinds.
     pub(crate) only: Option<Family>,
-    /// Whether the runs only count the late writes of buckets' former owners, and report no violations. That is so
+    /// True if the runs only count the late writes of buckets' former owners, and report no violations. That is so
     /// in the test that compares the product with simpler leader elections, which don't prevent such writes.
     pub(crate) counting: bool,
 }
@@ -131,7 +131,7 @@ const CHUNK: u64 = 50_000;
 
 /// Runs the simulations of `count` seeds in parallel, on all CPUs or on `ZEN_SIM_JOBS` of them. Ends early after a
 /// violation.
-pub(crate) fn many(from: u64, count: u64, setup: Setup) -> Summary {
+pub(crate) fn run_many(from: u64, count: u64, setup: Setup) -> Summary {
     let next = AtomicU64::new(from);
     let sum = Mutex::new(Summary::default());
     let threads = number("ZEN_SIM_JOBS")
@@ -167,7 +167,7 @@ pub(crate) fn many(from: u64, count: u64, setup: Setup) -> Summary {
 }
 
 /// Returns the log of the simulation run that follows from a seed, with the result in its last line.
-pub(crate) fn told(seed: u64, setup: Setup) -> String {
+pub(crate) fn trace_of(seed: u64, setup: Setup) -> String {
     let outcome = schedule(seed, setup, Trace::written());
     let plan = Plan::of(seed, setup.only);
     let end = outcome.violation.map_or_else(
@@ -203,7 +203,7 @@ fn no_schedule_breaks_a_rule() {
     while first > from {
         let next = CHUNK.min(first - from);
         first -= next;
-        sum.add(many(first, next, plain()));
+        sum.add(run_many(first, next, plain()));
         if sum.broken.is_some() {
             break;
         }
@@ -217,7 +217,7 @@ fn no_schedule_breaks_a_rule() {
         );
     }
     if let Some((seed, violation)) = sum.broken {
-        let trace = told(seed, plain());
+        let trace = trace_of(seed, plain());
         let quiet = |line: &&str| !is_routine(line);
         let lines: Vec<&str> = trace.lines().filter(quiet).collect();
         for line in &lines[lines.len().saturating_sub(150)..] {
@@ -230,10 +230,14 @@ fn no_schedule_breaks_a_rule() {
 #[test]
 fn replay() {
     if let Some(seed) = number("ZEN_SIM_SEED") {
-        println!("{}", told(seed, mutants::setup()));
+        println!("{}", trace_of(seed, mutants::setup()));
         return;
     }
     for seed in 1..20 {
-        assert_eq!(told(seed, plain()), told(seed, plain()), "seed {seed}");
+        assert_eq!(
+            trace_of(seed, plain()),
+            trace_of(seed, plain()),
+            "seed {seed}"
+        );
     }
 }

@@ -103,7 +103,7 @@ impl Scene {
     }
 
     /// Executes a fault or other step of a simulation plan at once.
-    pub(crate) fn does(&mut self, step: Step) {
+    pub(crate) fn execute(&mut self, step: Step) {
         let steps = &mut self.0.plan.steps;
         steps.push((self.0.now, step));
         let number = steps.len() - 1;
@@ -112,7 +112,7 @@ impl Scene {
 
     /// Kills the process of a replica, which doesn't start again.
     pub(crate) fn kill(&mut self, pod: usize) {
-        self.does(Step::Crash {
+        self.execute(Step::Crash {
             pod,
             back: NEVER,
             renewed: false,
@@ -120,7 +120,7 @@ impl Scene {
     }
 
     /// Passes an input to the coordination logic of a replica.
-    pub(crate) fn tell(&mut self, pod: usize, input: Input) {
+    pub(crate) fn input(&mut self, pod: usize, input: Input) {
         let life = self.0.pods[pod].lives;
         self.0.feed(pod, life, input);
     }
@@ -171,7 +171,7 @@ impl Scene {
     }
 
     /// Sets how long a request takes to the API server, and how long the answer takes back to the replica.
-    pub(crate) fn ways(&mut self, there: Time, back: Time) {
+    pub(crate) fn set_api_delays(&mut self, there: Time, back: Time) {
         self.0.ways = [(there, there), (back, back)];
     }
 

@@ -88,15 +88,15 @@ fn peer_version_overtakes_slow_watch() {
         scene.writes()[&object] > before[&object]
     });
     let (version, reads) = (scene.map().version, scene.map_reads());
-    scene.tell(follower, hint(version));
+    scene.input(follower, hint(version));
     scene.run(100 * MS);
     assert_eq!(scene.map_reads(), reads, "it is known");
-    scene.tell(follower, hint(version + 1));
+    scene.input(follower, hint(version + 1));
     scene.run(15 * MS);
     assert_eq!(scene.map_reads(), reads, "the watch has a while to show it");
     scene.run(10 * MS);
     assert_eq!(scene.map_reads(), reads + 1);
-    scene.tell(follower, hint(version + 1));
+    scene.input(follower, hint(version + 1));
     scene.run(100 * MS);
     assert_eq!(
         scene.map_reads(),
@@ -119,7 +119,7 @@ fn killed_owner_is_replaced() {
 fn killed_leader_is_replaced() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
-    scene.does(Step::Crash {
+    scene.execute(Step::Crash {
         pod: victim,
         back: 2 * SECOND,
         renewed: false,
@@ -145,7 +145,7 @@ fn survivor_of_two_takes_over() {
 fn silent_replica_is_replaced() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
-    scene.does(Step::Pause {
+    scene.execute(Step::Pause {
         pod: victim,
         after: 0,
         span: 60 * SECOND,
@@ -165,7 +165,7 @@ fn silent_replica_is_replaced() {
 fn outage_changes_no_roles() {
     let mut scene = Scene::settled(3);
     let map = scene.map();
-    scene.does(Step::FrontDown {
+    scene.execute(Step::FrontDown {
         front: usize::MAX,
         span: 300 * SECOND,
     });
@@ -183,7 +183,7 @@ fn outage_changes_no_roles() {
 fn drained_leader_hands_over() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
-    scene.does(drain(victim, false));
+    scene.execute(drain(victim, false));
     let took = scene.until(25 * SECOND, |scene| scene.process(victim).is_none());
     assert!(took < 5 * SECOND, "{took}");
     scene.run(SECOND);
@@ -205,11 +205,11 @@ fn late_stop_is_waited_for() {
         (1, 1, 25, 3),
     ] {
         let mut scene = Scene::settled(5);
-        scene.ways(there * MS, back * MS);
+        scene.set_api_delays(there * MS, back * MS);
         let victim = scene.follower();
         scene.busy([scene.owned(victim)[0]], late * MS);
         let (holder, before) = (scene.member(victim).holder, scene.map().version);
-        scene.tell(victim, Input::Vacate);
+        scene.input(victim, Input::Vacate);
         scene.until(5 * SECOND, |scene| !owns(&scene.map(), &holder));
         let writes = scene.map().version - before;
         assert_eq!(
@@ -224,14 +224,14 @@ fn late_stop_is_waited_for() {
 #[test]
 fn dead_owner_needs_no_acknowledgement() {
     let mut scene = Scene::settled(5);
-    scene.ways(60 * MS, MS);
+    scene.set_api_delays(60 * MS, MS);
     let draining = scene.follower();
     let leader = scene.leader();
     let dead = (0..5)
         .find(|pod| ![leader, draining].contains(pod))
         .unwrap();
     scene.busy([scene.owned(draining)[0]], SECOND);
-    scene.tell(draining, Input::Vacate);
+    scene.input(draining, Input::Vacate);
     scene.until(5 * SECOND, |scene| !scene.map().moves.is_empty());
     scene.run(5 * MS);
     let mut record = scene.member(dead);
@@ -250,7 +250,7 @@ fn draining_leader_waits_for_heir() {
     let mut scene = Scene::settled(3);
     let victim = scene.member(scene.leader()).holder;
     let version = scene.map().version;
-    scene.does(drain(scene.leader(), false));
+    scene.execute(drain(scene.leader(), false));
     scene.until(5 * SECOND, |scene| scene.lease().holder.is_none());
     assert_eq!(scene.map().version, version);
     scene.until(5 * SECOND, |scene| scene.map().version > version);
@@ -260,7 +260,7 @@ fn draining_leader_waits_for_heir() {
 #[test]
 fn the_last_one_drains_alone() {
     let mut scene = Scene::settled(1);
-    scene.does(drain(0, true));
+    scene.execute(drain(0, true));
     let took = scene.until(25 * SECOND, |scene| scene.process(0).is_none());
     assert!(took < SECOND, "{took}");
     assert_eq!(scene.lease().holder, None);
@@ -272,7 +272,7 @@ fn the_last_one_drains_alone() {
 fn drain_waits_for_first_buckets() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
-    scene.does(Step::Crash {
+    scene.execute(Step::Crash {
         pod: victim,
         back: 5 * SECOND,
         renewed: false,
@@ -285,7 +285,7 @@ fn drain_waits_for_first_buckets() {
         let map = scene.map();
         map.moves.values().any(|of| of.to == next) || owns(&map, &next)
     });
-    scene.does(drain(victim, false));
+    scene.execute(drain(victim, false));
     scene.until(25 * SECOND, |scene| scene.is_gone(victim));
     assert!(
         !owns(&scene.map(), &next),
@@ -297,7 +297,7 @@ fn drain_waits_for_first_buckets() {
 fn all_drain_at_once_and_end() {
     let mut scene = Scene::settled(3);
     for pod in 0..3 {
-        scene.does(drain(pod, true));
+        scene.execute(drain(pod, true));
     }
     // Those that have ended are started again.
     let ended = |scene: &Scene, pod| scene.process(pod).is_none_or(|one| one.life > 1);
@@ -309,7 +309,7 @@ fn stuck_owner_is_fenced() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.busy(scene.owned(victim), NEVER);
-    scene.does(drain(victim, false));
+    scene.execute(drain(victim, false));
     scene.until(26 * SECOND, |scene| scene.process(victim).is_none());
     let stage = Stage::Fence;
     let fenced = |event: &Told| matches!(event, Told::Slow { stage: now, .. } if *now == stage);
@@ -323,10 +323,10 @@ fn undone_drain_keeps_pod() {
     let mut scene = Scene::settled(3);
     let victim = scene.follower();
     scene.busy(scene.owned(victim), NEVER);
-    scene.does(drain(victim, true));
+    scene.execute(drain(victim, true));
     scene.run(SECOND);
     scene.busy([], 0);
-    scene.does(Step::Undrain { pod: victim });
+    scene.execute(Step::Undrain { pod: victim });
     scene.run(60 * SECOND);
     let holder = scene.member(victim).holder;
     assert_eq!(scene.map().state(&holder), Some(MemberState::Active));
@@ -337,14 +337,14 @@ fn undone_drain_keeps_pod() {
 fn vacated_leader_stays() {
     let mut scene = Scene::settled(3);
     let victim = scene.leader();
-    scene.tell(victim, Input::Vacate);
+    scene.input(victim, Input::Vacate);
     let took = scene.until(25 * SECOND, |scene| scene.owned(victim).is_empty());
     assert!(took < 5 * SECOND, "{took}");
     scene.run(60 * SECOND);
     assert_ne!(scene.leader(), victim);
     assert!(scene.owned(victim).is_empty());
     assert_eq!(scene.member(victim).life, Life::Live);
-    scene.tell(victim, Input::Undrain);
+    scene.input(victim, Input::Undrain);
     scene.until(60 * SECOND, |scene| !scene.owned(victim).is_empty());
     assert_eq!(scene.marks(), 0);
 }
@@ -352,15 +352,15 @@ fn vacated_leader_stays() {
 #[test]
 fn all_vacated_keep_their_buckets() {
     let mut scene = Scene::settled(2);
-    scene.tell(0, Input::Vacate);
-    scene.tell(1, Input::Vacate);
+    scene.input(0, Input::Vacate);
+    scene.input(1, Input::Vacate);
     scene.run(60 * SECOND);
     scene.assert_healthy();
 }
 
 /// Interrupts the connections of all others to a replica and, if `both` is set, also the replica's own connections.
 fn cut_off(scene: &mut Scene, pod: usize, both: bool, how: Cut, span: Time) {
-    scene.does(Step::Isolate {
+    scene.execute(Step::Isolate {
         pod,
         inward: true,
         outward: both,
@@ -410,7 +410,7 @@ fn gossip_down_for_everybody_moves_nothing() {
     let mut scene = Scene::settled(3);
     let map = scene.map();
     let how = Cut::Drop;
-    scene.does(Step::Silence { how, span: NEVER });
+    scene.execute(Step::Silence { how, span: NEVER });
     scene.run(600 * SECOND);
     assert_eq!(scene.map(), map);
     scene.kill(scene.follower());
@@ -478,12 +478,12 @@ fn exhausted_version_is_ignored() {
     let map = scene.map();
     for version in [HEALABLE, MOST] {
         for pod in 0..3 {
-            scene.tell(pod, hint(version));
+            scene.input(pod, hint(version));
         }
         scene.run(20 * SECOND);
         assert_eq!(scene.map(), map);
     }
-    scene.tell(2, hint(HEALABLE - 1));
+    scene.input(2, hint(HEALABLE - 1));
     scene.run(20 * SECOND);
     scene.assert_healthy();
     assert!(scene.map().version >= HEALABLE, "it is passed");
@@ -534,11 +534,11 @@ fn accepted_epoch_is_exceeded() {
         epoch: stored,
         holder: "stranger#7".parse().unwrap(),
     };
-    scene.tell(owner, fenced.clone());
+    scene.input(owner, fenced.clone());
     scene.run(500 * MS);
     assert!(scene.process(owner).unwrap().owned[&bucket] > stored);
     let version = scene.map().version;
-    scene.tell(owner, fenced);
+    scene.input(owner, fenced);
     scene.run(5 * SECOND);
     assert_eq!(scene.map().version, version, "it does not loop");
 }
@@ -546,7 +546,7 @@ fn accepted_epoch_is_exceeded() {
 // === maps that somebody edits, deletes, or puts back ===
 
 /// Assigns the buckets in the ShardMap to its replicas in turn.
-fn deal(map: &mut ShardMapSpec) {
+fn assign_in_turn(map: &mut ShardMapSpec) {
     let owners: Vec<Holder> = map.holders().map(|(holder, _)| holder).collect();
     for (grant, owner) in map.grants.values_mut().zip(owners.iter().cycle()) {
         grant.owner = owner.clone();
@@ -569,7 +569,7 @@ fn deleted_map_is_rebuilt_higher() {
     let mut scene = Scene::settled(3);
     for step in [Step::DeleteMap, Step::DeleteAll] {
         let before = scene.map();
-        scene.does(step);
+        scene.execute(step);
         until_made_again(&mut scene, &before);
         assert!(scene.map().version > before.version + 1024);
         assert!(scene.map().term > before.term);
@@ -582,7 +582,7 @@ fn replaced_map_is_rebuilt() {
     let mut scene = Scene::settled(3);
     let before = scene.map();
     let mut edited = ShardMapSpec::clone(&before);
-    deal(&mut edited);
+    assign_in_turn(&mut edited);
     scene.restore(edited.into());
     until_made_again(&mut scene, &before);
 }
@@ -590,7 +590,7 @@ fn replaced_map_is_rebuilt() {
 /// Manual edits of the ShardMap that its CRD's validation rule accepts.
 const EDITS: [fn(&mut ShardMapSpec); 8] = [
     |map| {
-        deal(map);
+        assign_in_turn(map);
         map.grants.remove(&Bucket(3));
     },
     // A member is invented, and owns something.
@@ -632,8 +632,8 @@ fn restored_map_is_rebuilt() {
     let mut scene = Scene::new(1);
     scene.until(5 * SECOND, Scene::is_healthy);
     let old = scene.map();
-    scene.does(Step::Add { pod: 1 });
-    scene.does(Step::Add { pod: 2 });
+    scene.execute(Step::Add { pod: 1 });
+    scene.execute(Step::Add { pod: 2 });
     scene.run(20 * SECOND);
     let before = scene.map();
     assert!(old.version < before.version);
@@ -650,7 +650,7 @@ fn new_leader_repeats_no_version() {
     let (leader, old) = (scene.leader(), scene.map());
     let other = 1 - leader;
     // A vacated replica doesn't lead, and the map changes.
-    scene.tell(other, Input::Vacate);
+    scene.input(other, Input::Vacate);
     scene.until(5 * SECOND, |scene| {
         scene.is_healthy() && scene.owned(other).is_empty()
     });
@@ -659,8 +659,8 @@ fn new_leader_repeats_no_version() {
     assert!(old.version < before.version);
     scene.restore(Arc::clone(&old));
     // The other replica reaches it before it has read and written what it has to.
-    scene.ways(50 * MS, MS);
-    scene.does(Step::Crash {
+    scene.set_api_delays(50 * MS, MS);
+    scene.execute(Step::Crash {
         pod: leader,
         back: 0,
         renewed: false,
@@ -682,13 +682,13 @@ fn new_leader_reissues_edited_moves() {
     let [ours, theirs] = [leader, 1 - leader].map(|pod| scene.member(pod).holder);
     // The other replica would know who had the buckets, and would lead: so it can't reach the API
     // server.
-    scene.does(Step::Cut {
+    scene.execute(Step::Cut {
         from: Endpoint::Pod(1 - leader),
         to: Endpoint::ApiServer(0),
         how: Cut::Reject,
         span: 3 * SECOND,
     });
-    scene.does(Step::Crash {
+    scene.execute(Step::Crash {
         pod: leader,
         back: MS,
         renewed: false,

@@ -12,7 +12,7 @@ use crate::{
 
 impl World {
     /// Marks that an Ingestor's status must be written again, and schedules the write.
-    pub(crate) fn dirty(&mut self, pod: usize, life: u32, bucket: Bucket) {
+    pub(crate) fn mark_status_dirty(&mut self, pod: usize, life: u32, bucket: Bucket) {
         let at = self.now + between(&mut self.rng, (800 * MS, 3_000 * MS));
         let Some(work) = self.work(pod, life, bucket) else {
             return;
@@ -27,7 +27,7 @@ impl World {
     /// Writes the new status of an Ingestor if the stored one is outdated. If the replica does not know the
     /// Ingestor's resource version, it first reads the Ingestor, and writes after the answer.
     pub(crate) fn status_due(&mut self, pod: usize, life: u32, bucket: Bucket) {
-        if self.put_off(pod, life, |at| Event::Status {
+        if self.postpone(pod, life, |at| Event::Status {
             pod: at,
             life,
             bucket,
@@ -48,7 +48,7 @@ impl World {
             return;
         }
         if !gate {
-            self.dirty(pod, life, bucket);
+            self.mark_status_dirty(pod, life, bucket);
             return;
         }
         let (key, epoch, holder) = (work.key, work.epoch, work.holder.clone());
@@ -121,7 +121,7 @@ impl World {
                 "{holder} writes the status of key {key} under epoch {}: {became}",
                 epoch.0
             );
-            self.tell(pod, format_args!("{line}"));
+            self.trace_replica(pod, format_args!("{line}"));
         }
         answer
     }
@@ -197,7 +197,7 @@ impl World {
         if work.status.flying == Some(ticket) {
             work.status.flying = None;
             work.status.version = None;
-            self.dirty(pod, life, bucket);
+            self.mark_status_dirty(pod, life, bucket);
         }
     }
 }

@@ -20,10 +20,10 @@ pub(crate) struct Work {
     pub(crate) key: usize,
     pub(crate) epoch: Epoch,
     pub(crate) holder: Holder,
-    /// Whether the replica must give up the bucket. It stops its work as soon as no request for the bucket is in
+    /// True if the replica must give up the bucket. It stops its work as soon as no request for the bucket is in
     /// flight.
     pub(crate) releasing: bool,
-    /// Whether the replica has reported that its work on the bucket has stopped.
+    /// True if the replica has reported that its work on the bucket has stopped.
     pub(crate) released: bool,
     /// Work on the bucket's events in each journal.
     pub(crate) lanes: Vec<Lane>,
@@ -56,7 +56,7 @@ pub(crate) enum Stage {
         /// Index in `batch` of the event that the replica processes now. All events before it are already
         /// processed.
         at: usize,
-        /// Whether a request for the current event is in flight.
+        /// True if a request for the current event is in flight.
         flying: bool,
         /// Aggregate (an Observation of many events) that the replica has read, to add events to it. `None`: it has
         /// read none.
@@ -75,14 +75,14 @@ pub(crate) struct Status {
     /// Resource version of the Ingestor when its status was last read; `None`: it must be read again before a
     /// write.
     pub(crate) version: Option<String>,
-    /// Whether the Ingestor's status is outdated and must be written.
+    /// True if the Ingestor's status is outdated and must be written.
     pub(crate) dirty: bool,
     /// Id of the request by which the replica reads or writes the Ingestor's status at the moment; `None` if no
     /// such request is in flight.
     pub(crate) flying: Option<u64>,
-    /// Whether a write of the Ingestor's status is scheduled.
+    /// True if a write of the Ingestor's status is scheduled.
     pub(crate) due: bool,
-    /// Whether a later owner of the bucket has written the Ingestor's status. The replica then writes no status
+    /// True if a later owner of the bucket has written the Ingestor's status. The replica then writes no status
     /// until it gets the bucket again.
     pub(crate) refused: bool,
 }
@@ -137,7 +137,7 @@ impl Work {
     /// epoch (number of the assignment).
     pub(crate) fn raise(&mut self, epoch: Epoch, holder: Holder) {
         if self.releasing {
-            // What was not begun was left to the log: it is asked for again.
+            // Events that were not begun were left to the log: they are asked for again.
             for lane in &mut self.lanes {
                 if lane.stage == Stage::Listening {
                     lane.stage = Stage::Idle;
@@ -170,7 +170,7 @@ impl Work {
             lane.pass_filtered();
         }
         match &mut lane.stage {
-            // What is in flight is committed under the epoch that the log has accepted.
+            // An event in flight is committed under the epoch that the log has accepted.
             Stage::Idle | Stage::Listening if releasing => NextRequest::Nothing,
             Stage::Idle => NextRequest::Subscribe,
             Stage::Listening if lane.epoch != Some(epoch) => NextRequest::Subscribe,
@@ -186,7 +186,7 @@ impl Work {
                 NextRequest::Commit(batch)
             }
             Stage::Acting { batch, at, .. } if releasing => {
-                // What has begun is finished, what has not begun is left to the next owner.
+                // Begun events are finished, and the others are left to the next owner.
                 batch.truncate(*at);
                 if batch.is_empty() {
                     lane.stage = Stage::Listening;
@@ -330,7 +330,7 @@ impl Lane {
     }
 
     /// Makes the replica ask the journal for events again, because the journal refused or the connection broke.
-    pub(crate) fn broke(&mut self, _why: Option<&Rejection>) {
+    pub(crate) fn resubscribe(&mut self, _why: Option<&Rejection>) {
         self.epoch = None;
         self.stage = Stage::Idle;
         self.ticket += 1;

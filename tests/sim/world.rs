@@ -136,9 +136,9 @@ pub(crate) struct Call {
     pub(crate) life: u32,
     pub(crate) front: usize,
     pub(crate) sent: Time,
-    /// Whether the request's timeout is scheduled.
+    /// True if the request's timeout is scheduled.
     pub(crate) timed: bool,
-    /// Whether the request has certainly left the replica's process, so that a suspension of the process can't
+    /// True if the request has certainly left the replica's process, so that a suspension of the process can't
     /// delay it any more.
     pub(crate) left: bool,
     pub(crate) ask: Ask,
@@ -252,7 +252,7 @@ pub(crate) struct LogCall {
     pub(crate) bucket: Bucket,
     pub(crate) key: usize,
     pub(crate) ticket: u64,
-    /// Whether the request has certainly left the process of the replica.
+    /// True if the request has certainly left the process of the replica.
     pub(crate) left: bool,
     pub(crate) holder: Holder,
     pub(crate) epoch: Epoch,
@@ -435,18 +435,18 @@ impl World {
         assert!(at >= self.now, "time goes back");
         self.now = at;
         self.events += 1;
-        self.happen(event);
+        self.handle_event(event);
         if let Some((rule, what)) = crate::assigned::broken() {
             self.check.fault(self.now, rule, what);
         }
         true
     }
 
-    fn happen(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Wake { pod, life, at } => self.wake(pod, life, at),
             Event::Input { pod, life, input } => self.feed(pod, life, *input),
-            Event::Message { pod, from, message } => self.hear(pod, from, *message),
+            Event::Message { pod, from, message } => self.receive_message(pod, from, *message),
             Event::Call(call) => self.arrive(*call),
             Event::Reply {
                 pod,
@@ -481,7 +481,7 @@ impl World {
             Event::Step(number) => self.step(number),
             Event::Over(number) => self.over(number),
             Event::Heal => self.heal(),
-            Event::Look => self.look(),
+            Event::Look => self.check_recovery(),
         }
     }
 
@@ -491,7 +491,7 @@ impl World {
     }
 
     /// Writes a line about a replica into the simulation's log.
-    pub(crate) fn tell(&mut self, pod: usize, what: std::fmt::Arguments<'_>) {
+    pub(crate) fn trace_replica(&mut self, pod: usize, what: std::fmt::Arguments<'_>) {
         if self.trace.is_written() {
             let who = self.pods[pod].name.to_string();
             self.trace.line(self.now, &who, what);

@@ -230,7 +230,7 @@ fn programs_have_their_rights(world: &World) {
     ] {
         assert!(answer.contains(expected), "{expected}: {answer}");
     }
-    // What may not be read is left out, with a note.
+    // Objects that may not be read are left out, with a note.
     assert!(!answer.contains("note: certificates"), "{answer}");
 }
 

@@ -240,8 +240,8 @@ fn wave_waits_for_prometheus() {
     };
     answer(r#"{"metric":{"why":"more events are damaged"},"value":[1,"3"]}"#);
     let worse = promote().unwrap_err();
-    let told = "eu: more events are damaged, so wave 2 stays as it is";
-    assert_contains(&worse, told);
+    let reported = "eu: more events are damaged, so wave 2 stays as it is";
+    assert_contains(&worse, reported);
     assert_eq!(world.versions(), ["0.2.0"; 4]);
     answer("");
     promote().unwrap();

@@ -56,8 +56,11 @@ impl Kubectl {
     fn apply(&self, sample: &str) {
         let file = self.files.path().join(format!("{sample}.yaml"));
         let done = self.run(&["apply", "-f", file.to_str().unwrap()]);
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert!(done.status.success() && said.is_empty(), "{sample}: {said}");
+        let messages = String::from_utf8_lossy(&done.stderr);
+        assert!(
+            done.status.success() && messages.is_empty(),
+            "{sample}: {messages}"
+        );
     }
 }
 

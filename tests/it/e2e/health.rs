@@ -134,11 +134,8 @@ async fn full_journal_is_not_ready() {
         (answer.status == 503).then(|| answer.text())
     })
     .await;
-    assert!(
-        readiness.contains("[-]journal failed: it is full"),
-        "{readiness}"
-    );
-    assert!(readiness.contains("[+]gateway ok"), "{readiness}");
+    assert_contains(&readiness, "[-]journal failed: it is full");
+    assert_contains(&readiness, "[+]gateway ok");
     let metrics = gateway.ask("/metrics").await.text();
     assert_contains(&metrics, "zen_fabric_ready{gate=\"journal\"} 0");
     assert_contains(&metrics, "zen_fabric_ready{gate=\"gateway\"} 1");

@@ -137,7 +137,7 @@ async fn unread_output_blocks_nothing() {
     let data = dir.path().join("data");
     let (unread, full) = full_pipe().await;
     let mut dev = Dev::start_as(&data, |command| command.stdout(full)).await;
-    // What comes and goes is listed, though the line about it can't be written.
+    // A new child is listed, though the line about it can't be written.
     let first = &dev.children()[0];
     send_signal(first.pid, Signal::KILL).unwrap();
     let is_new = |child: &Child| child.name == first.name && child.pid != first.pid;

@@ -80,7 +80,7 @@ async fn spans_reach_tls_collector() {
         ingestor().await.filter(|counters| counters.observed == 1)
     })
     .await;
-    // What is still queued is sent before the process ends.
+    // Queued spans are sent before the process ends.
     dev.stop().await;
     let received = received.lock().unwrap();
     for name in ["request", "append", "decide", "write"] {

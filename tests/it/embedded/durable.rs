@@ -17,7 +17,7 @@ use zen_fabric::{
 };
 
 use super::{config_map, status_of};
-use crate::common::{PATIENCE, api::ApiExt as _};
+use crate::common::{PATIENCE, api::ApiExt as _, assert_contains};
 
 struct Running {
     handle: Handle,
@@ -152,10 +152,7 @@ async fn used_data_directory_is_refused() {
     let Error::Log(source) = error else {
         panic!("{error:?}");
     };
-    assert!(
-        source.to_string().contains("in use by another process"),
-        "{source}"
-    );
+    assert_contains(&source.to_string(), "in use by another process");
     running.stop().await;
 }
 

@@ -155,7 +155,7 @@ async fn refused_writes_delay_no_other() {
         let held = rig.ingestor(&format!("held{n}"), telling.clone()).await;
         rig.append_many(&held, "e", 8, &long).await;
     }
-    // What is filtered needs no write.
+
     let healthy = rig.ingestor("healthy", dropping_all()).await;
 
     let mixed = filtered_behind_one_name(&rig).await;

@@ -46,7 +46,7 @@ pub(super) struct Link {
     source: Arc<dyn Source>,
     state: watch::Sender<State>,
     calls: Arc<CallCounts>,
-    /// Whether the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
+    /// True if the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
     is_old: bool,
 }
 

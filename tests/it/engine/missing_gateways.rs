@@ -97,7 +97,7 @@ async fn backlog_stays_until_abandoned() {
     engine.attach(bench.links[0].source());
     until_backlog_in_status(&bench, 7).await;
     assert_eq!(bench.backlog(0), 7);
-    bench.rig.close().await;
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,7 +116,7 @@ async fn silent_gateway_is_missing() {
     let now = status(&bench).await;
     assert_eq!(now.backlog, Some(8));
     assert_eq!(now.waiting[0].missing_since, None);
-    bench.rig.close().await;
+    bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,5 +129,5 @@ async fn empty_gateway_is_not_missed() {
     let now = status(&bench).await;
     assert_eq!(degraded(&bench).await, "AsExpected");
     assert_eq!(now.waiting, []);
-    bench.rig.close().await;
+    bench.close().await;
 }

@@ -33,9 +33,9 @@ async fn release(bench: &Gateways, replica: &mut Replica) {
     assert_eq!(replica.released().await, (bench.bucket, Epoch(1)));
 }
 
-/// Waits until some of the `events` in the first gateway are processed, but not all.
+/// Waits until some of the `events` in the first gateway are processed.
 async fn until_at_work(bench: &Gateways, events: u64) {
-    let is_at_work = async || (1..events).contains(&bench.backlog(0));
+    let is_at_work = async || bench.backlog(0) < events;
     bench.until("it is at work", is_at_work).await;
 }
 

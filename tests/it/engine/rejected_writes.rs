@@ -89,11 +89,11 @@ async fn only_bad_item_is_dead_letter() {
     assert_eq!(ends, (1, 1, 2));
     assert_eq!(rig.faults().pending(), 0);
     let letters = rig.journal.letters(None, 10).await;
-    let told: Vec<_> = letters
+    let reasons: Vec<_> = letters
         .iter()
         .map(|one| (&*one.event_id, &*one.letter.reason))
         .collect();
-    assert_eq!(told, [("e2", "Refused")]);
+    assert_eq!(reasons, [("e2", "Refused")]);
     let object = rig.observations().await.remove(0);
     assert_eq!((object.name_any(), object.spec.count), (made, 3));
     rig.close().await;

@@ -23,7 +23,7 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// Starts the engine (the event processing) of a simulated core. It may write to the API server, but isn't
+    /// Starts the engine of a simulated core. It may write to the API server, but isn't
     /// connected to any journal yet.
     pub(super) fn new(rig: &mut Rig, name: &str) -> Self {
         let engine = rig.idle_engine();

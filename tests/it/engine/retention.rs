@@ -68,7 +68,7 @@ async fn open_window_keeps_observation() {
     rig.finished(&uid).await;
     let mut made = rig.observations().await.remove(0);
     if window_end(&made).0 - rig.clock.now().0 < 150_000 {
-        // What is left of this window is too short for a sweep. So the next one is used, from its
+        // The rest of this window is too short for a sweep. So the next one is used, from its
         // beginning on.
         sleep_until(&rig, window_end(&made).0 + 1).await;
         rig.push(&uid, spec, "e2").await;

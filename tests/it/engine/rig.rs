@@ -55,7 +55,7 @@ pub(super) struct Rig {
     pub(super) clock: Arc<RuntimeClock>,
     pub(super) tasks: Tasks,
     pub(super) namespace: Namespace,
-    /// Clock that the next engine (the event processing of a core) gets when the test starts it.
+    /// Clock that the next engine gets when the test starts it.
     pub(super) engine_clock: Arc<dyn Clock>,
     /// Limit of stored Observations that the next engine gets.
     pub(super) max_observations: u64,

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::world::{Replica, World};
-use crate::common::api::ApiExt as _;
+use crate::common::{api::ApiExt as _, assert_contains};
 
 /// Returns two identities: that of another process with the same Pod name, if this replica has found one, and that
 /// of this replica, if it takes part in the work.
@@ -37,10 +37,7 @@ async fn second_process_waits() {
     assert_eq!(fleet.replica("core-1").counter("fleet_name_taken", ""), 1);
     let namesake = fleet.replica("core-1").handle.namesake().borrow().clone();
     let namesake = namesake.unwrap().to_string();
-    assert!(
-        namesake.contains("Both were started for the Pod core-1"),
-        "{namesake}"
-    );
+    assert_contains(&namesake, "Both were started for the Pod core-1");
 
     drop(first);
     fleet

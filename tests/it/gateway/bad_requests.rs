@@ -20,7 +20,7 @@ pub(super) struct Case {
     path: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
-    /// Whether the request can be written only in HTTP/1.1, and not in HTTP/2 too.
+    /// True if the request can be written only in HTTP/1.1, and not in HTTP/2 too.
     only_http1: bool,
 }
 

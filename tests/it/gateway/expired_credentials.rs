@@ -45,7 +45,7 @@ async fn unseen_endpoint_is_503() {
     let answer = unknown(503).await;
     assert_eq!(answer.json()["title"], "Not able to look up endpoints");
     assert!(answer.header("retry-after").is_some());
-    // What it knows goes on.
+    // Endpoints that it knows are still served.
     let known = world.deliver_to(gateway.address(), "d", b"{}").await;
     assert_eq!(known.status, 202);
 

@@ -52,7 +52,7 @@ async fn hangup_is_counted_once() {
     assert_eq!(world.tally(&uid).requests, 21);
     assert_eq!(world.counter("gateway_requests_total", "replayed"), 0);
     assert_eq!(world.metric("gateway_rejected_total"), 0);
-    // What was accepted in the sender's absence is remembered as any other.
+    // An event that was accepted in the sender's absence is remembered as any other.
     let again = sender.send(delivery("7", BODY)).await;
     assert!(again.is_replay());
 }

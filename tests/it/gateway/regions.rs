@@ -388,11 +388,11 @@ async fn lone_gateway_keeps_placement() {
     };
     send(&elsewhere, "elsewhere").await.is_problem(503);
     assert_eq!(world.tally(&elsewhere).requests, 0);
-    let told = |facts: &Facts| {
+    let names_the_flag = |facts: &Facts| {
         let refused = facts.refused_requests.first();
         refused.is_some_and(|one| one.detail.contains("--regions"))
     };
-    world.facts(&elsewhere, told).await;
+    world.facts(&elsewhere, names_the_flag).await;
     assert_eq!(send(&here, "here").await.status, 202);
     assert_eq!(send(&twice, "twice").await.status, 202);
     world.facts(&twice, |facts| facts.single).await;

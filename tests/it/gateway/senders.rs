@@ -284,7 +284,7 @@ async fn impossible_spec_is_refused() {
         _ => false,
     };
     world.facts(&uid, is_refused).await;
-    // What was in force before goes on.
+    // The former spec stays in force.
     assert_eq!(world.deliver("d", BODY).await.status, 202);
 }
 

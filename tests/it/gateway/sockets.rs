@@ -180,7 +180,7 @@ async fn early_refusal_announces_close() {
         assert_eq!(answer.header("connection"), Some("close"), "{text}");
         closes(&mut stream).await;
     }
-    // What is small is read, and the connection goes on.
+    // A small body is read, and the connection goes on.
     let mut stream = world.connect().await;
     for _ in 0..2 {
         let text = post(unknown, "Content-Length: 2") + "{}";

@@ -44,9 +44,9 @@ async fn endpoints_share_namespace_limit() {
     assert_eq!(refused.header("ratelimit"), Some("\"tenant\";r=0;t=1"));
     let policy = refused.header("ratelimit-policy");
     assert_eq!(policy, Some("\"tenant\";q=3;w=3"));
-    let told = world.gateway.facts().facts(&uid).unwrap().refused_requests;
+    let reported = world.gateway.facts().facts(&uid).unwrap().refused_requests;
     let numbers = "1 requests a second, 3 at once, for all its endpoints";
-    assert!(told[0].detail.contains(numbers), "{told:?}");
+    assert!(reported[0].detail.contains(numbers), "{reported:?}");
     deliver(&world, "other", "a").await.is_problem(429);
     assert_eq!(world.counter("gateway_rejected_total", "tenant_limited"), 2);
     // Who signs nothing spends nothing.
@@ -55,7 +55,7 @@ async fn endpoints_share_namespace_limit() {
     unsigned.is_problem(401);
     assert_eq!(deliver(&world, "other", "b").await.status, 202);
     deliver(&world, "github", "c").await.is_problem(429);
-    // What can't be read is no limit: the gateway's own holds, which has none.
+    // An unreadable value is no limit: the gateway's own holds, which has none.
     annotate(&world, json!({ (tenant::RATE): "one" })).await;
     let accepted = async { while deliver(&world, "github", "d").await.status != 202 {} };
     soon("the limit is gone", accepted).await;
@@ -112,7 +112,7 @@ async fn bodies_leave_room_for_others() {
     refused.is_problem(503);
     let problem = refused.json();
     assert_contains(problem["detail"].as_str().unwrap(), "for this namespace");
-    // What nothing could verify takes none of it.
+    // An unsigned body takes none of it.
     let unsigned = world.post(GITHUB, &[], &[b' '; 900]).await;
     unsigned.is_problem(401);
 }

@@ -23,9 +23,9 @@ pub(crate) enum Fate {
 pub(crate) struct Sent {
     pub(crate) event: Event,
     pub(crate) fate: Fate,
-    /// Whether the test has tried to mark the event as processed.
+    /// True if the test has tried to mark the event as processed.
     pub(crate) tried: bool,
-    /// Whether the journal has confirmed that the event is marked as processed.
+    /// True if the journal has confirmed that the event is marked as processed.
     pub(crate) ended: bool,
     /// Number of the journal's run in which the test sent the event. Each crash ends a run, and the first one has
     /// the number 0.

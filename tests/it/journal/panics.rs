@@ -24,7 +24,7 @@ use crate::{
     sync_hook::{Hooked, SyncHook},
 };
 
-/// Whether syncs of the disk panic. They wait while the mutex is locked.
+/// True if syncs of the disk panic. They wait while the mutex is locked.
 type Armed = Mutex<bool>;
 
 impl SyncHook for Armed {

@@ -12,7 +12,7 @@ use crate::{
 
 impl World {
     /// Returns why the simulated replicas and gateways don't all work normally, or `None` if they do.
-    pub(crate) fn ails(&mut self) -> Option<String> {
+    pub(crate) fn health_problem(&mut self) -> Option<String> {
         let now = self.now;
         if !self.api.is_well(now) {
             return Some("the API is not back".to_owned());
@@ -68,7 +68,7 @@ impl World {
             .iter()
             .find_map(|event| self.effects.fault(event));
         if lost.is_none() {
-            self.check.stood_still(now);
+            self.check.check_stability(now);
         }
         lost
     }

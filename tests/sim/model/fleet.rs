@@ -37,7 +37,7 @@ pub(crate) struct Process {
     pub(crate) life: u32,
     /// Name under which the replica works, if it has joined.
     pub(crate) holder: Option<Holder>,
-    /// Whether the replica may start writes, which requires a recent renewal of its Lease.
+    /// True if the replica may start writes, which requires a recent renewal of its Lease.
     pub(crate) gate: bool,
     /// Buckets that the replica owns. The epoch of each is the version of the ShardMap that assigned the bucket to
     /// the replica.
@@ -195,7 +195,7 @@ impl Fleet {
     }
 
     /// Passes an input to the coordination logic of a replica.
-    pub(crate) fn tell(&mut self, pod: usize, input: Input) {
+    pub(crate) fn input(&mut self, pod: usize, input: Input) {
         self.work(VecDeque::from([(pod, Some(input))]));
     }
 
@@ -218,14 +218,14 @@ impl Fleet {
                 self.perform(pod, action, &mut todo);
             }
         }
-        if self.two_own() {
-            self.ledger.with(Ledger::two_own);
+        if self.double_owner() {
+            self.ledger.with(Ledger::double_owner);
         }
     }
 
     /// Returns whether two replicas own a bucket at the same epoch (number of the assignment) while both may start
     /// writes. That must never happen.
-    fn two_own(&self) -> bool {
+    fn double_owner(&self) -> bool {
         let open = || {
             self.processes
                 .iter()
@@ -241,7 +241,7 @@ impl Fleet {
         })
     }
 
-    fn fly(&mut self, flight: Flight) {
+    fn put_in_flight(&mut self, flight: Flight) {
         let flight = Sealed::new(flight);
         let at = self.flying.partition_point(|one| *one < flight);
         self.flying.insert(at, flight);
@@ -250,7 +250,7 @@ impl Fleet {
     fn perform(&mut self, pod: usize, action: Action, todo: &mut VecDeque<(usize, Option<Input>)>) {
         let (life, sent) = (self.processes[pod].life, self.now);
         match action {
-            Action::Request { id, object, op } => self.fly(Flight::Request {
+            Action::Request { id, object, op } => self.put_in_flight(Flight::Request {
                 pod,
                 life,
                 id,
@@ -262,7 +262,7 @@ impl Fleet {
             Action::Own { bucket, epoch } => self.own(pod, bucket, epoch),
             Action::Release { bucket, epoch } => {
                 let input = Input::Released { bucket, epoch };
-                self.fly(Flight::Input { pod, life, input });
+                self.put_in_flight(Flight::Input { pod, life, input });
             }
             Action::Drop { bucket } => {
                 self.processes[pod].owns.remove(&bucket);
@@ -300,7 +300,7 @@ impl Fleet {
         if matches!(message.body, Body::Hint) && known {
             return;
         }
-        self.fly(Flight::Message { pod, from, message });
+        self.put_in_flight(Flight::Message { pod, from, message });
     }
 
     fn own(&mut self, pod: usize, bucket: Bucket, epoch: Epoch) {
@@ -319,7 +319,7 @@ impl Fleet {
                 epoch,
                 holder,
             };
-            self.fly(Flight::Input { pod, life, input });
+            self.put_in_flight(Flight::Input { pod, life, input });
         }
     }
 
@@ -329,14 +329,14 @@ impl Fleet {
             Flight::Request { .. } => self.serve(flight, answers),
             Flight::Message { pod, from, message } => {
                 let (from, message) = (from.clone(), message.clone());
-                self.tell(*pod, Input::Message { from, message });
+                self.input(*pod, Input::Message { from, message });
             }
             Flight::Input { pod, life, input } => {
                 if self.processes[*pod].life == *life {
                     if let Input::Released { bucket, .. } = input {
                         self.processes[*pod].busy.remove(bucket);
                     }
-                    self.tell(*pod, input.clone());
+                    self.input(*pod, input.clone());
                 }
             }
         }
@@ -390,8 +390,8 @@ impl Fleet {
         self.work(todo);
     }
 
-    /// Delays a message or request until [`Fleet::land`]. The replica that waits for an answer to the request gives
-    /// up in the meantime.
+    /// Delays a message or request until [`Fleet::deliver_held`]. The replica that waits for an answer to the request
+    /// gives up in the meantime.
     pub(crate) fn hold(&mut self, index: usize) {
         let flight = self.flying.remove(index);
         if let Flight::Request {
@@ -408,7 +408,7 @@ impl Fleet {
     }
 
     /// Delivers a message or request that [`Fleet::hold`] has delayed.
-    pub(crate) fn land(&mut self, index: usize) {
+    pub(crate) fn deliver_held(&mut self, index: usize) {
         let flight = self.held.remove(index);
         self.arrive(&flight, true);
     }
@@ -475,7 +475,7 @@ impl Fleet {
             let (_, pod, life, request) = due;
             if self.processes[pod].life == life {
                 let answer = Answer::Unknown;
-                self.tell(pod, Input::Answer { request, answer });
+                self.input(pod, Input::Answer { request, answer });
             }
         }
     }

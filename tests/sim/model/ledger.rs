@@ -36,9 +36,9 @@ pub(crate) enum Broken {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) broken: Option<Broken>,
-    /// Whether a bucket has moved from a running replica to another one.
+    /// True if a bucket has moved from a running replica to another one.
     pub(crate) moved: bool,
-    /// Whether another replica has taken over a bucket of a dead one.
+    /// True if another replica has taken over a bucket of a dead one.
     pub(crate) inherited: bool,
     /// Number of leaderships (terms) so far.
     pub(crate) leaders: usize,
@@ -76,7 +76,7 @@ impl Ledger {
     }
 
     /// Records that two replicas own a bucket at the same epoch.
-    pub(crate) fn two_own(&mut self) {
+    pub(crate) fn double_owner(&mut self) {
         self.fault(Broken::Owners);
     }
 

@@ -54,7 +54,7 @@ async fn repeats_spend_no_limit() {
             too_large: 0,
         })
     };
-    // What comes in one piece is taken whole.
+    // A batch is taken whole.
     assert_eq!(remote.append(batch(&uid(0), 3)).await, taken(3, 0));
     let refused = remote.append(batch(&uid(0), 4)).await;
     assert_eq!(refused, Err(NotTaken::Full("too many".to_owned())));
