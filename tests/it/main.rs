@@ -42,6 +42,7 @@ mod page;
 mod peer;
 mod privileges;
 mod reference;
+mod released_paths;
 mod remediation;
 mod ring;
 mod samples;

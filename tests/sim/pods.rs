@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zen_fabric::{
     coordination::{
-        event::{Deposed, Event as Told},
+        event::{Deposed, Event as ReplicaEvent},
         message::Message,
         names::Holder,
         port::{Action, Input, Object, Record},
@@ -311,9 +311,9 @@ impl World {
             }
             Action::Tell(told) => {
                 match told {
-                    Told::Damped => self.check.damped = true,
-                    Told::Deposed(Deposed::Died) => self.check.deposed(self.now, pod, life),
-                    Told::Leads { term } => self.check_leads(pod, term),
+                    ReplicaEvent::Damped => self.check.damped = true,
+                    ReplicaEvent::Deposed(Deposed::Died) => self.check.deposed(self.now, pod, life),
+                    ReplicaEvent::Leads { term } => self.check_leads(pod, term),
                     _ => {}
                 }
                 if let Some(all) = &mut self.told {

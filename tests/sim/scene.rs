@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use zen_fabric::{
     coordination::{
-        event::Event as Told,
+        event::Event as ReplicaEvent,
         names::Holder,
         port::{Input, Object, Record},
         records::{LeaderRecord, Life, MemberRecord, ShardMapSpec},
@@ -272,17 +272,17 @@ impl Scene {
 
     /// Returns the number of events, such as "this replica leads", that `wanted` accepts among all that the
     /// replicas have reported.
-    pub(crate) fn count(&self, wanted: impl Fn(&Told) -> bool) -> usize {
+    pub(crate) fn count(&self, wanted: impl Fn(&ReplicaEvent) -> bool) -> usize {
         let told = self.0.told.iter().flatten();
         told.filter(|event| wanted(event)).count()
     }
 
     pub(crate) fn marks(&self) -> usize {
-        self.count(|event| matches!(event, Told::Marked(..)))
+        self.count(|event| matches!(event, ReplicaEvent::Marked(..)))
     }
 
     pub(crate) fn leaderships(&self) -> usize {
-        self.count(|event| matches!(event, Told::Leads { .. }))
+        self.count(|event| matches!(event, ReplicaEvent::Leads { .. }))
     }
 
     /// Returns whether the owner of each bucket in the ShardMap works on the bucket, and no other replica does.

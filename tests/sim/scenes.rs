@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zen_fabric::{
     coordination::{
-        event::Event as Told,
+        event::Event as ReplicaEvent,
         message::{Body, Message, PROTOCOL},
         names::{HEALABLE, Holder, MOST},
         port::{Input, Object, Record},
@@ -312,7 +312,7 @@ fn stuck_owner_is_fenced() {
     scene.execute(drain(victim, false));
     scene.until(26 * SECOND, |scene| scene.process(victim).is_none());
     let stage = Stage::Fence;
-    let fenced = |event: &Told| matches!(event, Told::Slow { stage: now, .. } if *now == stage);
+    let fenced = |event: &ReplicaEvent| matches!(event, ReplicaEvent::Slow { stage: now, .. } if *now == stage);
     assert!(scene.count(fenced) > 0);
     scene.run(SECOND);
     scene.assert_healthy();
@@ -714,6 +714,6 @@ fn lease_deletion_is_retried() {
     scene.protect_leases();
     scene.kill(scene.follower());
     scene.run(1_900 * SECOND);
-    let refused = scene.count(|event| matches!(event, Told::WriteRefused(_)));
+    let refused = scene.count(|event| matches!(event, ReplicaEvent::WriteRefused(_)));
     assert_eq!(refused, 3, "every ten minutes");
 }

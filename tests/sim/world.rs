@@ -7,7 +7,7 @@ use std::{
 
 use zen_fabric::{
     coordination::{
-        event::Event as Told,
+        event::Event as ReplicaEvent,
         layout::Assign,
         message::Message,
         names::{Holder, PodName},
@@ -315,7 +315,7 @@ pub(crate) struct World {
     pub(crate) check: Check,
     pub(crate) trace: Trace,
     /// Events, such as "this replica leads", that the replicas have reported; `None` if no test reads them.
-    pub(crate) told: Option<Vec<Told>>,
+    pub(crate) told: Option<Vec<ReplicaEvent>>,
     pub(crate) calls: u64,
     pub(crate) healed: bool,
     pub(crate) done: bool,
