@@ -18,6 +18,19 @@ use zen_fabric::{
         status::{Change as _, Known as _, waiting::Heard as _},
         twins::Twins as _,
     },
-    gateway::{hopeless as _, routes::Refused as _},
+    gateway::{
+        hopeless as _,
+        routes::Refused as _,
+        verify::{Place as _, Refused as _},
+    },
+    journal::{
+        Heard as _, Seen as _,
+        batch::Taken as _,
+        port::Standing as _,
+        remote::{metrics::Refused as _, resolve::Change as _},
+        source::Heard as _,
+    },
     ops::recent::Kept as _,
+    peer::told::Told as _,
+    region::{Seen as _, Standing as _, Way as _},
 };
