@@ -20,6 +20,7 @@ use zen_fabric::{
     },
     gateway::{
         hopeless as _,
+        judge::{signed as _, stored as _},
         routes::Refused as _,
         verify::{Place as _, Refused as _},
     },

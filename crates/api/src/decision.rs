@@ -50,15 +50,16 @@ pub struct DecisionSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds_after_creation: Option<u32>,
     /// Version of the rules by which severities and times in events are read. 0: those of the first releases; 1: more words and formats. An event keeps the version under which it was accepted, so an upgrade doesn't change its outcome.
-    #[serde(default, skip_serializing_if = "is_first")]
+    #[serde(default, skip_serializing_if = "is_original_dialect")]
     pub dialect: u32,
 }
 
+/// Tells serde to leave out dialect 0, so that specs of earlier releases keep their digest.
 #[expect(
     clippy::trivially_copy_pass_by_ref,
     reason = "serde passes a reference"
 )]
-const fn is_first(dialect: &u32) -> bool {
+const fn is_original_dialect(dialect: &u32) -> bool {
     *dialect == 0
 }
 

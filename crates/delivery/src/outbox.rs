@@ -81,20 +81,20 @@ pub struct Outbox<P> {
     queued: usize,
     /// Content of the next chat message.
     digest: Digest,
-    flight: Option<Message<P>>,
+    in_flight: Option<Message<P>>,
     /// An Observation that the receiver refused, and the receiver's answer. If the receiver accepts the next
     /// Observation, this one is skipped. Otherwise the Destination's settings are at fault, and both are sent
     /// again.
     suspect: Option<(Message<P>, String)>,
     /// Number of Observations that are still sent one by one, since the receiver refused a message with all of
     /// them.
-    singly: usize,
+    left_to_send_singly: usize,
     /// Number of Observations in the last message, if it failed. The next one has the same, so that the receiver
     /// recognizes it.
-    again: Option<usize>,
+    retry_size: Option<usize>,
     done: Option<P>,
     /// Earliest time of the next chat message, or of the next batch.
-    free: Option<Instant>,
+    not_before: Option<Instant>,
     failures: u32,
     until: Option<Instant>,
 }
@@ -107,12 +107,12 @@ impl<P: Clone> Outbox<P> {
             queue: VecDeque::new(),
             queued: 0,
             digest: Digest::default(),
-            flight: None,
+            in_flight: None,
             suspect: None,
-            singly: 0,
-            again: None,
+            left_to_send_singly: 0,
+            retry_size: None,
             done: None,
-            free: None,
+            not_before: None,
             failures: 0,
             until: None,
         }
@@ -122,7 +122,7 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn bytes(&self) -> usize {
         let suspect = self.suspect.as_ref().map(|(flight, _)| flight);
-        let flights = self.flight.iter().chain(suspect);
+        let flights = self.in_flight.iter().chain(suspect);
         let sent: usize = flights.map(|flight| flight.digest.bytes()).sum();
         self.queued + self.digest.bytes() + sent
     }
@@ -164,7 +164,7 @@ impl<P: Clone> Outbox<P> {
     /// Returns when to call [`next`](Self::next) again; `None`: only after another call has changed something.
     #[must_use]
     pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
-        self.until.max(self.free).filter(|at| *at > now)
+        self.until.max(self.not_before).filter(|at| *at > now)
     }
 
     /// Returns whether an Observation waits to be sent. Those in the message that is being sent don't count.
@@ -187,10 +187,10 @@ impl<P: Clone> Outbox<P> {
     pub fn is_due(&self, now: Instant) -> bool {
         let is_early = |at: Option<Instant>| at.is_some_and(|at| at > now);
         let rests = is_early(self.until) && (self.suspect.is_none() || self.is_empty());
-        self.has_pending() && self.flight.is_none() && !is_early(self.free) && !rests
+        self.has_pending() && self.in_flight.is_none() && !is_early(self.not_before) && !rests
     }
 
-    /// Returns the next message, if one is due and none is being sent.
+    /// Returns the next message and marks it as in flight, if one is due and no other is in flight.
     pub fn next(&mut self, now: Instant) -> Option<Digest> {
         if !self.is_due(now) {
             return None;
@@ -205,11 +205,11 @@ impl<P: Clone> Outbox<P> {
                 digest: mem::take(&mut self.digest),
                 reached: self.pop_reached(),
             },
-            Batching::Each(_) if self.singly > 0 => self.take(1),
-            Batching::Each(most) => self.take(self.again.unwrap_or(most)),
+            Batching::Each(_) if self.left_to_send_singly > 0 => self.take(1),
+            Batching::Each(most) => self.take(self.retry_size.unwrap_or(most)),
         };
         let digest = flight.digest.clone();
-        self.flight = Some(flight);
+        self.in_flight = Some(flight);
         Some(digest)
     }
 
@@ -222,18 +222,18 @@ impl<P: Clone> Outbox<P> {
         answer: &str,
         asked: Option<Duration>,
     ) -> Option<Rejection> {
-        let flight = self.flight.take()?;
+        let flight = self.in_flight.take()?;
         match (verdict, self.batching) {
             (Verdict::Taken, batching) => {
-                (self.failures, self.until, self.again) = (0, None, None);
+                (self.failures, self.until, self.retry_size) = (0, None, None);
                 let count = flight.digest.shown.len();
-                self.free = match batching {
+                self.not_before = match batching {
                     Batching::Digest(every) => Some(now + every),
                     Batching::Each(most) => {
-                        (count < most && self.singly == 0).then(|| now + LINGER)
+                        (count < most && self.left_to_send_singly == 0).then(|| now + LINGER)
                     }
                 };
-                self.singly = self.singly.saturating_sub(count);
+                self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
                 let suspect = self.suspect.take();
                 let before = suspect
                     .as_ref()
@@ -245,7 +245,7 @@ impl<P: Clone> Outbox<P> {
                 return Some(Rejection { title, answer });
             }
             (Verdict::Refused, Batching::Each(_)) if flight.digest.shown.len() > 1 => {
-                self.singly = flight.digest.shown.len();
+                self.left_to_send_singly = flight.digest.shown.len();
                 self.put_back(flight);
             }
             (Verdict::Refused, Batching::Each(_)) if self.suspect.is_none() => {
@@ -253,7 +253,7 @@ impl<P: Clone> Outbox<P> {
                 self.back_off(now, asked);
             }
             (Verdict::Refused | Verdict::Failed, _) => {
-                self.again = Some(flight.digest.shown.len());
+                self.retry_size = Some(flight.digest.shown.len());
                 self.put_back(flight);
                 if let Some((suspect, _)) = self.suspect.take() {
                     self.put_back(suspect);
@@ -327,7 +327,7 @@ impl<P: Clone> Outbox<P> {
     /// that the queue has marked. The method `take_progress` then returns it, and a restarted core can continue from there.
     fn commit_if_idle(&mut self) {
         if self.is_empty()
-            && self.flight.is_none()
+            && self.in_flight.is_none()
             && self.suspect.is_none()
             && let Some(position) = self.pop_reached()
         {

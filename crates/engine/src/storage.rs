@@ -3,7 +3,13 @@
 //! Cores don't tell each other what they create. Each asks the API server for the number, which reads one object, and
 //! adds its own writes. So a core that takes over knows as much as the one before.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use base::Bucket;
 use futures::future::join_all;
@@ -29,6 +35,8 @@ pub(super) struct Storage {
     limit: Mutex<StorageLimit>,
     /// Wakes the task that counts, since a namespace is new to it.
     wanted: Notify,
+    /// True if the API server has answered the last request for a count.
+    is_counted: AtomicBool,
 }
 
 impl Storage {
@@ -36,6 +44,7 @@ impl Storage {
         Self {
             limit: Mutex::new(StorageLimit::new(max)),
             wanted: Notify::new(),
+            is_counted: AtomicBool::new(false),
         }
     }
 
@@ -75,7 +84,10 @@ pub(super) async fn report(shared: Arc<Shared>) -> ! {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
         if shared.epoch(Bucket(0)).is_some() {
-            let (logs, stored) = (shared.logs.all(), shared.storage.observations());
+            let is_counted = shared.storage.is_counted.load(Ordering::Relaxed);
+            // The page shows no number rather than a wrong one.
+            let stored = is_counted.then(|| shared.storage.observations());
+            let (logs, stored) = (shared.logs.all(), stored.unwrap_or_default());
             let reports = join_all(logs.iter().map(|log| log.intake.report_stored(stored)));
             // A gateway that hangs must not keep the next number from the others.
             tokio::time::timeout(REPORT_EVERY, reports).await.ok();
@@ -86,21 +98,23 @@ pub(super) async fn report(shared: Arc<Shared>) -> ! {
 /// Counts the stored Observations again and again until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
-    let mut is_counted = true;
+    let mut is_logged = false;
     loop {
         let due = storage.limit.lock().due_for_count(shared.clock.instant());
         for namespace in due {
             let counting = shared.writer.observations().count(namespace.as_deref());
-            match shared.writer.call(Verb::List, counting).await {
+            let counted = shared.writer.call(Verb::List, counting).await;
+            storage.is_counted.store(counted.is_ok(), Ordering::Relaxed);
+            match counted {
                 Ok(stored) => {
-                    is_counted = true;
+                    is_logged = false;
                     let now = shared.clock.instant();
                     let mut limit = storage.limit.lock();
                     limit.record_count(now, namespace.as_deref(), stored);
                 }
                 // It is tried again each second, and logged once.
-                Err(failure) if is_counted => {
-                    is_counted = false;
+                Err(failure) if !is_logged => {
+                    is_logged = true;
                     warn!(%failure, "stored observations can't be counted");
                 }
                 Err(_) => {}

@@ -21,6 +21,9 @@ use endpoint::{
 };
 use verify::{Accepted, Rejected, Rejection, Request, Verifier};
 
+#[doc(hidden)]
+pub use self::{stored_parts as stored, verify_any_body as signed};
+
 /// Names and values of an event's headers.
 pub type Headers = Vec<(Box<str>, Box<str>)>;
 

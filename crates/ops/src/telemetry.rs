@@ -51,8 +51,10 @@ const CRATES: [(&str, &str); 5] = [
 ];
 
 /// Crates whose log lines a filter also selects if it names the module or crate that offers their work.
-const PARTS: [(&str, &str); 3] = [
+const PARTS: [(&str, &str); 5] = [
     ("zen_fabric_engine", "zen_fabric_controllers"),
+    ("zen_fabric_gateway::send", "zen_fabric_outbound"),
+    ("zen_fabric_gateway=", "zen_fabric_outbound="),
     ("zen_fabric_ops::kube", "zen_fabric_resources"),
     ("zen_fabric_ops=", "zen_fabric_resources="),
 ];

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The part of the limit that may be stored beyond it, as a divisor.
-const SPARE: u64 = 10;
+const RESERVE_DIVISOR: u64 = 10;
 
 /// Interval at which stored Observations are counted while their limit is far.
 const COUNT_EVERY: Duration = Duration::from_mins(1);
@@ -46,7 +46,7 @@ impl Count {
     /// Returns whether to count anew, where `most` Observations are allowed. If so, the count begins now.
     fn is_due(&mut self, most: u64, now: Instant) -> bool {
         let free = most.saturating_sub(self.sum());
-        let every = if self.created.saturating_mul(SPARE) >= free {
+        let every = if self.created.saturating_mul(RESERVE_DIVISOR) >= free {
             COUNT_AT_LIMIT_EVERY
         } else {
             COUNT_EVERY
@@ -86,7 +86,7 @@ impl StorageLimit {
 
     /// Returns whether the limit is so near that the Observations of single namespaces are counted, too.
     const fn is_near(&self) -> bool {
-        self.stored() >= self.max - self.max / SPARE
+        self.stored() >= self.max - self.max / RESERVE_DIVISOR
     }
 
     /// Returns whether the limit is near, and nobody has asked yet how many Observations the namespace has.
@@ -97,8 +97,9 @@ impl StorageLimit {
 
     /// Returns how many Observations a namespace may hold at the moment.
     const fn share(&self) -> u64 {
-        let most = self.max.saturating_add(self.max / SPARE);
-        most.saturating_sub(self.stored()).saturating_mul(SPARE)
+        let most = self.max.saturating_add(self.max / RESERVE_DIVISOR);
+        most.saturating_sub(self.stored())
+            .saturating_mul(RESERVE_DIVISOR)
     }
 
     /// Returns whether the events of a namespace have to wait. Below the limit that is never so, since the share is

@@ -183,7 +183,7 @@ const drawState = now => {
   the('headline', HTMLElement).textContent = now.headline;
   the('since', HTMLElement).textContent = `As ${now.gateway} sees it.`;
   const [count, limit] = [now.stored.count, now.stored.limit].map(number => number.toLocaleString('en'));
-  the('stored', HTMLElement).textContent = now.stored.limit ? `The cluster has ${count} of at most ${limit} Observations.` : '';
+  the('stored', HTMLElement).textContent = now.stored.limit ? `At the last count, the cluster had ${count} of at most ${limit} Observations.` : '';
   the('foot', HTMLElement).textContent = now.isRecording
     ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor. Observations stay in the cluster: kubectl get observations -A`
     : 'This gateway keeps no processed events, only what is refused or not processed. The flag --recent-bytes changes that.';

@@ -23,12 +23,12 @@ use crate::{common, contracts::documented};
 /// accepts.
 struct Receiver {
     url: String,
-    told: Arc<Told>,
+    requests: Arc<Requests>,
     serving: tokio::task::JoinHandle<()>,
 }
 
 #[derive(Default)]
-struct Told {
+struct Requests {
     status: AtomicU16,
     taken: Mutex<Vec<(HeaderMap, Value)>>,
     refused: Mutex<Vec<Value>>,
@@ -37,22 +37,22 @@ struct Told {
 /// Answers a request with which a Destination delivers Observations. The body of the answer is longer than
 /// `zen-fabric` reads.
 async fn take(
-    State(told): State<Arc<Told>>,
+    State(requests): State<Arc<Requests>>,
     headers: HeaderMap,
     body: String,
 ) -> (StatusCode, String) {
     (judge(&told, headers, &body), "so it is. ".repeat(2_000))
 }
 
-fn judge(told: &Told, headers: HeaderMap, body: &str) -> StatusCode {
+fn judge(requests: &Requests, headers: HeaderMap, body: &str) -> StatusCode {
     let body: Value = serde_json::from_str(body).unwrap();
-    let status = StatusCode::from_u16(told.status.load(Ordering::SeqCst)).unwrap();
+    let status = StatusCode::from_u16(requests.status.load(Ordering::SeqCst)).unwrap();
     let is_poison = body.to_string().contains("poison");
     if status.is_success() && !is_poison {
-        told.taken.lock().unwrap().push((headers, body));
+        requests.taken.lock().unwrap().push((headers, body));
         return status;
     }
-    told.refused.lock().unwrap().push(body);
+    requests.refused.lock().unwrap().push(body);
     if is_poison {
         StatusCode::BAD_REQUEST
     } else {
@@ -62,24 +62,28 @@ fn judge(told: &Told, headers: HeaderMap, body: &str) -> StatusCode {
 
 impl Receiver {
     async fn new() -> Self {
-        let told = Arc::new(Told::default());
-        told.status.store(200, Ordering::SeqCst);
+        let requests = Arc::new(Requests::default());
+        requests.status.store(200, Ordering::SeqCst);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/in", listener.local_addr().unwrap());
         let router = Router::new()
             .route("/in", any(take))
             .with_state(Arc::clone(&told));
         let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        Self { url, told, serving }
+        Self {
+            url,
+            requests,
+            serving,
+        }
     }
 
     fn answers(&self, status: u16) {
-        self.told.status.store(status, Ordering::SeqCst);
+        self.requests.status.store(status, Ordering::SeqCst);
     }
 
     /// Returns the names of the Observations that the receiver has accepted, in their order.
     fn names(&self) -> Vec<String> {
-        let taken = self.told.taken.lock().unwrap();
+        let taken = self.requests.taken.lock().unwrap();
         let names = taken
             .iter()
             .map(|(_, body)| &body["data"]["metadata"]["name"]);
@@ -159,7 +163,7 @@ async fn status(
 }
 
 #[tokio::test]
-async fn a_webhook_gets_each_new_observation_that_is_severe_enough() {
+async fn webhook_gets_new_severe_observations() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
     let receiver = Receiver::new().await;
     observe(&dev, "before", "critical").await;
@@ -173,7 +177,7 @@ async fn a_webhook_gets_each_new_observation_that_is_severe_enough() {
     observe(&dev, "third", "critical").await;
     let hook = status(&dev, "hook", |status, _| status.sent == 2).await;
     assert_eq!(receiver.names(), ["first", "third"]);
-    let (headers, event) = receiver.told.taken.lock().unwrap()[0].clone();
+    let (headers, event) = receiver.requests.taken.lock().unwrap()[0].clone();
     assert_eq!(event["id"], first.uid().unwrap());
     documented::assert_observation(&event);
     assert_eq!(headers["webhook-id"], *first.uid().unwrap());
@@ -192,7 +196,7 @@ async fn a_webhook_gets_each_new_observation_that_is_severe_enough() {
 }
 
 #[tokio::test]
-async fn what_a_receiver_refuses_is_told_and_sent_again() {
+async fn rejected_message_is_reported_and_resent() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
     receiver.answers(503);
@@ -220,7 +224,7 @@ async fn what_a_receiver_refuses_is_told_and_sent_again() {
 }
 
 #[tokio::test]
-async fn a_core_that_takes_over_still_tells_of_a_dead_receiver() {
+async fn dead_receiver_is_reported_after_takeover() {
     let (dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
     receiver.answers(503);
@@ -231,10 +235,10 @@ async fn a_core_that_takes_over_still_tells_of_a_dead_receiver() {
     let before = behind_since(status(&dev, "hook", fails).await);
     assert!(before.is_some());
     dev.kill();
-    let tries = receiver.told.refused.lock().unwrap().len();
+    let tries = receiver.requests.refused.lock().unwrap().len();
     let dev = Dev::start(&dir.path().join("data")).await;
     found("it is tried again", async || {
-        (receiver.told.refused.lock().unwrap().len() > tries).then_some(())
+        (receiver.requests.refused.lock().unwrap().len() > tries).then_some(())
     })
     .await;
     let after = status(&dev, "hook", fails).await;
@@ -245,7 +249,7 @@ async fn a_core_that_takes_over_still_tells_of_a_dead_receiver() {
 }
 
 #[tokio::test]
-async fn a_chat_needs_a_secret_and_gets_one_message_for_many() {
+async fn chat_needs_secret_and_gets_digests() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
     let spec = json!({ "slack": { "secretRef": { "name": "chat" } }, "every": "2s" });
@@ -261,7 +265,7 @@ async fn a_chat_needs_a_secret_and_gets_one_message_for_many() {
         observe(&dev, &format!("number-{number}"), "low").await;
     }
     status(&dev, "chat", |status, _| status.sent == 30).await;
-    let taken = receiver.told.taken.lock().unwrap().clone();
+    let taken = receiver.requests.taken.lock().unwrap().clone();
     assert!(taken.len() < 10, "{} messages", taken.len());
     let text = taken[0].1["blocks"][0]["text"]["text"].as_str().unwrap();
     assert!(text.contains("<!channel>") && !taken[0].1["text"].to_string().contains("<!"));
@@ -283,7 +287,7 @@ async fn a_chat_needs_a_secret_and_gets_one_message_for_many() {
     status(&dev, "teams", |_, ready| ready.starts_with("True")).await;
     observe(&dev, "for-teams", "high").await;
     status(&dev, "teams", |status, _| status.sent == 1).await;
-    let taken = receiver.told.taken.lock().unwrap().clone();
+    let taken = receiver.requests.taken.lock().unwrap().clone();
     let cards = taken.iter().filter(|(_, body)| body["type"] == "message");
     let cards: Vec<_> = cards.map(|(_, body)| &body["attachments"][0]).collect();
     assert_eq!(cards.len(), 1);
@@ -300,7 +304,7 @@ async fn a_chat_needs_a_secret_and_gets_one_message_for_many() {
 
 /// An Ingestor accepts the signed webhooks of a Destination if the signature is configured in the same way in both.
 #[tokio::test]
-async fn a_signed_webhook_is_taken_by_an_ingestor_with_the_same_entry() {
+async fn signed_webhook_passes_matching_ingestor() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let sign = json!({ "standardWebhooks": { "secretRef": { "name": "shared" } } });
     let secret = json!({
@@ -338,7 +342,7 @@ async fn a_signed_webhook_is_taken_by_an_ingestor_with_the_same_entry() {
 }
 
 #[tokio::test]
-async fn pagerduty_gets_each_observation_and_a_batch_comes_as_a_list() {
+async fn pagerduty_gets_singles_and_batches_are_lists() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let (pager, list) = (Receiver::new().await, Receiver::new().await);
     let secret = json!({ "metadata": { "name": "pager" }, "stringData": { "key": "R0" } });
@@ -366,19 +370,19 @@ async fn pagerduty_gets_each_observation_and_a_batch_comes_as_a_list() {
     }
     status(&dev, "pager", |status, _| status.sent == 2).await;
     status(&dev, "list", |status, _| status.sent == 3).await;
-    let events = pager.told.taken.lock().unwrap().clone();
+    let events = pager.requests.taken.lock().unwrap().clone();
     let actions = events.iter().map(|(_, event)| &event["event_action"]);
     assert!(actions.eq(["trigger", "resolve"]));
     assert_eq!(events[0].1["dedup_key"], events[1].1["dedup_key"]);
     assert_eq!(events[0].1["routing_key"], "R0");
-    let lists = list.told.taken.lock().unwrap().clone();
+    let lists = list.requests.taken.lock().unwrap().clone();
     let events = lists.iter().flat_map(|(_, list)| list.as_array().unwrap());
     let names = events.map(|event| &event["subject"]);
     assert!(names.eq(["down", "odd", "up"]));
 }
 
 #[tokio::test]
-async fn a_destination_for_all_namespaces_sends_those_of_others() {
+async fn all_namespaces_sends_those_of_others() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
     let spec = json!({ "webhook": { "url": receiver.url }, "allNamespaces": true });
@@ -395,7 +399,7 @@ async fn a_destination_for_all_namespaces_sends_those_of_others() {
 }
 
 #[tokio::test]
-async fn an_event_that_goes_round_ends_after_a_few_steps() {
+async fn event_loop_ends_after_few_hops() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let ingestor = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
@@ -418,7 +422,7 @@ async fn an_event_that_goes_round_ends_after_a_few_steps() {
 }
 
 #[tokio::test]
-async fn a_webhook_may_get_any_json_at_a_secret_url() {
+async fn custom_body_goes_to_secret_url() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
     let secret = json!({ "metadata": { "name": "hook" }, "stringData": { "url": receiver.url } });
@@ -429,7 +433,7 @@ async fn a_webhook_may_get_any_json_at_a_secret_url() {
     observe(&dev, "first", "high").await;
     let hook = status(&dev, "hook", |status, _| status.sent == 1).await;
     assert_eq!(hook.to.as_deref(), receiver.url.split('/').nth(2));
-    let (headers, body) = receiver.told.taken.lock().unwrap()[0].clone();
+    let (headers, body) = receiver.requests.taken.lock().unwrap()[0].clone();
     assert_eq!(body, json!({ "text": "<!channel>", "ok": false }));
     assert_eq!(headers["content-type"], "application/json");
 }
@@ -445,7 +449,7 @@ fn ends(message: &Value) -> Vec<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_receiver_hears_how_an_alert_goes_on_whichever_core_is_killed() {
+async fn alert_changes_arrive_in_order_despite_kills() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
     let client = dev.client().await;
     let mut receivers = Vec::new();
@@ -500,7 +504,7 @@ async fn each_receiver_hears_how_an_alert_goes_on_whichever_core_is_killed() {
         }
         for receiver in &receivers {
             found("the receiver hears it", async || {
-                let taken = receiver.told.taken.lock().unwrap().clone();
+                let taken = receiver.requests.taken.lock().unwrap().clone();
                 let heard: Vec<bool> = taken.iter().flat_map(|(_, body)| ends(body)).collect();
                 assert!(heard.len() <= history.len(), "{taken:?}");
                 (heard == history).then_some(())

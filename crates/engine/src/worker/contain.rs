@@ -30,6 +30,7 @@ struct QueueGuard {
 }
 
 impl QueueGuard {
+    /// Ends the queue's run, or returns a permit for another one.
     fn finish_or_restart(&self) -> Option<QueuePermit> {
         self.shared
             .slots

@@ -170,7 +170,7 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
         Ok((headers, body)) => Ok(Event {
             accepted_at: Millis(now.saturating_mul(1_000)),
             query: query.into(),
-            ..event(headers, body)
+            ..trial_event(headers, body)
         }),
         Err(problem) => Err(problem.explained().1.to_owned()),
     })
@@ -195,12 +195,13 @@ fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<
     };
     let json = |object: &Value| {
         let headers = vec![("content-type".into(), "application/json".into())];
-        Ok(event(headers, object.to_string().into_bytes()))
+        Ok(trial_event(headers, object.to_string().into_bytes()))
     };
     Some(objects.iter().filter(is_followed).map(json).collect())
 }
 
-fn event(headers: Headers, body: Vec<u8>) -> Event {
+/// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
+fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
     Event {
         ingestor: IngestorUid("".into()),
         spec: SpecDigest([0; 32]),
