@@ -41,7 +41,7 @@ async fn take(
     headers: HeaderMap,
     body: String,
 ) -> (StatusCode, String) {
-    (judge(&told, headers, &body), "so it is. ".repeat(2_000))
+    (judge(&requests, headers, &body), "so it is. ".repeat(2_000))
 }
 
 fn judge(requests: &Requests, headers: HeaderMap, body: &str) -> StatusCode {
@@ -68,7 +68,7 @@ impl Receiver {
         let url = format!("http://{}/in", listener.local_addr().unwrap());
         let router = Router::new()
             .route("/in", any(take))
-            .with_state(Arc::clone(&told));
+            .with_state(Arc::clone(&requests));
         let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         Self {
             url,
@@ -273,7 +273,7 @@ async fn chat_needs_secret_and_gets_digests() {
     observe_in(&dev, "demo", "unshowable", "high", "poison").await;
     status(&dev, "chat", |status, _| status.sent == 31).await;
     let last = receiver
-        .told
+        .requests
         .taken
         .lock()
         .unwrap()
