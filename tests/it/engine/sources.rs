@@ -37,7 +37,7 @@ fn following(informer: Value) -> Value {
         "normalize": {
             "eventType": { "expression": "'changed_' + body.kind.lowerAscii()" },
             "resource": { "name": { "expression": "body.metadata.name" } },
-            "details": { "value": { "expression": "body.?data?.value" } },
+            "details": { "value": { "expression": "body.?data.?value" } },
         },
     })
 }

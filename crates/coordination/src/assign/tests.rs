@@ -433,7 +433,9 @@ fn assignment_is_pinned() {
     wanted.candidates.get_mut(&core(2)).unwrap().weight = 150;
     let layout = assign(&wanted);
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    for byte in format!("{layout:?}").bytes() {
+    // The hash is that of the released text, which has the former name of the type.
+    let text = format!("{layout:?}").replace("Placement", "Place");
+    for byte in text.bytes() {
         hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     }
     assert_eq!(
