@@ -84,7 +84,7 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
             let event = watch.next().await;
             assert_eq!(event["type"], "ADDED");
             let object = &event["object"];
-            seen.push((version(object), name_of(&object)));
+            seen.push((version(object), name_of(object)));
         }
         assert_eq!(seen, made);
     }

@@ -85,7 +85,7 @@ pub(crate) async fn generates_a_name(t: &Bench) {
     });
     let first = t.post(&t.widgets(), &body).await.created();
     let second = t.post(&t.widgets(), &body).await.created();
-    let names = [&first, &second].map(|made| name_of(&made));
+    let names = [&first, &second].map(name_of);
     assert_ne!(names[0], names[1]);
     for name in names {
         assert!(name.starts_with("made-"), "{name}");

@@ -52,7 +52,7 @@ pub(crate) async fn spans_namespaces(t: &Bench) {
     for namespace in [&t.namespace, &other] {
         let mut body = small("a");
         body["metadata"]["labels"] = json!({ "mark": mark });
-        let path = widgets_in(&namespace);
+        let path = widgets_in(namespace);
         t.post(&path, &body).await.created();
     }
     let path = format!("/apis/conformance.test/v1/widgets?labelSelector=mark%3D{mark}");

@@ -57,7 +57,7 @@ async fn replace(t: &Bench, path: &str, is_atomic: bool) {
 /// Writes an Observation in each way that users and cores do: its status, its count, and both by `kubectl apply
 /// --server-side`.
 async fn is_written(t: &Bench, path: &str, made: &Value) {
-    let name = name_of(&made);
+    let name = name_of(made);
     let path = format!("{path}/{name}");
     let processed = json!({ "status": { "processed": true } });
     let status = format!("{path}/status");
@@ -95,7 +95,7 @@ async fn observations_outlive_an_upgrade_and_a_rollback() {
     is_written(&t, &path, &new).await;
     replace(&t, &path, false).await;
     for object in [&old, &new] {
-        let name = name_of(&object);
+        let name = name_of(object);
         let now = t.get(&format!("{path}/{name}")).await.ok();
         is_written(&t, &path, &now).await;
     }

@@ -6,9 +6,7 @@
 //! important first:
 //!
 //! 1. **Buckets stay with their owners where they can.** Equal input moves nothing, and neither does a new leader. A
-//! bucket
-//!    leaves its owner only where that pod is gone, gives its buckets away, or carries more than
-//!    its bound.
+//!    bucket leaves its owner only where that pod is gone, gives its buckets away, or carries more than its bound.
 //! 2. **Nobody is given more than its bound**: the larger of 1.10 times its share of the load, and
 //!    its share and the heaviest bucket. The second makes it always possible: as long as a bucket has
 //!    no owner, some pod carries no more than its share, and with any bucket no more than its bound

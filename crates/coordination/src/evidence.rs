@@ -314,7 +314,7 @@ fn judge(
         }
         Verdict::Challenge => challenge(now, view, holder, out),
         Verdict::Mark(why, unconditional) => {
-            mark_dead(now, view, holder, (why, unconditional), out)
+            mark_dead(now, view, holder, (why, unconditional), out);
         }
     }
 }

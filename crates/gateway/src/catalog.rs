@@ -155,7 +155,7 @@ impl Catalog {
             }
             Input::Secret(name, read) => self.put_key_object(Holder::Secret, name, read),
             Input::SecretsListed(namespace, all) => {
-                self.list_key_objects(Holder::Secret, &namespace, all)
+                self.list_key_objects(Holder::Secret, &namespace, all);
             }
             Input::ConfigMap(name, read) => self.put_key_object(Holder::ConfigMap, name, read),
             Input::ConfigMapsListed(namespace, all) => {

@@ -287,7 +287,7 @@ pub(super) async fn key_objects(
     match key.kind {
         Holder::Secret => key_objects_of_kind::<Secret>(client, key, sender, stop, rereads).await,
         Holder::ConfigMap => {
-            key_objects_of_kind::<ConfigMap>(client, key, sender, stop, rereads).await
+            key_objects_of_kind::<ConfigMap>(client, key, sender, stop, rereads).await;
         }
         // URLs are followed by `fetched`.
         Holder::Url => {}
@@ -365,7 +365,7 @@ async fn follow_secrets<K: KeyObject>(
             Some(Ok(change)) => {
                 match &change {
                     WatchChange::Listed(_) => {
-                        (listed, direct_reads) = (true, DirectReads::default())
+                        (listed, direct_reads) = (true, DirectReads::default());
                     }
                     WatchChange::Applied(secret) | WatchChange::Deleted(secret) => {
                         if direct_reads.is_outdated(secret.meta()) {

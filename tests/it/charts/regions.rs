@@ -159,7 +159,7 @@ fn handover_introduces_regions() {
         r#""eu": { address: "eu.regions.example.com:8085", ca: eu.crt, weight: 100 }"#,
         r#""us": { address: "us.regions.example.com:8085", ca: us.crt, weight: 50 }"#,
     ] {
-        assert_contains(&lines, line);
+        assert_contains(lines, line);
     }
 }
 

@@ -69,7 +69,7 @@ async fn refusals_are_reported() {
     assert_eq!((&*forged.client, &forged.request_id), ("127.0.0.1", &id));
     assert!(forged.message.contains("X-Hub-Signature-256"), "{forged:?}");
     let typed = &refusals(&status, "media_type").unwrap().message;
-    assert_contains(&typed, r#""text/\"><b>""#);
+    assert_contains(typed, r#""text/\"><b>""#);
     let counted = world.counter("gateway_unverified_total", "bad_signature") - before;
     assert_eq!(counted, 3);
     let of_endpoint = r#"ingestor="github",namespace="team""#;

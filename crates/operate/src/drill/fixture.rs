@@ -101,7 +101,7 @@ impl Fixture {
             match cluster::create(&self.client, object, uri, &ingestor).await {
                 Ok(made) => return Ok(text_at(&made, "/metadata/uid").to_owned()),
                 Err(failure) if failure.cause.code() == Some(409) => {
-                    self.remove_stale(progress).await?
+                    self.remove_stale(progress).await?;
                 }
                 Err(failure) => return Err(failure.into()),
             }

@@ -141,7 +141,7 @@ pub(super) async fn run(
                 return Err(Error::Unknown { waited, why }.into());
             }
             DrainProgress::Left(_) | DrainProgress::Unknown(_) => {
-                tokio::time::sleep(POLL_INTERVAL).await
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }

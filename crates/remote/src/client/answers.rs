@@ -178,7 +178,7 @@ impl PendingCalls {
                 }
             }
             GatewayMessage::Committed(committed) => {
-                self.complete(committed.call, Ok(Answer::Committed))
+                self.complete(committed.call, Ok(Answer::Committed));
             }
             GatewayMessage::Spec(spec) => self.complete(spec.call, Ok(Answer::Spec(spec.text))),
             GatewayMessage::Oldest(oldest) => {
