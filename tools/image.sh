@@ -4,10 +4,10 @@
 #
 #   tools/image.sh [ARCHIVE]     default: target/image/zen-fabric.tar
 #   tools/image.sh --root DIR    only the files of the layer, with this machine's release binary and the libraries that
-#                                it is linked with, as the Dockerfile and the lab take them
+#                                it is linked with, as the Dockerfile takes them
 #
 # $ARCHITECTURES are x86_64 and aarch64 unless it says otherwise, and $ZEN_FABRIC_BINARY names a binary that is there
-# already. Equal files give equal bytes. Prints the archive, its size, and the image's digest.
+# already, whose libraries are added. Equal files give equal bytes. Prints the archive, its size, and the image's digest.
 set -euo pipefail
 # Another user than the builder reads the files.
 umask 022
@@ -39,6 +39,16 @@ fill() { # layer
     chmod 1777 "$layer/tmp"
 }
 
+# Puts each library of a binary under the path at which the loader looks for it. A static binary has none.
+add_libraries() { # binary layer
+    local libraries library
+    libraries=$(ldd "$1" 2>&1 || true)
+    [[ $libraries != *'not found'* ]] || die "$1 needs libraries that this machine lacks: $libraries"
+    for library in $(grep -oE '/[^ ]+ \(0x' <<<"$libraries" | cut -d ' ' -f 1); do
+        install -D -m 755 "$(readlink -f "$library")" "$2$library"
+    done
+}
+
 if [[ ${1:-} == --root ]]; then
     layer=${2:?which folder}
     binary=${ZEN_FABRIC_BINARY:-${CARGO_TARGET_DIR:-$root/target}/release/zen-fabric}
@@ -46,12 +56,7 @@ if [[ ${1:-} == --root ]]; then
     fill "$layer"
     install -m 755 "$binary" "$layer/zen-fabric"
     if command -v strip >/dev/null; then strip "$layer/zen-fabric"; fi
-    # Each library lies under the path at which the loader looks for it. A static binary has none.
-    libraries=$(ldd "$binary" 2>&1 || true)
-    [[ $libraries != *'not found'* ]] || die "$binary needs libraries that this machine lacks: $libraries"
-    for library in $(grep -oE '/[^ ]+ \(0x' <<<"$libraries" | cut -d ' ' -f 1); do
-        install -D -m 755 "$(readlink -f "$library")" "$layer$library"
-    done
+    add_libraries "$binary" "$layer"
     exit 0
 fi
 
@@ -86,6 +91,7 @@ for name in ${ARCHITECTURES:-x86_64 aarch64}; do
     "$root/tools/program.sh" "$name" "$layer"
     rm "$layer"/*.debug
     fill "$layer"
+    if [[ -n ${ZEN_FABRIC_BINARY:-} ]]; then add_libraries "$ZEN_FABRIC_BINARY" "$layer"; fi
     pack "$layer" "$work/layer"
     diff=$(sha256sum "$work/layer" | cut -d ' ' -f 1)
     gzip -n "$work/layer"

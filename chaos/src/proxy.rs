@@ -56,7 +56,7 @@ impl Rules {
 }
 
 impl Proxy {
-    /// Starts a proxy on a free port of the loopback. It resets connections until [`Proxy::point`] sets a target.
+    /// Starts a proxy on a free port of the loopback. It resets connections until [`Proxy::set_target`] sets a target.
     pub async fn start(tasks: &Tasks) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
         let listener = listener.attempt("open a proxy's port")?;

@@ -165,7 +165,8 @@ impl Site {
 async fn connect() -> Result<()> {
     for command in [
         "link set lo up",
-        "link add home type dummy",
+        // A bridge without ports, since some kernels lack the type `dummy`.
+        "link add home type bridge",
         &format!("addr add {HOME}/32 dev home"),
         "link set home up",
         "route add default dev home",
