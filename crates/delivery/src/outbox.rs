@@ -22,8 +22,8 @@ pub(crate) const MESSAGE: usize = 768 * 1_024;
 const QUEUE: usize = 2 * MESSAGE;
 
 /// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
-/// each of them alone.
-const LINGER: Duration = Duration::from_millis(25);
+/// each of them alone. It leaves 12 ms of the 50 within which an Observation is to reach its receiver.
+const LINGER: Duration = Duration::from_millis(38);
 
 /// How a Destination groups Observations into messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
