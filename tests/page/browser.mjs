@@ -80,7 +80,8 @@ try {
   const push = (/** @type {string} */ name) => ({ ref: 'refs/heads/main', repository: { full_name: name }, sender: { login: 'mona' }, ...picture ? {} : { note: HOSTILE } });
   assert.equal(await send(url, secret, push('octo/hello')), 202);
   await page.locator('.row').getByText('Observation').first().waitFor();
-  await page.getByText('the cluster had 1 of at most 500,000 Observations.').waitFor();
+  // The core that reports may be another than the one that has written, and counts again only after a minute.
+  await page.getByText(/the cluster had [01] of at most 500,000 Observations/).waitFor();
   assert.equal(await send(url, 'another secret', push('octo/hello')), 401);
   await page.locator('.row').getByText('Refused').waitFor();
   if (picture) {
