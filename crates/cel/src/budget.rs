@@ -37,18 +37,18 @@ impl Fault {
 
 /// Number of decoded JSON texts that are cached for one event. Usually, many expressions of an Ingestor decode the
 /// same text, and seldom two different ones.
-const DECODED: usize = 2;
+const JSON_CACHE_ENTRIES: usize = 2;
 
 /// Units of work that the CEL expressions of one event may still use, and a cache of the JSON texts that they have
 /// decoded.
 #[derive(Clone, Debug)]
 pub struct Budget {
-    event: u64,
-    expression: u64,
+    event_units: u64,
+    expression_units: u64,
     /// Texts of this event that expressions have read as JSON, with the resulting values, so that none is read
     /// twice. A text is recognised by its memory address. This list keeps the text in memory, so that no other one
     /// can get the same address.
-    decoded: Vec<(Arc<str>, Value)>,
+    json_cache: Vec<(Arc<str>, Value)>,
 }
 
 impl Default for Budget {
@@ -62,9 +62,9 @@ impl Budget {
     #[must_use]
     pub const fn new(event: u64) -> Self {
         Self {
-            event,
-            expression: 0,
-            decoded: Vec::new(),
+            event_units: event,
+            expression_units: 0,
+            json_cache: Vec::new(),
         }
     }
 
@@ -73,50 +73,50 @@ impl Budget {
     #[must_use]
     pub const fn for_output() -> Self {
         Self {
-            event: PER_EVENT,
-            expression: PER_EXPRESSION,
-            decoded: Vec::new(),
+            event_units: PER_EVENT,
+            expression_units: PER_EXPRESSION,
+            json_cache: Vec::new(),
         }
     }
 
     /// Returns the number of units of work that the expression may still use.
     pub(super) fn remaining(&self) -> usize {
-        usize::try_from(self.expression.min(self.event)).unwrap_or(usize::MAX)
+        usize::try_from(self.expression_units.min(self.event_units)).unwrap_or(usize::MAX)
     }
 
     /// Returns the cached value of a JSON text that was decoded for this event before.
     pub(super) fn cached_json(&self, text: &Arc<str>) -> Option<&Value> {
-        let mut known = self.decoded.iter();
-        known.find_map(|(known, value)| Arc::ptr_eq(known, text).then_some(value))
+        let mut cached = self.json_cache.iter();
+        cached.find_map(|(cached, value)| Arc::ptr_eq(cached, text).then_some(value))
     }
 
     /// Caches the value of a JSON text that an expression has decoded. If the cache is full, this replaces the
     /// oldest entry.
     pub(super) fn cache_json(&mut self, text: &Arc<str>, value: &Value) {
-        if self.decoded.len() == DECODED {
-            self.decoded.remove(0);
+        if self.json_cache.len() == JSON_CACHE_ENTRIES {
+            self.json_cache.remove(0);
         }
-        self.decoded.push((Arc::clone(text), value.clone()));
+        self.json_cache.push((Arc::clone(text), value.clone()));
     }
 
     /// Begins a new CEL expression, which gets the full limit of work for one expression.
     pub fn begin(&mut self) {
-        self.expression = PER_EXPRESSION;
+        self.expression_units = PER_EXPRESSION;
     }
 
     /// Takes `units` of work from the budget. Must be called before the work is done.
     pub fn charge(&mut self, units: usize) -> Result<(), Fault> {
         let units = u64::try_from(units).unwrap_or(u64::MAX);
-        if units > self.expression {
-            self.expression = 0;
+        if units > self.expression_units {
+            self.expression_units = 0;
             return Err(Fault::Budget(PER_EXPRESSION));
         }
-        if units > self.event {
-            self.event = 0;
+        if units > self.event_units {
+            self.event_units = 0;
             return Err(Fault::Budget(PER_EVENT));
         }
-        self.expression -= units;
-        self.event -= units;
+        self.expression_units -= units;
+        self.event_units -= units;
         Ok(())
     }
 

@@ -4,17 +4,15 @@ use super::lexer::SyntaxError;
 
 /// Returns the bytes of a CEL string or bytes literal, with its escapes replaced. In strings an escape names a
 /// character; in bytes, `\x` and octal escapes name a byte.
-pub(super) fn unescape(content: &str, bytes: bool) -> Result<Vec<u8>, SyntaxError> {
+pub(super) fn unescape(content: &str, is_bytes: bool) -> Result<Vec<u8>, SyntaxError> {
     let mut out = Vec::with_capacity(content.len());
     let mut rest = content;
     while let Some(at) = rest.find('\\') {
         out.extend_from_slice(rest.get(..at).unwrap_or_default().as_bytes());
         let escape = rest.get(at + 1..).unwrap_or_default();
         let offset = content.len() - escape.len() - 1;
-        let length = unescape_one(escape, bytes, &mut out).map_err(|message| SyntaxError {
-            at: offset,
-            message,
-        })?;
+        let length = unescape_one(escape, is_bytes, &mut out)
+            .map_err(|message| SyntaxError { offset, message })?;
         rest = escape.get(length..).unwrap_or_default();
     }
     out.extend_from_slice(rest.as_bytes());
@@ -23,7 +21,7 @@ pub(super) fn unescape(content: &str, bytes: bool) -> Result<Vec<u8>, SyntaxErro
 
 /// Appends the bytes for one escape of a CEL literal, such as `n` or `u00e9` without the backslash. Returns the
 /// escape's length.
-fn unescape_one(escape: &str, bytes: bool, out: &mut Vec<u8>) -> Result<usize, String> {
+fn unescape_one(escape: &str, is_bytes: bool, out: &mut Vec<u8>) -> Result<usize, String> {
     let Some(first) = escape.chars().next() else {
         return Err("a backslash at the end of a text".to_owned());
     };
@@ -48,8 +46,8 @@ fn unescape_one(escape: &str, bytes: bool, out: &mut Vec<u8>) -> Result<usize, S
     }
     let (skip, digits, radix) = match first {
         'x' | 'X' => (1, 2, 16),
-        'u' if !bytes => (1, 4, 16),
-        'U' if !bytes => (1, 8, 16),
+        'u' if !is_bytes => (1, 4, 16),
+        'U' if !is_bytes => (1, 8, 16),
         '0'..='3' => (0, 3, 8),
         _ => return Err(format!("unknown escape \\{first}")),
     };
@@ -58,7 +56,7 @@ fn unescape_one(escape: &str, bytes: bool, out: &mut Vec<u8>) -> Result<usize, S
         .filter(|text| text.chars().all(|c| c.is_digit(radix)))
         .and_then(|text| u32::from_str_radix(text, radix).ok())
         .ok_or_else(|| format!("the escape \\{first} needs {digits} digits of base {radix}"))?;
-    if bytes {
+    if is_bytes {
         out.push(u8::try_from(code).map_err(|_large| "an escape beyond one byte".to_owned())?);
     } else {
         let c =

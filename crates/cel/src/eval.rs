@@ -23,7 +23,7 @@ pub(super) fn evaluate(
     locals: Vec<Value>,
     budget: &mut Budget,
 ) -> Outcome {
-    let mut machine = Machine {
+    let mut machine = Evaluator {
         inputs,
         budget,
         locals,
@@ -31,13 +31,13 @@ pub(super) fn evaluate(
     machine.eval(tree)
 }
 
-struct Machine<'a> {
+struct Evaluator<'a> {
     inputs: &'a Inputs,
     budget: &'a mut Budget,
     locals: Vec<Value>,
 }
 
-impl Machine<'_> {
+impl Evaluator<'_> {
     fn eval(&mut self, node: &Node) -> Outcome {
         self.budget.charge(1)?;
         match &node.kind {
@@ -50,25 +50,27 @@ impl Machine<'_> {
                 Some(value) => Ok(value.clone()),
                 None => Fault::new(format!("{name} is not there")),
             },
-            Kind::Select { of, field } => self.select(of, field),
-            Kind::OptSelect { of, field } => {
-                let of = self.eval(of)?;
-                Ok(optional_field(&of, |value| field_of(value, field).cloned()))
+            Kind::Select { operand, field } => self.select(operand, field),
+            Kind::OptSelect { operand, field } => {
+                let operand = self.eval(operand)?;
+                Ok(optional_field(&operand, |value| {
+                    field_of(value, field).cloned()
+                }))
             }
-            Kind::Has { of, field } => self.has(of, field),
+            Kind::Has { operand, field } => self.has(operand, field),
             Kind::Index(pair) => self.index(pair),
             Kind::OptIndex(pair) => {
-                let [of, key] = pair.as_ref();
-                let (of, key) = (self.eval(of)?, self.eval(key)?);
-                Ok(optional_field(&of, |value| element(value, &key)))
+                let [operand, key] = pair.as_ref();
+                let (operand, key) = (self.eval(operand)?, self.eval(key)?);
+                Ok(optional_field(&operand, |value| element(value, &key)))
             }
-            Kind::Not(of) => Ok(Value::Bool(!self.bool(of, "!")?)),
-            Kind::Negate(of) => arithmetic::negate(&self.eval(of)?),
+            Kind::Not(operand) => Ok(Value::Bool(!self.eval_bool(operand, "!")?)),
+            Kind::Negate(operand) => arithmetic::negate(&self.eval(operand)?),
             Kind::And(terms) => self.logic(terms, false),
             Kind::Or(terms) => self.logic(terms, true),
             Kind::If(parts) => {
                 let [condition, then, otherwise] = parts.as_ref();
-                let chosen = if self.bool(condition, "?")? {
+                let chosen = if self.eval_bool(condition, "?")? {
                     then
                 } else {
                     otherwise
@@ -79,7 +81,11 @@ impl Machine<'_> {
             Kind::List(elements) => self.list(elements),
             Kind::Map(entries) => self.map(entries),
             Kind::Fold(fold) => self.fold(fold),
-            Kind::OptMap { of, body, flat } => self.opt_map(of, body, *flat),
+            Kind::OptMap {
+                operand,
+                body,
+                flat,
+            } => self.opt_map(operand, body, *flat),
             Kind::Call { function, args } => {
                 let args = self.eval_all(args)?;
                 function.call(&args, self.budget)
@@ -96,7 +102,7 @@ impl Machine<'_> {
         nodes.iter().map(|node| self.eval(node)).collect()
     }
 
-    fn bool(&mut self, node: &Node, operator: &str) -> Result<bool, Fault> {
+    fn eval_bool(&mut self, node: &Node, operator: &str) -> Result<bool, Fault> {
         match self.eval(node)? {
             Value::Bool(b) => Ok(b),
             other => Fault::new(format!(
@@ -109,16 +115,16 @@ impl Machine<'_> {
     /// Evaluates a chain of `&&` (`decisive` is false) or `||` (`decisive` is true). If one term decides the
     /// result, errors of the others are ignored, whatever their order.
     fn logic(&mut self, terms: &[Node], decisive: bool) -> Outcome {
-        let mut failed = None;
+        let mut first_error = None;
         for term in terms {
-            match self.bool(term, if decisive { "||" } else { "&&" }) {
+            match self.eval_bool(term, if decisive { "||" } else { "&&" }) {
                 Ok(value) if value == decisive => return Ok(Value::Bool(decisive)),
                 Ok(_) => {}
                 Err(spent @ Fault::Budget(_)) => return Err(spent),
-                Err(error) => failed = failed.or(Some(error)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        failed.map_or(Ok(Value::Bool(!decisive)), Err)
+        first_error.map_or(Ok(Value::Bool(!decisive)), Err)
     }
 }
 
@@ -142,11 +148,11 @@ fn element(value: &Value, key: &Value) -> Option<Value> {
     }
 }
 
-/// Evaluates the CEL expression `of.?name` or `of[?index]`, where `of` may be an optional value itself. The result
+/// Evaluates the CEL expression `of.?name` or `of[?index]`, where `operand` may be an optional value itself. The result
 /// is an optional value: the field or element that `get` finds, or nothing if that is missing or null. It is never
 /// an error, because senders write `null`, and sometimes a text, where others have an object.
-fn optional_field(of: &Value, get: impl Fn(&Value) -> Option<Value>) -> Value {
-    let found = match of {
+fn optional_field(operand: &Value, get: impl Fn(&Value) -> Option<Value>) -> Value {
+    let found = match operand {
         Value::Optional(inner) => inner.as_deref().and_then(get),
         other => get(other),
     };
@@ -160,65 +166,66 @@ fn optional(found: Option<Value>) -> Value {
 
 /// Looks up a field or element, with `get`, in `inner`, the content of a CEL optional value. The result is an
 /// optional value, too, and empty if there is no content or no such field. Fails if the content can't have fields,
-/// as a text or a number; the error then names `of`, the expression that gave the optional value.
+/// as a text or a number; the error then names `operand`, the expression that gave the optional value.
 fn lookup_in_optional(
-    of: &Node,
+    operand: &Node,
     inner: Option<&Value>,
     get: impl Fn(&Value) -> Option<Value>,
 ) -> Outcome {
     match inner {
         Some(scalar) if !matches!(scalar, Value::Map(_) | Value::List(_)) => Fault::new(format!(
-            "{of} is a {}, which has no fields",
+            "{operand} is a {}, which has no fields",
             scalar.type_name()
         )),
         inner => Ok(optional(inner.and_then(get))),
     }
 }
 
-impl Machine<'_> {
-    fn select(&mut self, of: &Node, field: &str) -> Outcome {
-        let value = self.eval(of)?;
+impl Evaluator<'_> {
+    fn select(&mut self, operand: &Node, field: &str) -> Outcome {
+        let value = self.eval(operand)?;
         match &value {
             Value::Map(map) => match map.field(field) {
                 Some(found) => Ok(found.clone()),
-                None => Fault::new(format!("{of} has no field {field:?}")),
+                None => Fault::new(format!("{operand} has no field {field:?}")),
             },
-            Value::Optional(inner) => lookup_in_optional(of, inner.as_deref(), |inner| {
+            Value::Optional(inner) => lookup_in_optional(operand, inner.as_deref(), |inner| {
                 field_of(inner, field).cloned()
             }),
             other => Fault::new(format!(
-                "{of} is a {}, which has no fields, so no {field:?}",
+                "{operand} is a {}, which has no fields, so no {field:?}",
                 other.type_name()
             )),
         }
     }
 
-    fn has(&mut self, of: &Node, field: &str) -> Outcome {
-        match self.eval(of)? {
+    fn has(&mut self, operand: &Node, field: &str) -> Outcome {
+        match self.eval(operand)? {
             Value::Map(map) => Ok(Value::Bool(map.field(field).is_some())),
             Value::Optional(inner) => Ok(Value::Bool(
                 inner.is_some_and(|inner| field_of(&inner, field).is_some()),
             )),
             other => Fault::new(format!(
-                "has(): {of} is a {}, which has no fields",
+                "has(): {operand} is a {}, which has no fields",
                 other.type_name()
             )),
         }
     }
 
     fn index(&mut self, pair: &[Node; 2]) -> Outcome {
-        let [of, key] = pair;
-        let (value, index) = (self.eval(of)?, self.eval(key)?);
+        let [operand, key] = pair;
+        let (value, index) = (self.eval(operand)?, self.eval(key)?);
         if let Value::Optional(inner) = &value {
-            return lookup_in_optional(of, inner.as_deref(), |inner| element(inner, &index));
+            return lookup_in_optional(operand, inner.as_deref(), |inner| element(inner, &index));
         }
         if !matches!(value, Value::Map(_) | Value::List(_)) {
             return Fault::new(format!(
-                "{of} is a {}, which has no elements",
+                "{operand} is a {}, which has no elements",
                 value.type_name()
             ));
         }
-        element(&value, &index).map_or_else(|| Fault::new(format!("{of} has no element {key}")), Ok)
+        element(&value, &index)
+            .map_or_else(|| Fault::new(format!("{operand} has no element {key}")), Ok)
     }
 
     fn list(&mut self, elements: &[Element]) -> Outcome {
@@ -231,21 +238,21 @@ impl Machine<'_> {
     }
 
     fn map(&mut self, entries: &[Entry]) -> Outcome {
-        let mut made = Vec::with_capacity(entries.len());
+        let mut pairs = Vec::with_capacity(entries.len());
         for entry in entries {
             let key = self.eval(&entry.key)?;
             let key = map_key(&key)?;
-            if made.iter().any(|(known, _)| *known == key) {
+            if pairs.iter().any(|(earlier, _)| *earlier == key) {
                 // The key itself may come from a value that the author of the expression may not see.
                 return Fault::new(format!("a map has the key {} twice", entry.key));
             }
             let value = self.eval(&entry.value)?;
             if let Some(value) = literal_entry(entry.optional, value)? {
-                self.budget.charge(made.len())?;
-                made.push((key, value));
+                self.budget.charge(pairs.len())?;
+                pairs.push((key, value));
             }
         }
-        Ok(Value::map(made))
+        Ok(Value::map(pairs))
     }
 }
 
@@ -273,7 +280,7 @@ fn literal_entry(optional: bool, value: Value) -> Result<Option<Value>, Fault> {
 
 // === operators ===
 
-impl Machine<'_> {
+impl Evaluator<'_> {
     fn binary(&mut self, operator: Operator, pair: &[Node; 2]) -> Outcome {
         let (left, right) = (self.eval(&pair[0])?, self.eval(&pair[1])?);
         match operator {

@@ -35,37 +35,37 @@ pub(super) enum Style {
     Method,
 }
 
-/// A function that CEL expressions can call. `least` and `most` bound the number of its arguments, which includes
+/// A function that CEL expressions can call. `min_args` and `max_args` bound the number of its arguments, which includes
 /// the receiver.
 struct Entry {
     name: &'static str,
     global: bool,
     method: bool,
-    least: usize,
-    most: usize,
+    min_args: usize,
+    max_args: usize,
     run: Run,
 }
 
-const fn global(name: &'static str, least: usize, most: usize, run: Run) -> Entry {
+const fn global(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
     Entry {
         name,
         global: true,
         method: false,
-        least,
-        most,
+        min_args: min,
+        max_args: max,
         run,
     }
 }
 
-/// Creates the table entry of a function that is called on a receiver, `x.name()`. `least` and `most` include the
+/// Creates the table entry of a function that is called on a receiver, `x.name()`. `min` and `max` include the
 /// receiver.
-const fn method(name: &'static str, least: usize, most: usize, run: Run) -> Entry {
+const fn method(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
     Entry {
         name,
         global: false,
         method: true,
-        least,
-        most,
+        min_args: min,
+        max_args: max,
         run,
     }
 }
@@ -131,17 +131,19 @@ pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind,
             "findAll" => Some((RegexOperation::FindAll, 3)),
             _ => None,
         };
-        if let Some((operation, most)) = operation {
-            return regex(operation, name, most, args);
+        if let Some((operation, max)) = operation {
+            return regex(operation, name, max, args);
         }
     } else if name == "matches" {
         return regex(RegexOperation::Matches, name, 2, args);
     }
-    let mut found = entries(style, name).peekable();
-    let Some(first) = found.peek().copied() else {
-        return Err(unknown(style, name));
+    let mut overloads = entries(style, name).peekable();
+    let Some(first) = overloads.peek().copied() else {
+        return Err(unknown_function_message(style, name));
     };
-    if let Some(entry) = found.find(|entry| (entry.least..=entry.most).contains(&args.len())) {
+    if let Some(entry) =
+        overloads.find(|entry| (entry.min_args..=entry.max_args).contains(&args.len()))
+    {
         let function = Function {
             name: entry.name,
             run: entry.run,
@@ -149,21 +151,21 @@ pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind,
         return Ok(Kind::Call { function, args });
     }
     let receiver = usize::from(style == Style::Method);
-    let (least, most) = (first.least - receiver, first.most - receiver);
-    let wanted = if most == usize::MAX - receiver {
-        format!("at least {least}")
-    } else if least == most {
-        least.to_string()
+    let (min, max) = (first.min_args - receiver, first.max_args - receiver);
+    let expected = if max == usize::MAX - receiver {
+        format!("at least {min}")
+    } else if min == max {
+        min.to_string()
     } else {
-        format!("{least} to {most}")
+        format!("{min} to {max}")
     };
     Err(format!(
-        "{name}() takes {wanted} arguments, not {}",
+        "{name}() takes {expected} arguments, not {}",
         args.len() - receiver
     ))
 }
 
-fn unknown(style: Style, name: &str) -> String {
+fn unknown_function_message(style: Style, name: &str) -> String {
     let other = match style {
         Style::Global => Style::Method,
         Style::Method => Style::Global,
@@ -181,13 +183,13 @@ fn unknown(style: Style, name: &str) -> String {
     if name.to_ascii_lowercase().contains("json") {
         return format!("there is no function {name}(); write json.decode(text)");
     }
-    let close = TABLES
+    let similar = TABLES
         .into_iter()
         .flatten()
         .map(|entry| entry.name)
-        .find(|known| known.eq_ignore_ascii_case(name));
-    match close {
-        Some(known) => format!("there is no function {name}(); did you mean {known}()?"),
+        .find(|candidate| candidate.eq_ignore_ascii_case(name));
+    match similar {
+        Some(candidate) => format!("there is no function {name}(); did you mean {candidate}()?"),
         None => format!("there is no function {name}()"),
     }
 }
@@ -195,10 +197,10 @@ fn unknown(style: Style, name: &str) -> String {
 fn regex(
     operation: RegexOperation,
     name: &str,
-    most: usize,
+    max: usize,
     mut args: Vec<Node>,
 ) -> Result<Kind, String> {
-    if args.len() < 2 || args.len() > most {
+    if args.len() < 2 || args.len() > max {
         return Err(format!("{name}() takes a text and a pattern"));
     }
     let Kind::Const(Value::String(text)) = args.remove(1).kind else {
@@ -269,6 +271,6 @@ fn list<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<V
     }
 }
 
-fn length(of: usize) -> Value {
-    Value::Int(i64::try_from(of).unwrap_or(i64::MAX))
+fn length(count: usize) -> Value {
+    Value::Int(i64::try_from(count).unwrap_or(i64::MAX))
 }

@@ -36,7 +36,7 @@ impl Limits {
         self.depth += 1;
     }
 
-    fn value(&mut self) -> Result<(), &'static str> {
+    fn count_value(&mut self) -> Result<(), &'static str> {
         self.values = self
             .values
             .checked_sub(1)
@@ -72,39 +72,39 @@ pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
         depth: DEPTH,
         values,
     };
-    let read = read(text, &mut limits, Build);
+    let result = read(text, &mut limits, Build);
     // Where no value was left, this spends one more than there were.
     let spent = values - limits.values;
-    budget.charge(spent + usize::from(read.is_err() && limits.values == 0))?;
-    read.or_else(|error| Fault::new(format!("json.decode(): the text is no JSON: {error}")))
+    budget.charge(spent + usize::from(result.is_err() && limits.values == 0))?;
+    result.or_else(|error| Fault::new(format!("json.decode(): the text is no JSON: {error}")))
 }
 
-fn read<M: JsonSink>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
+fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Result<M::Out> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let whole = *limits;
-    let error = match strict(text, limits, build) {
-        Ok(read) => return Ok(read),
+    let initial = *limits;
+    let error = match strict(text, limits, sink) {
+        Ok(document) => return Ok(document),
         Err(error) => error,
     };
     // A text that is too deep or too long, or that ends too early, is so for every reader.
     if !error.is_syntax() {
         return Err(error);
     }
-    *limits = whole;
-    tolerant::read(text, limits, build).map_err(|wrong| {
-        if wrong.later {
-            de::Error::custom(wrong)
+    *limits = initial;
+    tolerant::read(text, limits, sink).map_err(|tolerant_error| {
+        if tolerant_error.follows_tolerated {
+            de::Error::custom(tolerant_error)
         } else {
             error
         }
     })
 }
 
-fn strict<M: JsonSink>(text: &str, limits: &mut Limits, build: M) -> serde_json::Result<M::Out> {
+fn strict<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Result<M::Out> {
     let mut reader = serde_json::Deserializer::from_str(text);
-    let read = Seed { limits, build }.deserialize(&mut reader)?;
+    let document = Seed { limits, sink }.deserialize(&mut reader)?;
     reader.end()?;
-    Ok(read)
+    Ok(document)
 }
 
 /// Receives the parts of a JSON document while it is read. `Build` makes a value of them and `Discard` makes
@@ -170,14 +170,14 @@ impl JsonSink for Discard {
 
 struct Seed<'l, M> {
     limits: &'l mut Limits,
-    build: M,
+    sink: M,
 }
 
 impl<M: JsonSink> Seed<'_, M> {
     fn next(&mut self) -> Seed<'_, M> {
         Seed {
             limits: &mut *self.limits,
-            build: self.build,
+            sink: self.sink,
         }
     }
 }
@@ -186,7 +186,7 @@ impl<'de, M: JsonSink> DeserializeSeed<'de> for Seed<'_, M> {
     type Value = M::Out;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<M::Out, D::Error> {
-        self.limits.value().map_err(de::Error::custom)?;
+        self.limits.count_value().map_err(de::Error::custom)?;
         deserializer.deserialize_any(self)
     }
 }
@@ -199,39 +199,39 @@ impl<'de, M: JsonSink> Visitor<'de> for Seed<'_, M> {
     }
 
     fn visit_unit<E>(self) -> Result<M::Out, E> {
-        Ok(self.build.scalar(|| Value::Null))
+        Ok(self.sink.scalar(|| Value::Null))
     }
 
     fn visit_bool<E>(self, bool: bool) -> Result<M::Out, E> {
-        Ok(self.build.scalar(|| Value::Bool(bool)))
+        Ok(self.sink.scalar(|| Value::Bool(bool)))
     }
 
     fn visit_i64<E>(self, int: i64) -> Result<M::Out, E> {
-        Ok(self.build.scalar(|| Value::Int(int)))
+        Ok(self.sink.scalar(|| Value::Int(int)))
     }
 
     fn visit_u64<E>(self, uint: u64) -> Result<M::Out, E> {
         Ok(self
-            .build
+            .sink
             .scalar(|| i64::try_from(uint).map_or(Value::Uint(uint), Value::Int)))
     }
 
     fn visit_f64<E>(self, double: f64) -> Result<M::Out, E> {
-        Ok(self.build.scalar(|| Value::Double(double)))
+        Ok(self.sink.scalar(|| Value::Double(double)))
     }
 
     fn visit_str<E>(self, text: &str) -> Result<M::Out, E> {
-        Ok(self.build.scalar(|| Value::text(text)))
+        Ok(self.sink.scalar(|| Value::text(text)))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<M::Out, A::Error> {
         self.limits.enter().map_err(de::Error::custom)?;
         let mut list = M::List::default();
         while let Some(item) = items.next_element_seed(self.next())? {
-            self.build.push(&mut list, item);
+            self.sink.push(&mut list, item);
         }
         self.limits.leave();
-        Ok(self.build.list(list))
+        Ok(self.sink.list(list))
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<M::Out, A::Error> {
@@ -239,10 +239,10 @@ impl<'de, M: JsonSink> Visitor<'de> for Seed<'_, M> {
         let mut map = M::Map::default();
         while let Some(key) = entries.next_key_seed(Name)? {
             let item = entries.next_value_seed(self.next())?;
-            self.build.insert(&mut map, &key, item);
+            self.sink.insert(&mut map, &key, item);
         }
         self.limits.leave();
-        Ok(self.build.map(map))
+        Ok(self.sink.map(map))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 /// A token of a CEL expression, and the byte at which it begins.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Token {
-    pub(super) at: usize,
+    pub(super) offset: usize,
     pub(super) kind: Kind,
 }
 
@@ -31,7 +31,7 @@ pub(super) enum Kind {
 /// An error in the text of a CEL expression, and the byte at which it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SyntaxError {
-    pub(super) at: usize,
+    pub(super) offset: usize,
     pub(super) message: String,
 }
 
@@ -42,7 +42,7 @@ const MARKS: [&str; 27] = [
 ];
 
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>, SyntaxError> {
-    let mut lexer = Lexer { text, at: 0 };
+    let mut lexer = Lexer { text, offset: 0 };
     let mut tokens = Vec::new();
     loop {
         let token = lexer.next()?;
@@ -56,37 +56,37 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>, SyntaxError> {
 
 struct Lexer<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
 }
 
 impl<'a> Lexer<'a> {
     fn rest(&self) -> &'a str {
-        self.text.get(self.at..).unwrap_or_default()
+        self.text.get(self.offset..).unwrap_or_default()
     }
 
     fn error<T>(&self, at: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
         Err(SyntaxError {
-            at: at.min(self.text.len()),
+            offset: at.min(self.text.len()),
             message: message.into(),
         })
     }
 
     fn next(&mut self) -> Result<Token, SyntaxError> {
         self.skip_blanks();
-        let at = self.at;
+        let at = self.offset;
         let kind = self.kind()?;
-        Ok(Token { at, kind })
+        Ok(Token { offset: at, kind })
     }
 
     fn skip_blanks(&mut self) {
         loop {
             let rest = self.rest();
             let trimmed = rest.trim_start_matches([' ', '\t', '\n', '\r', '\u{c}']);
-            self.at += rest.len() - trimmed.len();
+            self.offset += rest.len() - trimmed.len();
             if !trimmed.starts_with("//") {
                 return;
             }
-            self.at += trimmed.find('\n').unwrap_or(trimmed.len());
+            self.offset += trimmed.find('\n').unwrap_or(trimmed.len());
         }
     }
 
@@ -104,7 +104,7 @@ impl<'a> Lexer<'a> {
             let end = rest
                 .find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
                 .unwrap_or(rest.len());
-            self.at += end;
+            self.offset += end;
             return Ok(Kind::Ident(Arc::from(rest.get(..end).unwrap_or_default())));
         }
         let fraction = first == '.' && second.is_some_and(|c| c.is_ascii_digit());
@@ -116,28 +116,28 @@ impl<'a> Lexer<'a> {
         }
         match MARKS.iter().find(|mark| rest.starts_with(**mark)) {
             Some(&single @ ("=" | "&" | "|")) => self.error(
-                self.at,
+                self.offset,
                 format!("a single {single:?} means nothing here: write {single}{single}"),
             ),
             Some(mark) => {
-                self.at += mark.len();
+                self.offset += mark.len();
                 Ok(Kind::Mark(mark))
             }
-            None => self.error(self.at, format!("unexpected character {first:?}")),
+            None => self.error(self.offset, format!("unexpected character {first:?}")),
         }
     }
 
     fn backticks(&mut self) -> Result<Kind, SyntaxError> {
         let name = self.rest().get(1..).unwrap_or_default();
         let Some(end) = name.find('`').filter(|end| *end > 0) else {
-            return self.error(self.at, "a name in backticks doesn't end");
+            return self.error(self.offset, "a name in backticks doesn't end");
         };
-        self.at += end + 2;
+        self.offset += end + 2;
         Ok(Kind::Quoted(Arc::from(name.get(..end).unwrap_or_default())))
     }
 
     fn number(&mut self) -> Result<Kind, SyntaxError> {
-        let at = self.at;
+        let at = self.offset;
         let rest = self.rest();
         let hex = rest.strip_prefix("0x").or_else(|| rest.strip_prefix("0X"));
         let (digits, radix) = match hex {
@@ -155,14 +155,14 @@ impl<'a> Lexer<'a> {
             length += tail;
         }
         let text = rest.get(..length).unwrap_or_default();
-        self.at += length;
+        self.offset += length;
         let kind = if is_double {
             match text.parse::<f64>() {
                 Ok(d) if d.is_finite() => Kind::Double(d),
                 Ok(_) | Err(_) => return self.error(at, format!("{text} is no double")),
             }
         } else if self.rest().starts_with(['u', 'U']) {
-            self.at += 1;
+            self.offset += 1;
             match u64::from_str_radix(digits, radix) {
                 Ok(u) => Kind::Uint(u),
                 Err(_too_large) => {
@@ -187,12 +187,12 @@ impl<'a> Lexer<'a> {
     /// Reads a CEL string or bytes literal with its prefix, such as `b'…'`. Returns `None` if the next token is no
     /// such literal.
     fn quoted_text(&mut self) -> Result<Option<Kind>, SyntaxError> {
-        let start = self.at;
+        let start = self.offset;
         let rest = self.rest();
         let prefix = leading(rest, |c| matches!(c, 'r' | 'R' | 'b' | 'B'));
-        let behind = rest.get(prefix.len()..).unwrap_or_default();
+        let after_prefix = rest.get(prefix.len()..).unwrap_or_default();
         let lower = prefix.to_ascii_lowercase();
-        if !behind.starts_with(['"', '\''])
+        if !after_prefix.starts_with(['"', '\''])
             || !matches!(lower.as_str(), "" | "r" | "b" | "br" | "rb")
         {
             return Ok(None);
@@ -201,20 +201,20 @@ impl<'a> Lexer<'a> {
         let bytes = lower.contains('b');
         let delimiter = ["\"\"\"", "'''", "\"", "'"]
             .into_iter()
-            .find(|delimiter| behind.starts_with(delimiter))
+            .find(|delimiter| after_prefix.starts_with(delimiter))
             .unwrap_or("\"");
-        let inner = behind.get(delimiter.len()..).unwrap_or_default();
+        let inner = after_prefix.get(delimiter.len()..).unwrap_or_default();
         let Some(end) = text_end(inner, delimiter, raw) else {
             return self.error(start, "a text doesn't end: its closing quote is missing");
         };
         let content = inner.get(..end).unwrap_or_default();
         let content_at = start + prefix.len() + delimiter.len();
-        self.at = content_at + end + delimiter.len();
+        self.offset = content_at + end + delimiter.len();
         let unescaped = if raw {
             content.as_bytes().to_vec()
         } else {
             super::escapes::unescape(content, bytes).map_err(|error| SyntaxError {
-                at: content_at + error.at,
+                offset: content_at + error.offset,
                 message: error.message,
             })?
         };

@@ -164,7 +164,7 @@ impl Scope {
         self.0 & variable.bit() != 0
     }
 
-    fn unknown(self, name: &str, locals: &[Arc<str>]) -> String {
+    fn undeclared_message(self, name: &str, locals: &[Arc<str>]) -> String {
         let mut names: Vec<&str> = Vec::new();
         for variable in Variable::ALL {
             if self.has(variable) {
@@ -175,11 +175,11 @@ impl Scope {
         format!("{name:?} is not declared; there are {}", names.join(", "))
     }
 
-    fn absent(self, variable: Variable) -> String {
+    fn out_of_scope_message(self, variable: Variable) -> String {
         match variable {
             Variable::Item => "\"item\" is only there where `explode` is set, and not in it".into(),
             Variable::Event => "\"event\" is only there in filters and dedup.fields".into(),
-            _ => self.unknown(variable.name(), &[]),
+            _ => self.undeclared_message(variable.name(), &[]),
         }
     }
 }
@@ -260,7 +260,7 @@ impl Program {
 }
 
 fn locate(text: &str, error: lexer::SyntaxError) -> SyntaxError {
-    let before = text.get(..error.at).unwrap_or(text);
+    let before = text.get(..error.offset).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
     SyntaxError {
         line: before.matches('\n').count() + 1,

@@ -27,9 +27,9 @@ impl Program {
     /// `headers['x-github-event']`.
     #[must_use]
     pub fn lookups(&self) -> Vec<Lookup> {
-        let mut found = Vec::new();
-        visit(&self.tree, true, &mut found);
-        found
+        let mut lookups = Vec::new();
+        visit(&self.tree, true, &mut lookups);
+        lookups
     }
 
     /// Returns the constant strings that can be the expression's result, such as `high` and `low` of `body.open ?
@@ -37,8 +37,8 @@ impl Program {
     #[must_use]
     pub fn outcomes(&self) -> (Vec<Arc<str>>, bool) {
         let mut texts = Vec::new();
-        let all = outcomes(&self.tree, &mut texts);
-        (texts, all)
+        let is_complete = outcomes(&self.tree, &mut texts);
+        (texts, is_complete)
     }
 
     /// Returns whether the expression's result can't be a list, for example because it counts or compares.
@@ -49,7 +49,7 @@ impl Program {
 }
 
 /// Functions that never return a list.
-const SINGLE: [&str; 13] = [
+const SCALAR_FUNCTIONS: [&str; 13] = [
     "bool",
     "contains",
     "double",
@@ -81,7 +81,7 @@ fn never_lists(node: &Node) -> bool {
         // Lists can be added to lists alone.
         Kind::Binary(operator, pair) => *operator != Operator::Add || pair.iter().any(never_lists),
         Kind::Fold(fold) => !matches!(fold.kind, FoldKind::Map | FoldKind::Filter),
-        Kind::Call { function, .. } => SINGLE.contains(&function.name()),
+        Kind::Call { function, .. } => SCALAR_FUNCTIONS.contains(&function.name()),
         Kind::Regex { operation, .. } => *operation == RegexOperation::Matches,
         _ => false,
     }
@@ -89,34 +89,34 @@ fn never_lists(node: &Node) -> bool {
 
 /// Returns the variable and the field names if the node is an access such as `body.a.b`.
 fn path(node: &Node) -> Option<(Variable, Vec<Arc<str>>)> {
-    let (of, name) = match &node.kind {
+    let (operand, name) = match &node.kind {
         Kind::Root(variable) => return Some((*variable, Vec::new())),
-        Kind::Select { of, field } | Kind::OptSelect { of, field } | Kind::Has { of, field } => {
-            (&**of, field)
-        }
+        Kind::Select { operand, field }
+        | Kind::OptSelect { operand, field }
+        | Kind::Has { operand, field } => (&**operand, field),
         Kind::Index(pair) | Kind::OptIndex(pair) => match &**pair {
             [
-                of,
+                operand,
                 Node {
                     kind: Kind::Const(Value::String(name)),
                     ..
                 },
-            ] => (of, name),
+            ] => (operand, name),
             _ => return None,
         },
         _ => return None,
     };
-    let (variable, mut names) = path(of)?;
+    let (variable, mut names) = path(operand)?;
     names.push(Arc::clone(name));
     Some((variable, names))
 }
 
 /// Collects the accesses to variables, such as `body.a.b`, in a node and its parts. `needed`: the whole expression
 /// fails if this node fails.
-fn visit(node: &Node, needed: bool, found: &mut Vec<Lookup>) {
+fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
     if let Some((variable, path)) = path(node).filter(|(_, path)| !path.is_empty()) {
         let fails = matches!(node.kind, Kind::Select { .. } | Kind::Index(_));
-        found.push(Lookup {
+        lookups.push(Lookup {
             variable,
             path,
             needed: needed && fails,
@@ -126,39 +126,39 @@ fn visit(node: &Node, needed: bool, found: &mut Vec<Lookup>) {
     match &node.kind {
         Kind::If(parts) => {
             let [condition, then, otherwise] = &**parts;
-            visit(condition, needed, found);
-            visit(then, false, found);
-            visit(otherwise, false, found);
+            visit(condition, needed, lookups);
+            visit(then, false, lookups);
+            visit(otherwise, false, lookups);
         }
         // A term that fails doesn't fail the whole: another one may decide it.
         Kind::And(terms) | Kind::Or(terms) => {
             for term in terms {
-                visit(term, false, found);
+                visit(term, false, lookups);
             }
         }
         Kind::Fold(fold) => {
-            visit(&fold.range, needed, found);
+            visit(&fold.range, needed, lookups);
             fold.filter
                 .iter()
-                .for_each(|filter| visit(filter, false, found));
-            visit(&fold.body, false, found);
+                .for_each(|filter| visit(filter, false, lookups));
+            visit(&fold.body, false, lookups);
         }
-        Kind::OptMap { of, body, .. } => {
-            visit(of, needed, found);
-            visit(body, false, found);
+        Kind::OptMap { operand, body, .. } => {
+            visit(operand, needed, lookups);
+            visit(body, false, lookups);
         }
         Kind::Binary(operator, pair) => {
             let [left, right] = &**pair;
             for (one, other) in [(left, right), (right, left)] {
-                let at = found.len();
-                visit(one, needed, found);
+                let at = lookups.len();
+                visit(one, needed, lookups);
                 // `visit` notes a node before its parts, so this lookup is the one that is compared.
-                if let Some(lookup) = found.get_mut(at).filter(|_| path(one).is_some()) {
+                if let Some(lookup) = lookups.get_mut(at).filter(|_| path(one).is_some()) {
                     lookup.compared = collect_texts(*operator, other);
                 }
             }
         }
-        _ => node.children(&mut |child| visit(child, needed, found)),
+        _ => node.children(&mut |child| visit(child, needed, lookups)),
     }
 }
 
@@ -175,7 +175,7 @@ fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
     }
 }
 
-/// Adds to `collect_texts` the constant texts that a part of a CEL expression can give, such as `high` and `low`
+/// Adds to `texts` the constant texts that a part of a CEL expression can give, such as `high` and `low`
 /// for `x ? 'high' : 'low'`. Returns false if this part can give other values, too.
 fn outcomes(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
     match &node.kind {
@@ -199,8 +199,8 @@ mod tests {
 
     fn lookups(text: &str) -> Vec<(String, bool, Vec<String>)> {
         let scope = Scope::REQUEST.with(Variable::Event);
-        let found = Program::compile(text, scope).unwrap().lookups();
-        let told = found.into_iter().map(|lookup| {
+        let lookups = Program::compile(text, scope).unwrap().lookups();
+        let told = lookups.into_iter().map(|lookup| {
             let path = format!("{}.{}", lookup.variable.name(), lookup.path.join("."));
             let compared = lookup.compared.iter().map(ToString::to_string).collect();
             (path, lookup.needed, compared)

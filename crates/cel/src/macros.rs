@@ -36,40 +36,40 @@ impl Parser {
     /// Parses the arguments of a macro, behind the opening bracket.
     pub(super) fn macro_call(
         &mut self,
-        of: Node,
+        receiver: Node,
         found: Macro,
         name: &str,
     ) -> Result<Node, SyntaxError> {
         match found {
-            Macro::OptMap { flat } => self.opt_map(of, flat),
-            Macro::Fold(kind) => self.fold(of, kind, name),
+            Macro::OptMap { flat } => self.opt_map(receiver, flat),
+            Macro::Fold(kind) => self.fold(receiver, kind, name),
         }
     }
 
-    fn fold(&mut self, of: Node, kind: FoldKind, name: &str) -> Result<Node, SyntaxError> {
-        let outside = self.locals.len();
-        self.binding(name)?;
+    fn fold(&mut self, receiver: Node, kind: FoldKind, name: &str) -> Result<Node, SyntaxError> {
+        let outer_locals = self.locals.len();
+        self.declare_variable(name)?;
         let always_two = name.starts_with("transform");
         let never_two = matches!(name, "map" | "filter");
         // `all(i, v, p)`: two names in front of the last argument.
         let two = always_two || (!never_two && self.name_and_comma());
         if two {
-            self.binding(name)?;
+            self.declare_variable(name)?;
         }
         let mut parts = vec![self.expression()?];
         if matches!(name, "map" | "transformList" | "transformMap") && self.eat(",") {
             parts.push(self.expression()?);
         }
         self.expect(")")?;
-        self.locals.truncate(outside);
-        let depth = self.node_depth(parts.iter().chain([&of]))?;
+        self.locals.truncate(outer_locals);
+        let depth = self.node_depth(parts.iter().chain([&receiver]))?;
         let (Some(body), filter) = (parts.pop(), parts.pop()) else {
             return self.error("a loop without a body");
         };
         let fold = Fold {
             kind,
-            range: of,
-            two,
+            range: receiver,
+            has_two_variables: two,
             filter,
             body,
         };
@@ -79,16 +79,16 @@ impl Parser {
         })
     }
 
-    fn opt_map(&mut self, of: Node, flat: bool) -> Result<Node, SyntaxError> {
-        let outside = self.locals.len();
-        self.binding("optMap")?;
+    fn opt_map(&mut self, receiver: Node, flat: bool) -> Result<Node, SyntaxError> {
+        let outer_locals = self.locals.len();
+        self.declare_variable("optMap")?;
         let body = self.expression()?;
         self.expect(")")?;
-        self.locals.truncate(outside);
+        self.locals.truncate(outer_locals);
         Ok(Node {
-            depth: self.node_depth([&of, &body])?,
+            depth: self.node_depth([&receiver, &body])?,
             kind: Kind::OptMap {
-                of: Box::new(of),
+                operand: Box::new(receiver),
                 body: Box::new(body),
                 flat,
             },
@@ -100,12 +100,12 @@ impl Parser {
     }
 
     /// Parses the name of a loop variable and the comma behind it, and declares the variable.
-    fn binding(&mut self, of: &str) -> Result<(), SyntaxError> {
+    fn declare_variable(&mut self, macro_name: &str) -> Result<(), SyntaxError> {
         let name = match self.peek() {
             lexer::Kind::Ident(name) if self.comma_follows() => Arc::clone(name),
             _ => {
                 return self.error(format!(
-                    "{of}() begins with a new name for the element, such as {of}(x, …)"
+                    "{macro_name}() begins with a new name for the element, such as {macro_name}(x, …)"
                 ));
             }
         };

@@ -80,12 +80,12 @@ impl Parser {
         self.next += tokens;
     }
 
-    fn at(&self) -> usize {
+    fn offset(&self) -> usize {
         let last = self.tokens.last();
         self.tokens
             .get(self.next)
             .or(last)
-            .map_or(0, |token| token.at)
+            .map_or(0, |token| token.offset)
     }
 
     fn take(&mut self) -> lexer::Kind {
@@ -94,12 +94,12 @@ impl Parser {
         kind
     }
 
-    pub(super) fn is(&self, mark: &str) -> bool {
+    pub(super) fn is_next(&self, mark: &str) -> bool {
         matches!(self.peek(), lexer::Kind::Mark(found) if *found == mark)
     }
 
     pub(super) fn eat(&mut self, mark: &str) -> bool {
-        let found = self.is(mark);
+        let found = self.is_next(mark);
         self.next += usize::from(found);
         found
     }
@@ -112,13 +112,13 @@ impl Parser {
     }
 
     pub(super) fn error<T>(&self, message: impl Into<String>) -> Result<T, SyntaxError> {
-        self.error_at(self.at(), message)
+        self.error_at(self.offset(), message)
     }
 
     #[expect(clippy::unused_self, reason = "reads like its sibling")]
     fn error_at<T>(&self, at: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
         Err(SyntaxError {
-            at,
+            offset: at,
             message: message.into(),
         })
     }
@@ -185,7 +185,7 @@ impl Parser {
         kind: fn(Vec<Node>) -> Kind,
     ) -> Parsed {
         let first = operand(self)?;
-        if !self.is(mark) {
+        if !self.is_next(mark) {
             return Ok(first);
         }
         let mut terms = vec![first];
@@ -267,9 +267,9 @@ impl Parser {
     }
 
     fn unary(&mut self) -> Parsed {
-        let mark = if self.is("!") { "!" } else { "-" };
-        let mut times = 0_usize;
-        while self.is(mark) {
+        let mark = if self.is_next("!") { "!" } else { "-" };
+        let mut repeats = 0_usize;
+        while self.is_next(mark) {
             // The sign of a number belongs to it: −2^63 has no positive counterpart.
             if mark == "-"
                 && matches!(
@@ -280,17 +280,21 @@ impl Parser {
                 break;
             }
             self.next += 1;
-            times += 1;
+            repeats += 1;
         }
         let mut node = self.member()?;
         // Twice is not the same as not at all: the operand must have the right type.
-        for _ in 0..(if times > 2 { 2 - times % 2 } else { times }) {
+        for _ in 0..(if repeats > 2 {
+            2 - repeats % 2
+        } else {
+            repeats
+        }) {
             let depth = self.node_depth([&node])?;
-            let of = Box::new(node);
+            let operand = Box::new(node);
             let kind = if mark == "!" {
-                Kind::Not(of)
+                Kind::Not(operand)
             } else {
-                Kind::Negate(of)
+                Kind::Negate(operand)
             };
             node = Node { depth, kind };
         }

@@ -18,7 +18,7 @@ const SIZES: [usize; 6] = [2, 4, 8, 16, 32, 64];
 pub(super) struct Pattern {
     regex: Regex,
     /// Size limit in KiB with which the regular expression was compiled: the first of [`SIZES`] that was enough.
-    size: usize,
+    size_kib: usize,
 }
 
 impl Pattern {
@@ -27,7 +27,7 @@ impl Pattern {
             return Err(format!("a pattern longer than {MAX_LENGTH} bytes"));
         }
         let translated = from_re2(pattern);
-        let mut last = String::new();
+        let mut last_error = String::new();
         for size in SIZES {
             let compiled = RegexBuilder::new(&translated)
                 .size_limit(size * 1_024)
@@ -37,10 +37,15 @@ impl Pattern {
                 .nest_limit(32)
                 .build();
             match compiled {
-                Ok(regex) => return Ok(Self { regex, size }),
+                Ok(regex) => {
+                    return Ok(Self {
+                        regex,
+                        size_kib: size,
+                    });
+                }
                 Err(regex::Error::CompiledTooBig(_)) => {
-                    last.clear();
-                    last.push_str(
+                    last_error.clear();
+                    last_error.push_str(
                         "the pattern is too large: its repetitions or classes make more than \
                             some 2,000 states",
                     );
@@ -48,11 +53,11 @@ impl Pattern {
                 Err(error) => return Err(format!("no regular expression: {error}")),
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     fn charge(&self, text: &str, budget: &mut Budget) -> Result<(), Fault> {
-        budget.charge(1 + text.len().saturating_mul(self.size) / 4)
+        budget.charge(1 + text.len().saturating_mul(self.size_kib) / 4)
     }
 
     pub(super) fn matches(&self, text: &str, budget: &mut Budget) -> Result<bool, Fault> {

@@ -16,7 +16,7 @@ const RFC3339_LENGTH: usize = 35;
 
 /// Maximum length in bytes of a text that is read as a time: the output of JavaScript's `Date`, which has the
 /// zone's name.
-const LENGTH: usize = 96;
+const MAX_TIME_BYTES: usize = 96;
 
 /// Time formats with the name of the month, for texts with single spaces: C's `ctime` and `date`, logs of web
 /// servers, JavaScript's `Date`.
@@ -114,7 +114,7 @@ pub fn is_unset(at: Timestamp) -> bool {
 #[must_use]
 pub fn text(text: &str) -> Option<Timestamp> {
     let text = text.trim();
-    if text.is_empty() || text.len() > LENGTH {
+    if text.is_empty() || text.len() > MAX_TIME_BYTES {
         return None;
     }
     let number = || {
@@ -126,7 +126,7 @@ pub fn text(text: &str) -> Option<Timestamp> {
     rfc3339(text)
         .or_else(number)
         .or_else(|| parse_iso8601(text))
-        .or_else(|| words(text))
+        .or_else(|| parse_with_month_name(text))
 }
 
 /// Reads a time as [`text`] does, and also dates with slashes or dots, .NET's `/Date(…)/`, and times with the name
@@ -136,7 +136,7 @@ pub fn text(text: &str) -> Option<Timestamp> {
 /// The name of the time zone has several meanings, or none that is known.
 pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
     let written = written.trim();
-    if written.len() > LENGTH {
+    if written.len() > MAX_TIME_BYTES {
         return Ok(None);
     }
     if let Some(inner) = written.strip_prefix("/Date(") {
@@ -155,8 +155,8 @@ pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
     let Some(local) = text(&written.replacen(zone, "GMT", 1)) else {
         return Ok(None);
     };
-    let known = ZONES.iter().find(|(name, _)| *name == zone);
-    let (_, minutes) = known.ok_or_else(|| UnclearZone(zone.to_owned()))?;
+    let entry = ZONES.iter().find(|(name, _)| *name == zone);
+    let (_, minutes) = entry.ok_or_else(|| UnclearZone(zone.to_owned()))?;
     Ok(Timestamp::from_second(local.as_second() - minutes * 60).ok())
 }
 
@@ -227,7 +227,7 @@ fn parse_rfc2822(text: &str) -> Option<Timestamp> {
     mail.parse_timestamp(text).ok()
 }
 
-fn words(text: &str) -> Option<Timestamp> {
+fn parse_with_month_name(text: &str) -> Option<Timestamp> {
     if let Some(at) = parse_rfc2822(text) {
         return Some(at);
     }
@@ -239,9 +239,9 @@ fn words(text: &str) -> Option<Timestamp> {
         .collect();
     let plain = plain.join(" ");
     FORMS.iter().find_map(|form| {
-        let read = strtime::parse(form, &plain).ok()?;
-        read.to_timestamp().ok().or_else(|| {
-            let local = read.to_datetime().ok()?;
+        let parsed = strtime::parse(form, &plain).ok()?;
+        parsed.to_timestamp().ok().or_else(|| {
+            let local = parsed.to_datetime().ok()?;
             Some(local.to_zoned(TimeZone::UTC).ok()?.timestamp())
         })
     })
@@ -295,7 +295,8 @@ pub fn duration(text: &str) -> Option<SignedDuration> {
     let nanos = if negative { -nanos } else { nanos };
     let seconds = i64::try_from(nanos / 1_000_000_000).ok()?;
     let subsecond = i32::try_from(nanos % 1_000_000_000).ok()?;
-    Some(SignedDuration::new(seconds, subsecond)).filter(|span| arithmetic::storable_span(*span))
+    Some(SignedDuration::new(seconds, subsecond))
+        .filter(|span| arithmetic::is_valid_duration(*span))
 }
 
 #[cfg(test)]

@@ -25,15 +25,15 @@ pub(super) enum Kind {
         name: Arc<str>,
     },
     Select {
-        of: Box<Node>,
+        operand: Box<Node>,
         field: Arc<str>,
     },
     OptSelect {
-        of: Box<Node>,
+        operand: Box<Node>,
         field: Arc<str>,
     },
     Has {
-        of: Box<Node>,
+        operand: Box<Node>,
         field: Arc<str>,
     },
     Index(Box<[Node; 2]>),
@@ -47,9 +47,9 @@ pub(super) enum Kind {
     List(Vec<Element>),
     Map(Vec<Entry>),
     Fold(Box<Fold>),
-    /// `optMap` and `optFlatMap`. If `of` has a value, `body` is evaluated with a variable that holds it.
+    /// `optMap` and `optFlatMap`. If `operand` has a value, `body` is evaluated with a variable that holds it.
     OptMap {
-        of: Box<Node>,
+        operand: Box<Node>,
         body: Box<Node>,
         flat: bool,
     },
@@ -100,7 +100,7 @@ pub(super) struct Fold {
     pub(super) kind: FoldKind,
     pub(super) range: Node,
     /// True if the loop has two variables: index and element, or key and value.
-    pub(super) two: bool,
+    pub(super) has_two_variables: bool,
     pub(super) filter: Option<Node>,
     pub(super) body: Node,
 }
@@ -148,11 +148,11 @@ impl fmt::Display for Node {
         match &self.kind {
             Kind::Root(variable) => f.write_str(variable.name()),
             Kind::Local { name, .. } => f.write_str(name),
-            Kind::Select { of, field } => write!(f, "{of}.{field}"),
-            Kind::OptSelect { of, field } => write!(f, "{of}.?{field}"),
+            Kind::Select { operand, field } => write!(f, "{operand}.{field}"),
+            Kind::OptSelect { operand, field } => write!(f, "{operand}.?{field}"),
             Kind::Index(pair) => {
-                let [of, index] = &**pair;
-                write!(f, "{of}[{index}]")
+                let [operand, index] = &**pair;
+                write!(f, "{operand}[{index}]")
             }
             Kind::Const(Value::String(text)) if text.len() <= 64 => write!(f, "'{text}'"),
             Kind::Const(Value::Int(int)) => int.fmt(f),
@@ -162,23 +162,23 @@ impl fmt::Display for Node {
 }
 
 impl Node {
-    /// Calls `found` with every variable that the expression uses, such as `body`, as often as it uses the
+    /// Calls `visit` with every variable that the expression uses, such as `body`, as often as it uses the
     /// variable.
-    pub(super) fn visit_variables(&self, found: &mut impl FnMut(super::Variable)) {
+    pub(super) fn visit_variables(&self, visit: &mut impl FnMut(super::Variable)) {
         if let Kind::Root(variable) = &self.kind {
-            found(*variable);
+            visit(*variable);
         }
-        self.children(&mut |child| child.visit_variables(found));
+        self.children(&mut |child| child.visit_variables(visit));
     }
 
     pub(super) fn children(&self, visit: &mut dyn FnMut(&Self)) {
         match &self.kind {
             Kind::Const(_) | Kind::Root(_) | Kind::Local { .. } => {}
-            Kind::Select { of, .. }
-            | Kind::OptSelect { of, .. }
-            | Kind::Has { of, .. }
-            | Kind::Not(of)
-            | Kind::Negate(of) => visit(of),
+            Kind::Select { operand, .. }
+            | Kind::OptSelect { operand, .. }
+            | Kind::Has { operand, .. }
+            | Kind::Not(operand)
+            | Kind::Negate(operand) => visit(operand),
             Kind::Index(pair) | Kind::OptIndex(pair) | Kind::Binary(_, pair) => {
                 pair.iter().for_each(visit);
             }
@@ -197,8 +197,8 @@ impl Node {
                 fold.filter.iter().for_each(&mut *visit);
                 visit(&fold.body);
             }
-            Kind::OptMap { of, body, .. } => {
-                visit(of);
+            Kind::OptMap { operand, body, .. } => {
+                visit(operand);
                 visit(body);
             }
         }

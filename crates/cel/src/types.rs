@@ -53,23 +53,25 @@ impl Program {
     /// read all of them.
     #[must_use]
     pub fn fields(&self, scope: Scope) -> Option<BTreeSet<Arc<str>>> {
-        let mut found = BTreeSet::new();
-        fields(&self.tree, scope, &mut found).then_some(found)
+        let mut names = BTreeSet::new();
+        collect_fields(&self.tree, scope, &mut names).then_some(names)
     }
 }
 
-fn fields(node: &Node, scope: Scope, found: &mut BTreeSet<Arc<str>>) -> bool {
+fn collect_fields(node: &Node, scope: Scope, names: &mut BTreeSet<Arc<str>>) -> bool {
     match &node.kind {
         Kind::Root(variable) => !scope.has(*variable),
-        Kind::Select { of, field } | Kind::OptSelect { of, field } | Kind::Has { of, field }
-            if matches!(of.kind, Kind::Root(variable) if scope.has(variable)) =>
+        Kind::Select { operand, field }
+        | Kind::OptSelect { operand, field }
+        | Kind::Has { operand, field }
+            if matches!(operand.kind, Kind::Root(variable) if scope.has(variable)) =>
         {
-            found.insert(Arc::clone(field));
+            names.insert(Arc::clone(field));
             true
         }
         _ => {
             let mut all = true;
-            node.children(&mut |child| all &= fields(child, scope, found));
+            node.children(&mut |child| all &= collect_fields(child, scope, names));
             all
         }
     }
@@ -88,19 +90,19 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
             Kind::Const(_) => Type::Other,
             Kind::Root(variable) => (self.variable)(*variable),
             Kind::Local { slot, .. } => self.locals.get(*slot).copied().unwrap_or(Type::Unknown),
-            Kind::Select { of, field } => self.field(of, field)?,
-            Kind::OptSelect { of, field } => {
-                self.field(of, field)?;
+            Kind::Select { operand, field } => self.field(operand, field)?,
+            Kind::OptSelect { operand, field } => {
+                self.field(operand, field)?;
                 Type::Unknown
             }
-            Kind::Has { of, field } => {
-                self.field(of, field)?;
+            Kind::Has { operand, field } => {
+                self.field(operand, field)?;
                 Type::Bool
             }
             Kind::Index(pair) => {
-                let [of, index] = &**pair;
+                let [operand, index] = &**pair;
                 self.infer(index)?;
-                element(self.infer(of)?)
+                element(self.infer(operand)?)
             }
             Kind::If(parts) => {
                 let [condition, then, otherwise] = &**parts;
@@ -111,14 +113,14 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
             Kind::Fold(fold) => {
                 let item = element(self.infer(&fold.range)?);
                 let parts = fold.filter.iter().chain([&fold.body]);
-                self.check_loop_body(fold.two.then_some(Type::Unknown), item, parts)?;
+                self.check_loop_body(fold.has_two_variables.then_some(Type::Unknown), item, parts)?;
                 match fold.kind {
                     FoldKind::All | FoldKind::Exists | FoldKind::ExistsOne => Type::Bool,
                     FoldKind::Map | FoldKind::Filter | FoldKind::TransformMap => Type::Other,
                 }
             }
-            Kind::OptMap { of, body, .. } => {
-                self.infer(of)?;
+            Kind::OptMap { operand, body, .. } => {
+                self.infer(operand)?;
                 self.check_loop_body(None, Type::Unknown, [&**body])?;
                 Type::Unknown
             }
@@ -130,13 +132,13 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
                     }
                 });
                 checked?;
-                result(&node.kind)
+                result_type(&node.kind)
             }
         })
     }
 
-    fn field(&mut self, of: &Node, name: &str) -> Result<Type<S>, String> {
-        match self.infer(of)? {
+    fn field(&mut self, operand: &Node, name: &str) -> Result<Type<S>, String> {
+        match self.infer(operand)? {
             Type::Described(schema) => schema.field(name),
             Type::Unknown | Type::Bool | Type::Other => Ok(Type::Unknown),
         }
@@ -149,26 +151,26 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
         item: Type<S>,
         parts: impl IntoIterator<Item = &'n Node>,
     ) -> Result<(), String> {
-        let outside = self.locals.len();
+        let outer_locals = self.locals.len();
         self.locals.extend(index);
         self.locals.push(item);
         let checked = parts
             .into_iter()
             .try_for_each(|part| self.infer(part).map(drop));
-        self.locals.truncate(outside);
+        self.locals.truncate(outer_locals);
         checked
     }
 }
 
-fn element<S: Schema>(of: Type<S>) -> Type<S> {
-    match of {
+fn element<S: Schema>(operand: Type<S>) -> Type<S> {
+    match operand {
         Type::Described(schema) => schema.element(),
         Type::Unknown | Type::Bool | Type::Other => Type::Unknown,
     }
 }
 
 /// Returns the type that an operator or function gives, whatever its operands are.
-fn result<S>(kind: &Kind) -> Type<S> {
+fn result_type<S>(kind: &Kind) -> Type<S> {
     match kind {
         Kind::Regex { operation, .. } if *operation == RegexOperation::Matches => Type::Bool,
         Kind::Binary(

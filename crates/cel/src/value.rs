@@ -133,7 +133,7 @@ impl Map {
     /// Returns the value of the text key `name`.
     #[must_use]
     pub fn field(&self, name: &str) -> Option<&Value> {
-        self.position(|key| match key {
+        self.search(|key| match key {
             Key::String(s) => s.as_ref().cmp(name),
             Key::Bool(_) | Key::Int(_) | Key::Uint(_) => Ordering::Less,
         })
@@ -142,10 +142,10 @@ impl Map {
     /// Returns the value of the key `wanted`.
     #[must_use]
     pub fn get(&self, wanted: &Key) -> Option<&Value> {
-        self.position(|key| key.cmp(wanted))
+        self.search(|key| key.cmp(wanted))
     }
 
-    fn position(&self, compare: impl Fn(&Key) -> Ordering) -> Option<&Value> {
+    fn search(&self, compare: impl Fn(&Key) -> Ordering) -> Option<&Value> {
         let index = self.0.binary_search_by(|(key, _)| compare(key)).ok()?;
         self.0.get(index).map(|(_, value)| value)
     }

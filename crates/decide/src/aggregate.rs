@@ -28,7 +28,7 @@ impl std::fmt::Display for ItemId {
 }
 
 impl ItemId {
-    fn place(self) -> (i64, i64) {
+    fn position_and_index(self) -> (i64, i64) {
         // Positions stay below 2^52.
         let position = i64::try_from(self.record.position.0).unwrap_or(i64::MAX);
         (position, i64::from(self.index))
@@ -43,16 +43,16 @@ pub fn covers(applied: &[Applied], item: ItemId) -> bool {
     applied
         .iter()
         .filter(|entry| entry.log == log)
-        .any(|entry| (entry.position, entry.index) >= item.place())
+        .any(|entry| (entry.position, entry.index) >= item.position_and_index())
 }
 
 /// Returns whether an Observation leaves out `item`, one part of a split event, although its list of counted parts
 /// seems to include it (see [`covers`]). Parts are written in order, so if a later part of the same event created
-/// the Observation, the API server must have refused `item` before. `made_by` is the id of the part that created
+/// the Observation, the API server must have refused `item` before. `created_by` is the id of the part that created
 /// the Observation, as `log/position/index`.
 #[must_use]
-pub fn behind(item: ItemId, made_by: &str) -> bool {
-    let Some((record, index)) = made_by.rsplit_once('/') else {
+pub fn behind(item: ItemId, created_by: &str) -> bool {
+    let Some((record, index)) = created_by.rsplit_once('/') else {
         return false;
     };
     let index = index.parse::<u32>().ok();
@@ -71,14 +71,14 @@ pub fn add<'a>(
         base.count = base.count.saturating_add(spec.count);
         base.first_seen = earlier(base.first_seen, spec.first_seen.as_ref());
         base.last_seen = later(base.last_seen, spec.last_seen.as_ref());
-        apply(&mut base.applied, id);
+        mark_applied(&mut base.applied, id);
     }
     base
 }
 
-fn apply(applied: &mut Vec<Applied>, item: ItemId) {
+fn mark_applied(applied: &mut Vec<Applied>, item: ItemId) {
     let log = item.record.log.to_string();
-    let (position, index) = item.place();
+    let (position, index) = item.position_and_index();
     match applied.iter_mut().find(|entry| entry.log == log) {
         Some(entry) if (entry.position, entry.index) < (position, index) => {
             entry.position = position;

@@ -71,7 +71,7 @@ pub fn parse(content_type: &str, body: &[u8]) -> Result<Value, BodyError> {
         }
         BodyFormat::Urlencoded => {
             let pairs = pairs(&String::from_utf8_lossy(body)).ok_or(BodyError::TooManyFields)?;
-            Ok(payload(&pairs).unwrap_or_else(|| joined(&pairs)))
+            Ok(payload_object(&pairs).unwrap_or_else(|| joined(&pairs)))
         }
         BodyFormat::Text => Ok(Value::text(
             &media::decode_text(content_type, body)
@@ -120,7 +120,7 @@ pub fn wrapped(content_type: &str, body: &[u8]) -> Option<String> {
 /// Returns the JSON object that a URL-encoded form has in `payload`, its only field; `None` for any other form. So
 /// the same CEL expressions work whether a sender chooses JSON or such a form. The original text stays in the
 /// object as `payload`.
-fn payload(pairs: &[(String, String)]) -> Option<Value> {
+fn payload_object(pairs: &[(String, String)]) -> Option<Value> {
     let [(name, text)] = pairs else { return None };
     if name != "payload" {
         return None;
@@ -128,9 +128,12 @@ fn payload(pairs: &[(String, String)]) -> Option<Value> {
     let Ok(Value::Map(object)) = cel::from_json(text, DEPTH, VALUES) else {
         return None;
     };
-    let own = (Key::String(Arc::from("payload")), Value::text(text));
+    let original = (Key::String(Arc::from("payload")), Value::text(text));
     Some(Value::map(
-        [own].into_iter().chain(object.iter().cloned()).collect(),
+        [original]
+            .into_iter()
+            .chain(object.iter().cloned())
+            .collect(),
     ))
 }
 
@@ -157,10 +160,10 @@ fn url_decode(encoded: &str) -> String {
         rest = tail;
         match (first, tail) {
             (b'+', _) => bytes.push(b' '),
-            (b'%', [high, low, behind @ ..]) => match (hex(*high), hex(*low)) {
+            (b'%', [high, low, after_escape @ ..]) => match (hex_digit(*high), hex_digit(*low)) {
                 (Some(high), Some(low)) => {
                     bytes.push(high * 16 + low);
-                    rest = behind;
+                    rest = after_escape;
                 }
                 _ => bytes.push(b'%'),
             },
@@ -170,7 +173,7 @@ fn url_decode(encoded: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-fn hex(digit: u8) -> Option<u8> {
+fn hex_digit(digit: u8) -> Option<u8> {
     char::from(digit)
         .to_digit(16)
         .and_then(|digit| u8::try_from(digit).ok())

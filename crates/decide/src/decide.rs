@@ -20,7 +20,7 @@ use cel::{Budget, Inputs, Scope, Value, Variable};
 /// Maximum length of an event's id in the annotation `zen.io/event-id`; the rest is cut off. Some senders choose
 /// the id themselves, with at most 255 characters, and others are providers with ids of any length. The label
 /// `zen.io/event` covers the whole id.
-const EVENT_ID: usize = 512;
+const MAX_EVENT_ID_CHARS: usize = 512;
 
 #[derive(Debug)]
 pub(super) struct Compiled {
@@ -30,7 +30,7 @@ pub(super) struct Compiled {
     filters: Vec<filter::Compiled>,
     dedup: dedup::Compiled,
     /// Variables that at least one CEL expression of the spec uses. The others are not computed.
-    uses: Scope,
+    used_variables: Scope,
 }
 
 impl Compiled {
@@ -43,8 +43,8 @@ impl Compiled {
         let text = spec.explode.as_deref();
         let explode = text.and_then(|text| explode::Compiled::new(text, &mut errors));
         let normalize = normalize::Compiled::new(&spec.normalize, scope, &mut errors);
-        let all = spec.filters.iter().enumerate();
-        let filters: Vec<_> = all
+        let numbered = spec.filters.iter().enumerate();
+        let filters: Vec<_> = numbered
             .filter_map(|(index, f)| filter::Compiled::new(index, f, scope, &mut errors))
             .collect();
         let dedup = dedup::Compiled::new(&spec.dedup, scope, &mut errors);
@@ -73,7 +73,7 @@ impl Compiled {
             normalize,
             filters,
             dedup,
-            uses,
+            used_variables: uses,
         })
     }
 
@@ -97,7 +97,7 @@ impl Compiled {
     fn inputs(&self, event: &Event) -> Result<Inputs, Letter> {
         let mut inputs = Inputs::default();
         let mut set = |variable, make: &dyn Fn() -> Value| {
-            if self.uses.has(variable) {
+            if self.used_variables.has(variable) {
                 inputs.set(variable, make());
             }
         };
@@ -113,7 +113,7 @@ impl Compiled {
         set(Variable::Now, &|| {
             Value::Timestamp(timestamp(event.accepted_at))
         });
-        if self.uses.has(Variable::Body) {
+        if self.used_variables.has(Variable::Body) {
             let header = event
                 .headers
                 .iter()
@@ -149,35 +149,35 @@ impl Compiled {
         let count = items.as_ref().map_or(1, |items| items.len());
         // A body has fewer values than that.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
-        let chosen = indices_to_process(&record.event.origin, count)?;
-        let together = usize::try_from(chosen.end - chosen.start).unwrap_or(usize::MAX);
-        let details = limits::EXPLODED_DETAILS_BYTES / together.max(1);
-        let mut verdicts = Vec::with_capacity(together);
-        for index in chosen.clone() {
+        let indices = indices_to_process(&record.event.origin, count)?;
+        let batch_size = usize::try_from(indices.end - indices.start).unwrap_or(usize::MAX);
+        let details_share = limits::EXPLODED_DETAILS_BYTES / batch_size.max(1);
+        let mut verdicts = Vec::with_capacity(batch_size);
+        for index in indices.clone() {
             let at = usize::try_from(index).unwrap_or(usize::MAX);
             if let Some(item) = items.as_ref().and_then(|items| items.get(at)) {
                 inputs.set(Variable::Item, item.clone());
             }
-            let mut reading = Evaluation {
+            let mut evaluation = Evaluation {
                 inputs: &mut inputs,
                 budget: &mut *budget,
                 errors: &mut *errors,
-                reasons: Vec::new(),
-                details: details.min(limits::DETAILS_BYTES),
+                absent_fields: Vec::new(),
+                max_details_bytes: details_share.min(limits::DETAILS_BYTES),
                 dialect: self.spec.dialect,
             };
-            verdicts.push(self.decide_item(record, index, &mut reading));
+            verdicts.push(self.decide_item(record, index, &mut evaluation));
         }
-        if together > 1 && chosen.end < count {
+        if batch_size > 1 && indices.end < count {
             let message = format!(
                 "`explode` gave {count} items, and {most} of one event are processed together: those \
                  from {next} on wait here. Replay this letter for the next {most}, and let the sender \
                  send less at once",
                 most = limits::EXPLODED_ITEMS,
-                next = chosen.end,
+                next = indices.end,
             );
             verdicts.push(Verdict::Dead(dead_letter(
-                chosen.end,
+                indices.end,
                 "TooManyItems",
                 message,
             )));
@@ -185,30 +185,34 @@ impl Compiled {
         Ok(verdicts)
     }
 
-    fn decide_item(&self, record: &Record, index: u32, reading: &mut Evaluation<'_>) -> Verdict {
+    fn decide_item(&self, record: &Record, index: u32, evaluation: &mut Evaluation<'_>) -> Verdict {
         let event = &record.event;
         let ingestor = &self.spec.ingestor;
         let draft = self
             .normalize
-            .draft(&ingestor.name, event.accepted_at, reading);
-        if self.uses.has(Variable::Event) {
-            reading.inputs.set(Variable::Event, draft.value());
+            .draft(&ingestor.name, event.accepted_at, evaluation);
+        if self.used_variables.has(Variable::Event) {
+            evaluation.inputs.set(Variable::Event, draft.value());
         }
         // Filters come first: an item that is dropped never becomes a dead letter, whatever it
         // lacks.
-        if let Some(filter) = filter::dropped_by(&self.filters, reading) {
+        if let Some(filter) = filter::dropped_by(&self.filters, evaluation) {
             return Verdict::Filtered { filter };
         }
         let ttl = self.spec.ttl_seconds_after_creation;
-        let mut spec = match self.normalize.finish(draft, ttl, reading) {
+        let mut spec = match self.normalize.finish(draft, ttl, evaluation) {
             Ok(spec) => spec,
             Err(missing) => {
                 return Verdict::Dead(dead_letter(index, "RequiredFieldAbsent", missing.message));
             }
         };
-        let identity =
-            self.dedup
-                .identify(ingestor, &event.event_id, index, event.accepted_at, reading);
+        let identity = self.dedup.identify(
+            ingestor,
+            &event.event_id,
+            index,
+            event.accepted_at,
+            evaluation,
+        );
         let (name, dedup) = match identity {
             Ok(identity) => identity,
             Err(fault) => {
@@ -253,31 +257,38 @@ impl Compiled {
     ) -> BTreeMap<String, String> {
         let event = &record.event;
         let payload: String = event.payload.0.iter().map(|b| format!("{b:02x}")).collect();
-        let mut made = BTreeMap::from([
+        let mut entries = BTreeMap::from([
             (
                 annotations::RECEIVED_AT,
                 timestamp(event.accepted_at).to_string(),
             ),
-            (annotations::EVENT_ID, clip(&event.event_id, EVENT_ID)),
+            (
+                annotations::EVENT_ID,
+                clip(&event.event_id, MAX_EVENT_ID_CHARS),
+            ),
             (annotations::RECORD, format!("{}/{index}", record.id)),
             (annotations::PAYLOAD, payload),
             (annotations::INGESTOR_UID, self.spec.ingestor.uid.clone()),
         ]);
         if let Some(traceparent) = &event.traceparent {
-            made.insert(annotations::TRACEPARENT, clip(traceparent, EVENT_ID));
+            entries.insert(
+                annotations::TRACEPARENT,
+                clip(traceparent, MAX_EVENT_ID_CHARS),
+            );
         }
         let mut headers = event.headers.iter();
         let hops = headers.find(|(name, _)| &**name == annotations::HOPS_HEADER);
         if let Some(hops) = hops.and_then(|(_, hops)| hops.parse::<u32>().ok()) {
-            made.insert(annotations::HOPS, hops.to_string());
+            entries.insert(annotations::HOPS, hops.to_string());
         }
         match dedup {
             DedupKind::Event => {}
             DedupKind::Fingerprint { window_end } | DedupKind::Aggregate { window_end } => {
-                made.insert(annotations::WINDOW_END, timestamp(window_end).to_string());
+                entries.insert(annotations::WINDOW_END, timestamp(window_end).to_string());
             }
         }
-        made.into_iter()
+        entries
+            .into_iter()
             .map(|(name, value)| (name.to_owned(), value))
             .collect()
     }
@@ -288,10 +299,10 @@ impl Compiled {
 /// of its first part, until somebody replays it. If a dead letter about one part or batch is replayed, only that is
 /// processed, and if it is about the whole event, the same parts as of a new one.
 fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
-    let most = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
+    let max_batch = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
     let index = match origin {
         Origin::Replay { letter } if letter.index != WHOLE => letter.index,
-        Origin::Replay { .. } | Origin::Request => return Ok(0..count.min(most)),
+        Origin::Replay { .. } | Origin::Request => return Ok(0..count.min(max_batch)),
     };
     if index >= count {
         let message = format!(
@@ -299,12 +310,12 @@ fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter>
         );
         return Err(dead_letter(index, "ItemGone", message));
     }
-    let behind = if index > 0 && index % most == 0 {
-        most
+    let batch_size = if index > 0 && index % max_batch == 0 {
+        max_batch
     } else {
         1
     };
-    Ok(index..count.min(index.saturating_add(behind)))
+    Ok(index..count.min(index.saturating_add(batch_size)))
 }
 
 fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
@@ -318,7 +329,7 @@ fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
 /// Checks limits of a decision spec that the API server checks, too. The journal may hold older specs, which the
 /// API server accepted before it had these limits, and one of them could make every event expensive.
 fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
-    let mut most = |field: &str, count: usize, limit: usize| {
+    let mut check_count = |field: &str, count: usize, limit: usize| {
         if count > limit {
             errors.push(CompileError::at(
                 field,
@@ -326,18 +337,18 @@ fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
             ));
         }
     };
-    most("filters", spec.filters.len(), limits::FILTERS);
-    most(
+    check_count("filters", spec.filters.len(), limits::FILTERS);
+    check_count(
         "dedup.fields",
         spec.dedup.fields.len(),
         limits::FINGERPRINT_FIELDS,
     );
-    most(
+    check_count(
         "normalize.details",
         spec.normalize.details.len(),
         limits::DETAILS,
     );
-    most(
+    check_count(
         "output.observation.labels",
         spec.labels.len(),
         limits::LABELS,
@@ -349,12 +360,12 @@ fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
                 &field,
                 "keys with the prefix zen.io/ are the fabric's own",
             ));
-        } else if !label_key(key) {
+        } else if !is_label_key(key) {
             errors.push(CompileError::at(
                 &field,
                 "the key is no qualified name, such as example.com/team",
             ));
-        } else if !(value.is_empty() || label_part(value)) {
+        } else if !(value.is_empty() || is_label_name(value)) {
             errors.push(CompileError::at(
                 &field,
                 "a value has at most 63 letters, digits, dashes, underscores and dots, and begins and ends with a letter or digit",
@@ -363,28 +374,28 @@ fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
     }
 }
 
-fn label_key(key: &str) -> bool {
+fn is_label_key(key: &str) -> bool {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, key),
     };
-    let subdomain = |prefix: &str| {
+    let is_subdomain = |prefix: &str| {
         prefix.len() <= limits::SUBDOMAIN
             && prefix.split('.').all(|part| {
-                label_part(part)
+                is_label_name(part)
                     && part
                         .bytes()
                         .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
             })
     };
-    label_part(name) && prefix.is_none_or(subdomain)
+    is_label_name(name) && prefix.is_none_or(is_subdomain)
 }
 
-fn label_part(text: &str) -> bool {
-    let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
+fn is_label_name(text: &str) -> bool {
+    let is_alphanumeric = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     text.len() <= limits::LABEL
-        && edge(text.chars().next())
-        && edge(text.chars().next_back())
+        && is_alphanumeric(text.chars().next())
+        && is_alphanumeric(text.chars().next_back())
         && text
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))

@@ -47,7 +47,7 @@ pub(super) enum Compiled {
     Window {
         fields: Vec<FingerprintField>,
         millis: i64,
-        counts: bool,
+        aggregates: bool,
     },
 }
 
@@ -139,7 +139,7 @@ impl Compiled {
         Self::Window {
             fields,
             millis,
-            counts: dedup.strategy == Strategy::Aggregate,
+            aggregates: dedup.strategy == Strategy::Aggregate,
         }
     }
 
@@ -148,11 +148,11 @@ impl Compiled {
         match self {
             Self::Event => Scope::default(),
             Self::Window { fields, .. } => {
-                let each = fields.iter().map(|part| match &part.source {
+                let scopes = fields.iter().map(|field| match &field.source {
                     Source::Field(_) => Scope::default().with(Variable::Event),
                     Source::Expression(program) => program.uses(),
                 });
-                each.fold(Scope::default(), Scope::union)
+                scopes.fold(Scope::default(), Scope::union)
             }
         }
     }
@@ -168,16 +168,16 @@ impl Compiled {
         event_id: &str,
         index: u32,
         accepted_at: Millis,
-        reading: &mut Evaluation<'_>,
+        evaluation: &mut Evaluation<'_>,
     ) -> Result<(String, DedupKind), Fault> {
         match self {
             Self::Event => Ok((names::event(ingestor, event_id, index), DedupKind::Event)),
             Self::Window {
                 fields,
                 millis,
-                counts,
+                aggregates: counts,
             } => {
-                let fingerprint = fingerprint(fields, reading)?;
+                let fingerprint = fingerprint(fields, evaluation)?;
                 let window = Window::of(&fingerprint, accepted_at, *millis);
                 let name = names::window(ingestor, &fingerprint, window.number);
                 let window_end = window.end;
@@ -193,29 +193,29 @@ impl Compiled {
 }
 
 fn observation_field(text: &str) -> Option<Vec<String>> {
-    let detail = text.strip_prefix("details.").is_some_and(|name| {
+    let is_detail = text.strip_prefix("details.").is_some_and(|name| {
         !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
     });
-    (detail || FIELDS.contains(&text)).then(|| text.split('.').map(str::to_owned).collect())
+    (is_detail || FIELDS.contains(&text)).then(|| text.split('.').map(str::to_owned).collect())
 }
 
 /// Returns an event's fingerprint: the SHA-256 of each field's name and value. An absent value differs from every
 /// other value. A value is absent if its expression failed or the Observation has no such field.
 fn fingerprint(
     fields: &[FingerprintField],
-    reading: &mut Evaluation<'_>,
+    evaluation: &mut Evaluation<'_>,
 ) -> Result<[u8; 32], Fault> {
     let mut encoded = Vec::with_capacity(256);
-    for part in fields {
-        let value = match &part.source {
-            Source::Field(path) => field_of(reading.event(), path),
-            Source::Expression(program) => reading.evaluate(&part.path, program),
+    for field in fields {
+        let value = match &field.source {
+            Source::Field(path) => field_at(evaluation.event(), path),
+            Source::Expression(program) => evaluation.evaluate(&field.path, program),
         };
-        prefixed(b'f', part.text.as_bytes(), &mut encoded);
+        write_tagged(b'f', field.text.as_bytes(), &mut encoded);
         match value {
             Some(value) => {
-                reading.budget.begin();
-                encode(&value, reading.budget, &mut encoded)?;
+                evaluation.budget.begin();
+                encode(&value, evaluation.budget, &mut encoded)?;
             }
             None => encoded.push(b'-'),
         }
@@ -223,7 +223,7 @@ fn fingerprint(
     Ok(names::digest(&[&encoded]))
 }
 
-fn field_of(event: Option<&Value>, path: &[String]) -> Option<Value> {
+fn field_at(event: Option<&Value>, path: &[String]) -> Option<Value> {
     let mut value = event?;
     for name in path {
         match value {
@@ -234,7 +234,7 @@ fn field_of(event: Option<&Value>, path: &[String]) -> Option<Value> {
     Some(value.clone())
 }
 
-fn prefixed(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
+fn write_tagged(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.push(tag);
     let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     out.extend_from_slice(&length.to_be_bytes());
@@ -248,38 +248,38 @@ pub(super) fn encode(value: &Value, budget: &mut Budget, out: &mut Vec<u8>) -> R
     match value {
         Value::Null => out.push(b'n'),
         Value::Bool(bool) => out.extend_from_slice(&[b'b', u8::from(*bool)]),
-        Value::Int(int) => prefixed(b'i', int.to_string().as_bytes(), out),
-        Value::Uint(uint) => prefixed(b'i', uint.to_string().as_bytes(), out),
+        Value::Int(int) => write_tagged(b'i', int.to_string().as_bytes(), out),
+        Value::Uint(uint) => write_tagged(b'i', uint.to_string().as_bytes(), out),
         Value::Double(double) => match whole(*double) {
-            Some(int) => prefixed(b'i', int.to_string().as_bytes(), out),
+            Some(int) => write_tagged(b'i', int.to_string().as_bytes(), out),
             // An unsigned integer may be equal to this double, and is encoded as here.
             None if double.fract() == 0.0 && (0.0..1.844_674_407_370_955_2e19).contains(double) => {
-                prefixed(b'i', format!("{double:.0}").as_bytes(), out);
+                write_tagged(b'i', format!("{double:.0}").as_bytes(), out);
             }
             // Every NaN is the same one here.
-            None if double.is_nan() => prefixed(b'd', b"nan", out),
-            None => prefixed(b'd', &double.to_bits().to_be_bytes(), out),
+            None if double.is_nan() => write_tagged(b'd', b"nan", out),
+            None => write_tagged(b'd', &double.to_bits().to_be_bytes(), out),
         },
-        Value::String(text) => prefixed(b's', text.as_bytes(), out),
-        Value::Bytes(bytes) => prefixed(b'y', bytes, out),
+        Value::String(text) => write_tagged(b's', text.as_bytes(), out),
+        Value::Bytes(bytes) => write_tagged(b'y', bytes, out),
         Value::List(items) => {
-            prefixed(b'l', items.len().to_string().as_bytes(), out);
+            write_tagged(b'l', items.len().to_string().as_bytes(), out);
             for item in items.iter() {
                 encode(item, budget, out)?;
             }
         }
         Value::Map(map) => {
-            prefixed(b'm', map.len().to_string().as_bytes(), out);
+            write_tagged(b'm', map.len().to_string().as_bytes(), out);
             for (key, item) in map.iter() {
                 encode(&Key::value(key), budget, out)?;
                 encode(item, budget, out)?;
             }
         }
-        Value::Timestamp(at) => prefixed(b't', at.as_nanosecond().to_string().as_bytes(), out),
-        Value::Duration(span) => prefixed(b'p', span.as_nanos().to_string().as_bytes(), out),
+        Value::Timestamp(at) => write_tagged(b't', at.as_nanosecond().to_string().as_bytes(), out),
+        Value::Duration(span) => write_tagged(b'p', span.as_nanos().to_string().as_bytes(), out),
         Value::Optional(None) => out.push(b'-'),
         Value::Optional(Some(inner)) => encode(inner, budget, out)?,
-        Value::Type(name) => prefixed(b'T', name.as_bytes(), out),
+        Value::Type(name) => write_tagged(b'T', name.as_bytes(), out),
     }
     Ok(())
 }

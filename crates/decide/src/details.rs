@@ -15,16 +15,16 @@ const MARKER_BYTES: usize = 2_048;
 /// those that were left out.
 const MARKER_NAMES: usize = 16;
 
-/// Returns the `details` of an Observation as they are stored. If they have more than `most` bytes as JSON, only
+/// Returns the `details` of an Observation as they are stored. If they have more than `max_bytes` bytes as JSON, only
 /// the smallest entries are kept, and the entry [`MARKER`] has the size and SHA-256 of the whole.
 #[must_use]
-pub(super) fn fit_to_limit(details: Map<String, Json>, most: usize) -> Map<String, Json> {
+pub(super) fn fit_to_limit(details: Map<String, Json>, max_bytes: usize) -> Map<String, Json> {
     let whole = Json::Object(details);
     let text = whole.to_string();
     let Json::Object(details) = whole else {
         return Map::new();
     };
-    if text.len() <= most {
+    if text.len() <= max_bytes {
         return details;
     }
     // Key, colon, comma and quotes; an escape in a name is rare and at most six bytes long.
@@ -34,13 +34,13 @@ pub(super) fn fit_to_limit(details: Map<String, Json>, most: usize) -> Map<Strin
         .map(|(name, value)| (size(&name, &value), name, value))
         .collect();
     sized.sort_by(|(a, one, _), (b, other, _)| a.cmp(b).then_with(|| one.cmp(other)));
-    let mut left = most.saturating_sub(MARKER_BYTES);
+    let mut bytes_left = max_bytes.saturating_sub(MARKER_BYTES);
     let mut kept = Map::new();
     let mut missing = Vec::new();
     for (size, name, value) in sized {
-        match left.checked_sub(size) {
-            Some(rest) => {
-                left = rest;
+        match bytes_left.checked_sub(size) {
+            Some(remaining) => {
+                bytes_left = remaining;
                 kept.insert(name, value);
             }
             None => missing.push(name),

@@ -51,10 +51,10 @@ struct Lines {
     line: Option<u64>,
     /// The field's name as kubectl reads it, if that differs from what the file says. For example, kubectl reads
     /// `on` as `true` if it has no quotes.
-    renamed: Option<String>,
+    kubectl_name: Option<String>,
     /// True if the value has a `?`, and stands within `{ }` or `[ ]` without quotes.
     needs_quotes: bool,
-    below: ChildLines,
+    children: ChildLines,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +70,7 @@ impl Document {
     /// the line of the nearest field around it.
     #[must_use]
     pub fn line(&self, path: &str) -> Option<u64> {
-        self.lines.find(path)
+        self.lines.line_of(path)
     }
 
     /// Returns the paths of fields whose names kubectl reads as something else because they have no quotes, each
@@ -78,7 +78,8 @@ impl Document {
     #[must_use]
     pub fn renamed(&self) -> Vec<(String, &str)> {
         let fields = self.lines.descendants("").into_iter();
-        let renamed = fields.filter_map(|(path, lines)| Some((path, lines.renamed.as_deref()?)));
+        let renamed =
+            fields.filter_map(|(path, lines)| Some((path, lines.kubectl_name.as_deref()?)));
         renamed.collect()
     }
 
@@ -171,27 +172,32 @@ fn list_items(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
     else {
         return vec![(object, lines)];
     };
-    let below = lines.field("items").cloned().unwrap_or_default();
+    let item_lines = lines.field("items").cloned().unwrap_or_default();
     items
         .iter()
         .enumerate()
-        .map(|(index, item)| (item.clone(), below.item(index).cloned().unwrap_or_default()))
+        .map(|(index, item)| {
+            (
+                item.clone(),
+                item_lines.item(index).cloned().unwrap_or_default(),
+            )
+        })
         .collect()
 }
 
 impl Lines {
     fn field(&self, name: &str) -> Option<&Self> {
-        match &self.below {
+        match &self.children {
             ChildLines::Fields(fields) => fields
                 .iter()
-                .find(|(known, _)| known == name)
+                .find(|(field, _)| field == name)
                 .map(|(_, l)| l),
             ChildLines::Nothing | ChildLines::Items(_) => None,
         }
     }
 
     fn item(&self, index: usize) -> Option<&Self> {
-        match &self.below {
+        match &self.children {
             ChildLines::Items(items) => items.get(index),
             ChildLines::Nothing | ChildLines::Fields(_) => None,
         }
@@ -199,41 +205,41 @@ impl Lines {
 
     /// Returns all fields and list entries below this one, with their paths.
     fn descendants(&self, path: &str) -> Vec<(String, &Self)> {
-        let below: Vec<(String, &Self)> = match &self.below {
+        let children: Vec<(String, &Self)> = match &self.children {
             ChildLines::Nothing => Vec::new(),
             ChildLines::Fields(fields) => {
                 let fields = fields.iter();
                 let dot = if path.is_empty() { "" } else { "." };
                 fields
-                    .map(|(name, one)| (format!("{path}{dot}{name}"), one))
+                    .map(|(name, child)| (format!("{path}{dot}{name}"), child))
                     .collect()
             }
             ChildLines::Items(items) => {
                 let items = items.iter().enumerate();
                 items
-                    .map(|(index, one)| (format!("{path}[{index}]"), one))
+                    .map(|(index, child)| (format!("{path}[{index}]"), child))
                     .collect()
             }
         };
-        let mut found = Vec::new();
-        for (path, one) in below {
-            found.push((path.clone(), one));
-            found.extend(one.descendants(&path));
+        let mut all = Vec::new();
+        for (path, child) in children {
+            all.push((path.clone(), child));
+            all.extend(child.descendants(&path));
         }
-        found
+        all
     }
 
-    fn find(&self, path: &str) -> Option<u64> {
+    fn line_of(&self, path: &str) -> Option<u64> {
         let path = path.strip_prefix('.').unwrap_or(path);
         self.first_path_segment(path)
-            .and_then(|(below, rest)| below.find(rest))
+            .and_then(|(child, rest)| child.line_of(rest))
             .or(self.line)
     }
 
     /// Returns the field or list entry with which `path` begins, and the rest of the path. Names may contain dots,
     /// so that the path `a.b.c` can begin with the field `a` or with the field `a.b`: the longest name is taken.
     fn first_path_segment<'p>(&self, path: &'p str) -> Option<(&Self, &'p str)> {
-        match &self.below {
+        match &self.children {
             ChildLines::Nothing => None,
             ChildLines::Items(_) => {
                 let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
@@ -241,9 +247,9 @@ impl Lines {
             }
             ChildLines::Fields(fields) => fields
                 .iter()
-                .filter_map(|(name, below)| Some((name.len(), below, path_after(path, name)?)))
+                .filter_map(|(name, child)| Some((name.len(), child, path_after(path, name)?)))
                 .max_by_key(|(length, ..)| *length)
-                .map(|(_, below, rest)| (below, rest)),
+                .map(|(_, child, rest)| (child, rest)),
         }
     }
 }
@@ -286,18 +292,18 @@ fn kubectl_name(name: &str) -> Option<String> {
     let is_number = name.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c))
         && digits.contains(|c: char| c.is_ascii_digit());
     let radix = |prefix: &str, radix| i64::from_str_radix(digits.strip_prefix(prefix)?, radix).ok();
-    let whole = radix("0x", 16)
+    let integer = radix("0x", 16)
         .or_else(|| radix("0b", 2))
         .or_else(|| radix("0o", 8))
         .or_else(|| radix("0", 8))
         .or_else(|| digits.parse().ok());
-    let read = match (vocabulary::truth(name), whole) {
+    let converted = match (vocabulary::truth(name), integer) {
         (Some(truth), _) => truth.to_string(),
         (None, _) if !is_number => return None,
-        (None, Some(whole)) => whole.to_string(),
+        (None, Some(integer)) => integer.to_string(),
         (None, None) => digits.parse::<f32>().ok()?.to_string(),
     };
-    (read != name).then_some(read)
+    (converted != name).then_some(converted)
 }
 
 /// Returns whether a node is a collection in `{ }` or `[ ]`.
@@ -320,11 +326,11 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
     let line = Some(node.referenced.line()).filter(|line| *line > 0);
     let is_plain_value = is_plain(node.referenced, text);
     let written = text_at(node.referenced, text).unwrap_or_default();
-    let is_cut = |word: &str| word.contains('?') && written.starts_with(word);
-    let needs_quotes =
-        in_flow && matches!(&node.value, Node::Scalar(Value::String(word)) if is_cut(word));
+    let has_question_mark = |word: &str| word.contains('?') && written.starts_with(word);
+    let needs_quotes = in_flow
+        && matches!(&node.value, Node::Scalar(Value::String(word)) if has_question_mark(word));
     let in_flow = in_flow || is_flow(&node, text);
-    let (value, below) = match node.value {
+    let (value, children) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
             let value = vocabulary::truth(&word).map_or(Value::String(word), Value::Bool);
             (value, ChildLines::Nothing)
@@ -332,16 +338,16 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
         Node::Scalar(value) => (value, ChildLines::Nothing),
         Node::Fields(fields) => {
             let mut object = serde_json::Map::new();
-            let mut known = Vec::new();
+            let mut field_lines = Vec::new();
             for (name, field) in fields {
                 let (value, mut lines) = split(field, text, depth, in_flow)?;
                 if is_plain(name.referenced, text) {
-                    lines.renamed = kubectl_name(&name.value);
+                    lines.kubectl_name = kubectl_name(&name.value);
                 }
                 object.insert(name.value.clone(), value);
-                known.push((name.value, lines));
+                field_lines.push((name.value, lines));
             }
-            (Value::Object(object), ChildLines::Fields(known))
+            (Value::Object(object), ChildLines::Fields(field_lines))
         }
         Node::Items(items) => {
             let parts: Option<Vec<_>> = items
@@ -354,9 +360,9 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
     };
     let lines = Lines {
         line,
-        renamed: None,
+        kubectl_name: None,
         needs_quotes,
-        below,
+        children,
     };
     Some((value, lines))
 }
@@ -421,7 +427,10 @@ impl<'de> Visitor<'de> for NodeVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
         let mut fields: Vec<(Spanned<String>, Spanned<Node>)> = Vec::new();
         while let Some((name, value)) = access.next_entry::<Spanned<String>, Spanned<Node>>()? {
-            if fields.iter().any(|(known, _)| known.value == name.value) {
+            if fields
+                .iter()
+                .any(|(earlier, _)| earlier.value == name.value)
+            {
                 return Err(A::Error::custom(format!(
                     "the field {:?} is there twice",
                     name.value

@@ -13,7 +13,7 @@ use cel::{Budget, Inputs, Program, Scope, Value, Variable};
 
 /// Maximum length of an expression's error message in bytes, which is a line or two on a screen. The expression
 /// itself is in the Ingestor's spec.
-const MESSAGE: usize = 512;
+const MAX_MESSAGE_BYTES: usize = 512;
 
 #[derive(Clone, Debug)]
 pub(super) struct Field {
@@ -52,19 +52,19 @@ impl Field {
         check: Check,
         errors: &mut Vec<CompileError>,
     ) -> Option<Self> {
-        let mut constant = |part: &str, text: &str| {
+        let mut check_constant = |part: &str, text: &str| {
             if let Err(message) = check(text) {
                 errors.push(CompileError::at(&format!("{path}.{part}"), message));
             }
         };
         if let Some(value) = &field.value {
-            constant("value", value);
+            check_constant("value", value);
         }
         if let Some(default) = &field.default {
-            constant("default", default);
+            check_constant("default", default);
         }
         for (key, value) in &field.map {
-            constant(&format!("map[{key:?}]"), value);
+            check_constant(&format!("map[{key:?}]"), value);
         }
         let (part, source) = match (&field.value, &field.expression) {
             (Some(value), None) => ("value", Source::Constant(value.as_str().into())),
@@ -114,19 +114,19 @@ impl Field {
 
     /// Returns the field's value for one event, or the replacement that the field's `map` has for it. `None`: the
     /// value is null or absent, or the expression failed.
-    pub(super) fn value(&self, reading: &mut Evaluation<'_>) -> Option<Value> {
+    pub(super) fn value(&self, evaluation: &mut Evaluation<'_>) -> Option<Value> {
         match &self.source {
             Source::Constant(text) => Some(Value::String(Arc::clone(text))),
             Source::Expression { program, map, .. } => {
-                let value = reading.evaluate(&self.path, program)?;
+                let value = evaluation.evaluate(&self.path, program)?;
                 if map.is_empty() {
                     return Some(value);
                 }
                 let replaced = cel::plain(&value).and_then(|text| {
-                    let found = map.get(&text);
+                    let mapped = map.get(&text);
                     // kubectl stores the names `on` and `off` as `true` and `false`, unless they have quotes.
-                    let truth = vocabulary::truth(&text).filter(|_| reading.dialect > 0);
-                    found.or_else(|| map.get(&truth?.to_string())).cloned()
+                    let boolean = vocabulary::truth(&text).filter(|_| evaluation.dialect > 0);
+                    mapped.or_else(|| map.get(&boolean?.to_string())).cloned()
                 });
                 Some(replaced.map_or(value, Value::String))
             }
@@ -146,14 +146,14 @@ impl Field {
     /// as `N/A`, which counts as absent.
     pub(super) fn read<T>(
         &self,
-        reading: &mut Evaluation<'_>,
+        evaluation: &mut Evaluation<'_>,
         make: impl Fn(&Value) -> Result<Option<T>, String>,
     ) -> Option<T> {
-        if let Some(value) = self.value(reading) {
+        if let Some(value) = self.value(evaluation) {
             match make(&value) {
-                Ok(Some(made)) => return Some(made),
-                Ok(None) => reading.record_empty(&self.path, &value),
-                Err(message) => reading.record_failure(&self.path, message),
+                Ok(Some(converted)) => return Some(converted),
+                Ok(None) => evaluation.record_empty(&self.path, &value),
+                Err(message) => evaluation.record_failure(&self.path, message),
             }
         }
         make(&self.default()?).ok().flatten()
@@ -169,9 +169,9 @@ pub(super) struct Evaluation<'r> {
     pub(super) errors: &'r mut Vec<ExpressionError>,
     /// Reasons why the Observation that is being made lacks some fields. If a field has several reasons, the first
     /// one counts.
-    pub(super) reasons: Vec<ExpressionError>,
+    pub(super) absent_fields: Vec<ExpressionError>,
     /// Maximum size, in bytes, of the `details` of the Observation that is being made.
-    pub(super) details: usize,
+    pub(super) max_details_bytes: usize,
     /// Version of the rules by which severities and times are read, from [`api::DecisionSpec::dialect`].
     pub(super) dialect: u32,
 }
@@ -193,8 +193,8 @@ impl Evaluation<'_> {
     /// Records that the expression at `path` below the Ingestor's `spec` has failed. The Observation then lacks the
     /// field that the expression is for, and a failed filter drops nothing.
     pub(super) fn record_failure(&mut self, path: &Arc<str>, mut message: String) {
-        if message.len() > MESSAGE {
-            let mut end = MESSAGE;
+        if message.len() > MAX_MESSAGE_BYTES {
+            let mut end = MAX_MESSAGE_BYTES;
             while !message.is_char_boundary(end) {
                 end -= 1;
             }
@@ -205,16 +205,20 @@ impl Evaluation<'_> {
             field: Arc::clone(path),
             message,
         };
-        if !self.errors.iter().any(|known| known.field == error.field) {
+        if !self
+            .errors
+            .iter()
+            .any(|earlier| earlier.field == error.field)
+        {
             self.errors.push(error.clone());
         }
-        self.reasons.push(error);
+        self.absent_fields.push(error);
     }
 
     /// Records that the field at `path` is absent because the event's value for it is one such as `N/A`, which
     /// means that there is none. This is no error.
     fn record_empty(&mut self, path: &Arc<str>, value: &Value) {
-        self.reasons.push(ExpressionError {
+        self.absent_fields.push(ExpressionError {
             field: Arc::clone(path),
             message: format!(
                 "it gave {:?}, which says nothing",

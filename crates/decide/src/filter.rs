@@ -39,18 +39,24 @@ impl Compiled {
 /// Returns the name of the first filter of the Ingestor that drops the event, or this part of it if the event was
 /// split. Only the result `false` drops it. If a filter fails or returns no bool, the event is kept and the failure
 /// is recorded, so that a mistake in an expression loses no events.
-pub(super) fn dropped_by(filters: &[Compiled], reading: &mut Evaluation<'_>) -> Option<Arc<str>> {
+pub(super) fn dropped_by(
+    filters: &[Compiled],
+    evaluation: &mut Evaluation<'_>,
+) -> Option<Arc<str>> {
     filters.iter().find_map(|filter| {
-        match filter.program.evaluate(reading.inputs, reading.budget) {
+        match filter
+            .program
+            .evaluate(evaluation.inputs, evaluation.budget)
+        {
             Ok(Value::Bool(true)) => None,
             Ok(Value::Bool(false)) => Some(Arc::clone(&filter.name)),
             Ok(other) => {
                 let message = format!("it gave a {}, not true or false", other.type_name());
-                reading.record_failure(&filter.path, message);
+                evaluation.record_failure(&filter.path, message);
                 None
             }
             Err(fault) => {
-                reading.record_failure(&filter.path, fault.to_string());
+                evaluation.record_failure(&filter.path, fault.to_string());
                 None
             }
         }

@@ -20,9 +20,10 @@ pub fn essence(content_type: &str) -> Option<&str> {
         part.get(..end.unwrap_or(part.len()))
             .filter(|part| part.contains('/'))
     });
-    let mut all = parts.peekable();
-    let first = *all.peek()?;
-    all.all(|part| part.eq_ignore_ascii_case(first))
+    let mut types = parts.peekable();
+    let first = *types.peek()?;
+    types
+        .all(|part| part.eq_ignore_ascii_case(first))
         .then_some(first)
 }
 
@@ -67,24 +68,27 @@ fn charset(content_type: &str) -> Option<&'static Encoding> {
 /// # Errors
 /// The body is no UTF-8, and nothing names its encoding. The error is the number of valid UTF-8 bytes at its start.
 pub(super) fn decode_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, usize> {
-    let marked = Encoding::for_bom(body);
-    let (mark, behind) = body
-        .split_at_checked(marked.map_or(0, |(_, length)| length))
+    let bom = Encoding::for_bom(body);
+    let (bom_bytes, content) = body
+        .split_at_checked(bom.map_or(0, |(_, length)| length))
         .unwrap_or_default();
     let declared = charset(content_type);
-    let wide = marked.map(|(encoding, _)| encoding).or_else(|| {
-        let is_declared = declared.is_some_and(|it| it == UTF_16LE || it == UTF_16BE);
-        detect_utf16(behind).or_else(|| declared.filter(|_| is_declared))
+    let utf16 = bom.map(|(encoding, _)| encoding).or_else(|| {
+        let is_declared =
+            declared.is_some_and(|charset| charset == UTF_16LE || charset == UTF_16BE);
+        detect_utf16(content).or_else(|| declared.filter(|_| is_declared))
     });
-    if let Some(wide) = wide.filter(|encoding| *encoding != UTF_8) {
-        return Ok(wide.decode_without_bom_handling(behind).0);
+    if let Some(utf16) = utf16.filter(|encoding| *encoding != UTF_8) {
+        return Ok(utf16.decode_without_bom_handling(content).0);
     }
-    match std::str::from_utf8(behind) {
+    match std::str::from_utf8(content) {
         Ok(text) => Ok(Cow::Borrowed(text)),
-        Err(error) => match declared.filter(|encoding| *encoding != UTF_8 && mark.is_empty()) {
-            Some(declared) => Ok(declared.decode_without_bom_handling(behind).0),
-            None => Err(mark.len() + error.valid_up_to()),
-        },
+        Err(error) => {
+            match declared.filter(|encoding| *encoding != UTF_8 && bom_bytes.is_empty()) {
+                Some(declared) => Ok(declared.decode_without_bom_handling(content).0),
+                None => Err(bom_bytes.len() + error.valid_up_to()),
+            }
+        }
     }
 }
 
@@ -94,8 +98,8 @@ fn detect_utf16(body: &[u8]) -> Option<&'static Encoding> {
     let zeros = body
         .first_chunk::<2>()
         .map(|start| start.map(|byte| byte == 0));
-    let is_wide = body.len().is_multiple_of(2);
-    match zeros.filter(|_| is_wide) {
+    let has_even_length = body.len().is_multiple_of(2);
+    match zeros.filter(|_| has_even_length) {
         Some([true, false]) => Some(UTF_16BE),
         Some([false, true]) => Some(UTF_16LE),
         _ => None,

@@ -27,11 +27,11 @@ use base::Event;
 
 /// Number of hash characters at the end of an Observation's name. They have 100 bits: a collision among a billion
 /// names of one Ingestor has a chance of 2^-41.
-const HASH: usize = 20;
+const HASH_CHARS: usize = 20;
 
 /// Maximum length of the part of an Observation's name before the hash. With the dash and the hash, the name is a
 /// DNS label.
-const PREFIX: usize = 63 - 1 - HASH;
+const MAX_PREFIX_CHARS: usize = 63 - 1 - HASH_CHARS;
 
 /// Characters of the hash in an Observation's name: Crockford's base32 alphabet in lower case, without i, l, o, u.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
@@ -67,14 +67,14 @@ pub fn after(ingestor: &Identity, before: &str) -> String {
 
 /// Number of bytes of the payload's digest that [`apart`] adds to an event's id. They distinguish events with the
 /// same id and different payloads. A sender has one or two such events, and not thousands.
-const APART: usize = 4;
+const PAYLOAD_SUFFIX_BYTES: usize = 4;
 
 /// Returns a new id for an event whose sender has used its id before, for another payload.
 #[must_use]
 pub fn apart(event_id: &str, payload: &[u8; 32]) -> String {
     let digest: String = payload
         .iter()
-        .take(APART)
+        .take(PAYLOAD_SUFFIX_BYTES)
         .map(|b| format!("{b:02x}"))
         .collect();
     format!("{event_id}~{digest}")
@@ -85,9 +85,9 @@ pub fn apart(event_id: &str, payload: &[u8; 32]) -> String {
 /// provider's id was used twice.
 #[must_use]
 pub fn is_given(event_id: &str) -> bool {
-    const GIVEN: [&str; 2] = ["github", "bitbucket"];
+    const PROVIDERS: [&str; 2] = ["github", "bitbucket"];
     let origin = event_id.split_once('/').map(|(origin, _)| origin);
-    origin.is_some_and(|origin| GIVEN.contains(&origin)) && !event_id.contains('~')
+    origin.is_some_and(|origin| PROVIDERS.contains(&origin)) && !event_id.contains('~')
 }
 
 /// Returns whether the event's provider may change the body when it repeats a delivery, so that the id alone
@@ -97,8 +97,8 @@ pub fn is_given(event_id: &str) -> bool {
 pub fn is_rewritten(event: &Event) -> bool {
     let header = |name: &str| {
         let mut headers = event.headers.iter();
-        let found = headers.find(|(written, _)| **written == *name);
-        found.map(|(_, value)| &**value)
+        let entry = headers.find(|(key, _)| **key == *name);
+        entry.map(|(_, value)| &**value)
     };
     let is_gitlab = || header("x-gitlab-event").is_some();
     match event.event_id.split_once('/') {
@@ -113,7 +113,7 @@ pub fn is_rewritten(event: &Event) -> bool {
 /// Returns the part of an Observation's name before the hash.
 #[must_use]
 pub fn beginning(name: &str) -> &str {
-    let end = name.len().saturating_sub(HASH + 1);
+    let end = name.len().saturating_sub(HASH_CHARS + 1);
     name.get(..end).unwrap_or_default()
 }
 
@@ -124,21 +124,24 @@ pub fn event_label(ingestor: &Identity, event_id: &str) -> String {
 }
 
 fn build_name(ingestor: &Identity, fields: &[&[u8]]) -> String {
-    let prefix = ingestor.name.get(..PREFIX).unwrap_or(&ingestor.name);
+    let prefix = ingestor
+        .name
+        .get(..MAX_PREFIX_CHARS)
+        .unwrap_or(&ingestor.name);
     let prefix = prefix.trim_end_matches(['-', '.']);
     [prefix, "-", &hash(fields)].concat()
 }
 
 fn hash(fields: &[&[u8]]) -> String {
     let digest = digest(fields);
-    let mut text = String::with_capacity(HASH);
-    let (mut bits, mut held) = (0_u32, 0_u32);
+    let mut text = String::with_capacity(HASH_CHARS);
+    let (mut bits, mut bit_count) = (0_u32, 0_u32);
     for byte in digest {
         bits = bits << 8 | u32::from(byte);
-        held += 8;
-        while held >= 5 && text.len() < HASH {
-            held -= 5;
-            let digit = usize::try_from(bits >> held & 31).unwrap_or_default();
+        bit_count += 8;
+        while bit_count >= 5 && text.len() < HASH_CHARS {
+            bit_count -= 5;
+            let digit = usize::try_from(bits >> bit_count & 31).unwrap_or_default();
             text.push(char::from(ALPHABET.get(digit).copied().unwrap_or_default()));
         }
         bits &= 0xff;

@@ -28,7 +28,7 @@ use cel::{Fault, Scope, Value, times, to_json};
 
 /// Version of the word lists for severities and categories that applies to constants in an Ingestor's mapping, such
 /// as `high`. It is always the newest version, which has all words of the earlier ones.
-const LATEST: u32 = u32::MAX;
+const LATEST_DIALECT: u32 = u32::MAX;
 
 /// The compiled `normalize` of an Ingestor: the mapping of an event to the fields of its Observation.
 #[derive(Clone, Debug)]
@@ -71,25 +71,27 @@ impl Compiled {
         let source = normalize.source.as_ref();
         let detected_at = normalize.detected_at.as_ref();
         let mut compiled = Self {
-            source: source.and_then(|f| field("source", f, |text| constant(source_of(text)))),
+            source: source
+                .and_then(|f| field("source", f, |text| require_value(source_name(text)))),
             category: field("category", &normalize.category, |text| {
-                constant(category(&Value::text(text)))
+                require_value(category(&Value::text(text)))
             }),
             severity: field("severity", &normalize.severity, |text| {
-                constant(severity(&Value::text(text), LATEST))
+                require_value(severity(&Value::text(text), LATEST_DIALECT))
             }),
             event_type: field("eventType", &normalize.event_type, |text| {
-                constant(event_type(&Value::text(text)))
+                require_value(event_type(&Value::text(text)))
             }),
             detected_at: detected_at.and_then(|f| {
                 field("detectedAt", f, |text| {
-                    constant(time(&Value::text(text), LATEST))
+                    require_value(time(&Value::text(text), LATEST_DIALECT))
                 })
             }),
-            ended: normalize
-                .ended
-                .as_ref()
-                .and_then(|f| field("ended", f, |text| constant(truth(&Value::text(text))))),
+            ended: normalize.ended.as_ref().and_then(|f| {
+                field("ended", f, |text| {
+                    require_value(boolean(&Value::text(text)))
+                })
+            }),
             resource: None,
             details: Vec::new(),
         };
@@ -144,45 +146,45 @@ impl Compiled {
         &self,
         ingestor: &str,
         accepted_at: Millis,
-        reading: &mut Evaluation<'_>,
+        evaluation: &mut Evaluation<'_>,
     ) -> Draft {
         fn read<T>(
             field: Option<&Field>,
-            reading: &mut Evaluation<'_>,
+            evaluation: &mut Evaluation<'_>,
             make: impl Fn(&Value) -> Result<Option<T>, String>,
         ) -> Option<T> {
-            field.and_then(|field| field.read(reading, make))
+            field.and_then(|field| field.read(evaluation, make))
         }
-        let dialect = reading.dialect;
-        let source = read(self.source.as_ref(), reading, |value| {
-            source_of(&text(value)?)
+        let dialect = evaluation.dialect;
+        let source = read(self.source.as_ref(), evaluation, |value| {
+            source_name(&text(value)?)
         });
         // A sender that has no severity for an event writes an empty one. The event must not be lost
         // for that.
         let default = self.severity.as_ref().and_then(Field::default);
-        let unrated = default.is_none().then_some(Severity::Info);
-        let detected_at = read(self.detected_at.as_ref(), reading, |value| {
+        let severity_if_blank = default.is_none().then_some(Severity::Info);
+        let detected_at = read(self.detected_at.as_ref(), evaluation, |value| {
             time(value, dialect)
         });
         Draft {
             source: source.unwrap_or_else(|| ingestor.to_owned()),
-            category: read(self.category.as_ref(), reading, category),
-            severity: read(self.severity.as_ref(), reading, |value| {
-                Ok(severity(value, dialect)?.or(unrated))
+            category: read(self.category.as_ref(), evaluation, category),
+            severity: read(self.severity.as_ref(), evaluation, |value| {
+                Ok(severity(value, dialect)?.or(severity_if_blank))
             }),
-            event_type: read(self.event_type.as_ref(), reading, event_type),
+            event_type: read(self.event_type.as_ref(), evaluation, event_type),
             detected_at: whole_seconds(detected_at.unwrap_or_else(|| timestamp(accepted_at))),
-            ended: read(self.ended.as_ref(), reading, truth),
-            resource: self.resource(reading),
-            details: self.details(reading),
+            ended: read(self.ended.as_ref(), evaluation, boolean),
+            resource: self.resource(evaluation),
+            details: self.details(evaluation),
         }
     }
 
-    fn resource(&self, reading: &mut Evaluation<'_>) -> Option<Resource> {
+    fn resource(&self, evaluation: &mut Evaluation<'_>) -> Option<Resource> {
         let mut part = |field: &Option<Field>, longest: usize| {
             let part = |value: &Value| Ok(Some(text(value)?).filter(|text| !is_blank(text)));
-            let made = field.as_ref()?.read(reading, part)?;
-            Some(clip(&made, longest))
+            let sanitized = field.as_ref()?.read(evaluation, part)?;
+            Some(clip(&sanitized, longest))
         };
         let [api_version, kind, namespace, name] = self.resource.as_ref()?;
         let resource = Resource {
@@ -194,10 +196,10 @@ impl Compiled {
         (resource != Resource::default()).then_some(resource)
     }
 
-    fn details(&self, reading: &mut Evaluation<'_>) -> Vec<(String, Value)> {
+    fn details(&self, evaluation: &mut Evaluation<'_>) -> Vec<(String, Value)> {
         let mut details = Vec::with_capacity(self.details.len());
         for (name, field) in &self.details {
-            let value = field.value(reading).or_else(|| field.default());
+            let value = field.value(evaluation).or_else(|| field.default());
             details.extend(value.map(|value| (name.clone(), value)));
         }
         details
@@ -207,10 +209,10 @@ impl Compiled {
     fn explain_missing(
         field: Option<&Field>,
         name: &'static str,
-        reading: &Evaluation<'_>,
+        evaluation: &Evaluation<'_>,
     ) -> MissingField {
         let reason = field.and_then(|field| {
-            let mut reasons = reading.reasons.iter();
+            let mut reasons = evaluation.absent_fields.iter();
             reasons.find(|reason| reason.field == field.path)
         });
         let expression = field.map(Field::expression).unwrap_or_default();
@@ -233,10 +235,10 @@ impl Compiled {
         &self,
         draft: Draft,
         ttl: Option<u32>,
-        reading: &mut Evaluation<'_>,
+        evaluation: &mut Evaluation<'_>,
     ) -> Result<ObservationSpec, MissingField> {
         let missing =
-            |field: &Option<Field>, name| Self::explain_missing(field.as_ref(), name, reading);
+            |field: &Option<Field>, name| Self::explain_missing(field.as_ref(), name, evaluation);
         let (category, severity, event_type) =
             match (draft.category, draft.severity, draft.event_type) {
                 (Some(category), Some(severity), Some(event_type)) => {
@@ -254,7 +256,7 @@ impl Compiled {
             detected_at: Time(draft.detected_at),
             ended: draft.ended,
             resource: draft.resource,
-            details: self.stored_details(draft.details, reading),
+            details: self.stored_details(draft.details, evaluation),
             count: 1,
             first_seen: None,
             last_seen: None,
@@ -266,24 +268,24 @@ impl Compiled {
     fn stored_details(
         &self,
         values: Vec<(String, Value)>,
-        reading: &mut Evaluation<'_>,
+        evaluation: &mut Evaluation<'_>,
     ) -> Map<String, Json> {
         let mut stored = Map::new();
         for (name, value) in values {
-            reading.budget.begin();
-            match to_json(&value, reading.budget) {
+            evaluation.budget.begin();
+            match to_json(&value, evaluation.budget) {
                 Ok(json) => {
                     stored.insert(name, json);
                 }
                 Err(fault) => {
                     let mut fields = self.details.iter();
-                    if let Some((_, field)) = fields.find(|(known, _)| *known == name) {
-                        reading.record_failure(&field.path, Fault::to_string(&fault));
+                    if let Some((_, field)) = fields.find(|(parsed, _)| *parsed == name) {
+                        evaluation.record_failure(&field.path, Fault::to_string(&fault));
                     }
                 }
             }
         }
-        details::fit_to_limit(stored, reading.details)
+        details::fit_to_limit(stored, evaluation.max_details_bytes)
     }
 }
 
@@ -327,7 +329,7 @@ impl Draft {
 //
 // `None` stands for a value that says nothing.
 
-fn constant<T>(read: Result<Option<T>, String>) -> Result<(), String> {
+fn require_value<T>(read: Result<Option<T>, String>) -> Result<(), String> {
     read?.map(drop).ok_or_else(|| "it says nothing".to_owned())
 }
 
@@ -335,12 +337,12 @@ fn text(value: &Value) -> Result<String, String> {
     cel::plain(value).ok_or_else(|| format!("it gave a {}, not a text", value.type_name()))
 }
 
-fn source_of(text: &str) -> Result<Option<String>, String> {
-    let made = sanitize(text, '-', LABEL);
-    if made.is_empty() && !text.is_empty() {
+fn source_name(text: &str) -> Result<Option<String>, String> {
+    let sanitized = sanitize(text, '-', LABEL);
+    if sanitized.is_empty() && !text.is_empty() {
         return Err("a source has letters, digits and dashes".to_owned());
     }
-    Ok(Some(made).filter(|made| !made.is_empty()))
+    Ok(Some(sanitized).filter(|sanitized| !sanitized.is_empty()))
 }
 
 fn category(value: &Value) -> Result<Option<Category>, String> {
@@ -348,8 +350,8 @@ fn category(value: &Value) -> Result<Option<Category>, String> {
     if is_blank(&word) {
         return Ok(None);
     }
-    let known = vocabulary::category(&word);
-    known
+    let parsed = vocabulary::category(&word);
+    parsed
         .map(Some)
         .ok_or_else(|| format!("{:?} is no category that is known", clip(&word, LABEL)))
 }
@@ -359,37 +361,37 @@ fn severity(value: &Value, dialect: u32) -> Result<Option<Severity>, String> {
     if is_blank(&word) {
         return Ok(None);
     }
-    let known = match dialect {
-        0 => vocabulary::first_severity(&word),
+    let parsed = match dialect {
+        0 => vocabulary::original_severity(&word),
         _ => vocabulary::severity(&word),
     };
-    known
+    parsed
         .map(Some)
         .ok_or_else(|| format!("{:?} is no severity that is known", clip(&word, LABEL)))
 }
 
 fn event_type(value: &Value) -> Result<Option<String>, String> {
     let text = text(value)?;
-    let made = sanitize(&text, '_', EVENT_TYPE);
-    if made.is_empty() && !text.is_empty() {
+    let sanitized = sanitize(&text, '_', EVENT_TYPE);
+    if sanitized.is_empty() && !text.is_empty() {
         return Err("an event type needs a letter or digit".to_owned());
     }
-    Ok(Some(made).filter(|made| !made.is_empty()))
+    Ok(Some(sanitized).filter(|sanitized| !sanitized.is_empty()))
 }
 
-fn truth(value: &Value) -> Result<Option<bool>, String> {
+fn boolean(value: &Value) -> Result<Option<bool>, String> {
     let word = text(value)?;
     if is_blank(&word) {
         return Ok(None);
     }
-    let known = vocabulary::truth(&word);
-    known
+    let parsed = vocabulary::truth(&word);
+    parsed
         .map(Some)
         .ok_or_else(|| format!("{:?} is neither true nor false", clip(&word, LABEL)))
 }
 
 fn time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
-    let read = match value {
+    let parsed = match value {
         Value::Timestamp(at) => Some(*at),
         Value::String(text) if is_blank(text) || vocabulary::is_nothing(text) => return Ok(None),
         Value::String(text) if dialect == 0 => times::text(text),
@@ -399,13 +401,13 @@ fn time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
             .and_then(times::unix),
         _ => None,
     };
-    if read.is_some_and(times::is_unset) {
+    if parsed.is_some_and(times::is_unset) {
         return Ok(None);
     }
     // Every reader of an Observation can convert these times to any zone. The CRD holds the same
     // range.
     let storable = |at: &Timestamp| (-30_610_224_000..=32_503_679_999).contains(&at.as_second());
-    read.filter(storable).map(Some).ok_or_else(|| {
+    parsed.filter(storable).map(Some).ok_or_else(|| {
         format!(
             "it gave a {} that is no time: RFC 3339, RFC 2822 or a Unix time between the years 1000 and 2999",
             value.type_name()

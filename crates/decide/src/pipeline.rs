@@ -109,7 +109,7 @@ pub enum DedupKind {
 
 /// Approximate memory that an `Item` takes, in bytes, without its labels and details. It includes the names,
 /// annotations and times, which are allocated separately.
-const ITEM: usize = 1_024;
+const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 impl Decision {
     /// Returns about how many bytes of memory the results for this event take.
@@ -131,7 +131,7 @@ impl Verdict {
                 let details: usize = details
                     .map(|(name, value)| name.len() + heap_size(value))
                     .sum();
-                ITEM + labels + details
+                ITEM_OVERHEAD_BYTES + labels + details
             }
         }
     }

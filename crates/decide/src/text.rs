@@ -3,52 +3,52 @@
 use super::names;
 
 /// Number of hash characters at the end of a truncated text.
-const HASH: usize = 8;
+const HASH_CHARS: usize = 8;
 
 /// Converts `text` to lower-case letters, digits and `filler`. Each run of other characters becomes one filler,
-/// except at the ends. A text longer than `longest` is cut, and ends in a filler and a hash of the whole.
+/// except at the ends. A text longer than `max_chars` is cut, and ends in a filler and a hash of the whole.
 #[must_use]
-pub fn sanitize(text: &str, filler: char, longest: usize) -> String {
-    let mut made = String::with_capacity(text.len().min(longest));
+pub fn sanitize(text: &str, filler: char, max_chars: usize) -> String {
+    let mut result = String::with_capacity(text.len().min(max_chars));
     for c in text.chars() {
         let lower = c.to_ascii_lowercase();
         if lower.is_ascii_alphanumeric() {
-            made.push(lower);
-        } else if !made.is_empty() && !made.ends_with(filler) {
-            made.push(filler);
+            result.push(lower);
+        } else if !result.is_empty() && !result.ends_with(filler) {
+            result.push(filler);
         }
     }
-    let end = made.trim_end_matches(filler).len();
-    made.truncate(end);
-    if made.len() > longest {
+    let end = result.trim_end_matches(filler).len();
+    result.truncate(end);
+    if result.len() > max_chars {
         let hash = hash(text);
-        made.truncate(longest - HASH - 1);
-        let end = made.trim_end_matches(filler).len();
-        made.truncate(end);
-        made.push(filler);
-        made.push_str(&hash);
+        result.truncate(max_chars - HASH_CHARS - 1);
+        let end = result.trim_end_matches(filler).len();
+        result.truncate(end);
+        result.push(filler);
+        result.push_str(&hash);
     }
-    made
+    result
 }
 
-/// Cuts `text` to `longest` characters. A text that was cut ends in `~` and a hash of the whole. Control characters
+/// Cuts `text` to `max_chars` characters. A text that was cut ends in `~` and a hash of the whole. Control characters
 /// become spaces.
 #[must_use]
-pub fn clip(text: &str, longest: usize) -> String {
+pub fn clip(text: &str, max_chars: usize) -> String {
     let clean = |c: char| if c.is_control() { ' ' } else { c };
-    if text.len() <= longest || text.chars().nth(longest).is_none() {
+    if text.len() <= max_chars || text.chars().nth(max_chars).is_none() {
         return text.chars().map(clean).collect();
     }
-    let kept = text.chars().take(longest.saturating_sub(HASH + 1));
-    let mut made: String = kept.map(clean).collect();
-    made.push('~');
-    made.push_str(&hash(text));
-    made
+    let kept = text.chars().take(max_chars.saturating_sub(HASH_CHARS + 1));
+    let mut result: String = kept.map(clean).collect();
+    result.push('~');
+    result.push_str(&hash(text));
+    result
 }
 
 fn hash(text: &str) -> String {
     let digest = names::digest(&[text.as_bytes()]);
-    let bytes = digest.iter().take(HASH / 2);
+    let bytes = digest.iter().take(HASH_CHARS / 2);
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -60,14 +60,14 @@ mod tests {
 
     #[test]
     fn separators_become_one_filler() {
-        for (text, made) in [
+        for (text, result) in [
             ("github_pull_request.opened", "github_pull_request_opened"),
             ("  Policy-Violation!! ", "policy_violation"),
             ("a__b", "a_b"),
             ("\u{fc}", ""),
             ("Terminal shell in container", "terminal_shell_in_container"),
         ] {
-            assert_eq!(sanitize(text, '_', 128), made);
+            assert_eq!(sanitize(text, '_', 128), result);
         }
     }
 
@@ -85,12 +85,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn always_fits_its_pattern(text in "\\PC{0,80}", longest in 20_usize..64) {
+        fn always_fits_its_pattern(text in "\\PC{0,80}", max_chars in 20_usize..64) {
             let pattern = regex::Regex::new("^([a-z0-9]([a-z0-9_]*[a-z0-9])?)?$").unwrap();
-            let made = sanitize(&text, '_', longest);
-            prop_assert!(made.len() <= longest && pattern.is_match(&made), "{}", made);
-            prop_assert_eq!(sanitize(&made, '_', longest), made);
-            prop_assert!(clip(&text, longest).chars().count() <= longest);
+            let result = sanitize(&text, '_', max_chars);
+            prop_assert!(result.len() <= max_chars && pattern.is_match(&result), "{}", result);
+            prop_assert_eq!(sanitize(&result, '_', max_chars), result);
+            prop_assert!(clip(&text, max_chars).chars().count() <= max_chars);
         }
     }
 }

@@ -329,24 +329,24 @@ pub fn truth(word: &str) -> Option<bool> {
 /// word or level with a number, such as `1 - Critical`, `High (P2)` and `Severity 3`.
 #[must_use]
 pub fn severity(text: &str) -> Option<Severity> {
-    first_severity(text).or_else(|| numbered_severity(text))
+    original_severity(text).or_else(|| numbered_severity(text))
 }
 
 /// Returns the severity that a word in an event stands for, such as `critical`. It knows only the words of the
 /// first release. Later releases know more, but apply them only to events whose stored settings have a `dialect`
 /// (version of the word lists) above 0.
-pub(crate) fn first_severity(word: &str) -> Option<Severity> {
-    let plain = canonical_word(word)?;
+pub(crate) fn original_severity(word: &str) -> Option<Severity> {
+    let canonical = canonical_word(word)?;
     // Enumerations of protocol buffers are written whole: SEVERITY_HIGH, HIGH_SEVERITY.
-    let bare = plain
+    let stem = canonical
         .trim_start_matches("severity")
         .trim_end_matches("severity");
-    if let Some(known) = look_up(SEVERITIES, bare) {
-        return Some(known);
+    if let Some(severity) = look_up(SEVERITIES, stem) {
+        return Some(severity);
     }
     let digits = word.trim();
-    let number = digits.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    number
+    let is_number = digits.bytes().all(|b| b.is_ascii_digit() || b == b'.');
+    is_number
         .then(|| digits.parse().ok())
         .flatten()
         .and_then(score)
@@ -367,15 +367,15 @@ fn numbered_severity(text: &str) -> Option<Severity> {
         .copied()
         .filter(|part| !has_number(part))
         .collect();
-    let bare: Vec<&str> = words
+    let unlabelled: Vec<&str> = words
         .iter()
         .copied()
         .filter(|word| !LABELS.contains(word))
         .collect();
-    let known = [words.concat(), bare.concat()]
+    let by_word = [words.concat(), unlabelled.concat()]
         .into_iter()
         .find_map(|word| look_up(LATER_SEVERITIES, &word).or_else(|| look_up(SEVERITIES, &word)));
-    known.or_else(|| {
+    by_word.or_else(|| {
         // The first number with the label before it: Priority 1, S2.
         let end = parts.iter().position(|part| has_number(part))?;
         let level = parts.get(..=end)?.concat();
@@ -433,8 +433,8 @@ pub const fn category_word(category: Category) -> &'static str {
     }
 }
 
-fn look_up<T: Copy>(table: &[(T, &[&str])], plain: &str) -> Option<T> {
-    let row = table.iter().find(|(_, words)| words.contains(&plain))?;
+fn look_up<T: Copy>(table: &[(T, &[&str])], word: &str) -> Option<T> {
+    let row = table.iter().find(|(_, words)| words.contains(&word))?;
     Some(row.0)
 }
 
@@ -563,7 +563,7 @@ mod tests {
         ] {
             for text in texts {
                 assert_eq!(super::severity(text), Some(severity), "{text}");
-                assert_eq!(first_severity(text), None, "{text}");
+                assert_eq!(original_severity(text), None, "{text}");
             }
         }
         for text in ["1 - Sales", "Room 2", "P9", "2/3", "#4"] {

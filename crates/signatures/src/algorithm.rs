@@ -54,7 +54,9 @@ impl Algorithm {
         if name == "Ed25519" {
             return Some(Self::EdDsa);
         }
-        Self::ALL.into_iter().find(|one| one.jose() == name)
+        Self::ALL
+            .into_iter()
+            .find(|algorithm| algorithm.jose() == name)
     }
 
     /// Returns the algorithm's name in the `alg` of a request signature (RFC 9421). The RFC registers only these

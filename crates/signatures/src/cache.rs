@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 /// Maximum number of tokens or certificate chains in each half of the cache of verified ones. When the new half is
 /// full, the old half makes room for it. A sender uses one or a few at a time, and both halves take some 300 KiB.
-const HALF: usize = 1_024;
+const HALF_CAPACITY: usize = 1_024;
 
 /// A cache of verified tokens and certificate chains, in two halves. When the young half is full, it replaces the
 /// old one, whose entries are dropped unless they were used again.
@@ -40,27 +40,27 @@ impl<T> fmt::Debug for VerifiedCache<T> {
 }
 
 impl<T> VerifiedCache<T> {
-    pub(crate) fn get(&self, name: &CacheKey) -> Option<Arc<T>> {
+    pub(crate) fn get(&self, key: &CacheKey) -> Option<Arc<T>> {
         let [young, old] = &mut *self.0.lock();
-        if let Some(known) = young.get(name) {
-            return Some(Arc::clone(known));
+        if let Some(entry) = young.get(key) {
+            return Some(Arc::clone(entry));
         }
-        let known = old.remove(name)?;
-        add(young, old, *name, Arc::clone(&known));
-        Some(known)
+        let entry = old.remove(key)?;
+        add(young, old, *key, Arc::clone(&entry));
+        Some(entry)
     }
 
-    pub(crate) fn put(&self, name: CacheKey, valid: &Arc<T>) {
+    pub(crate) fn put(&self, key: CacheKey, entry: &Arc<T>) {
         let [young, old] = &mut *self.0.lock();
-        add(young, old, name, Arc::clone(valid));
+        add(young, old, key, Arc::clone(entry));
     }
 }
 
-fn add<T>(young: &mut Half<T>, old: &mut Half<T>, name: CacheKey, valid: Arc<T>) {
-    if young.len() >= HALF {
+fn add<T>(young: &mut Half<T>, old: &mut Half<T>, key: CacheKey, entry: Arc<T>) {
+    if young.len() >= HALF_CAPACITY {
         *old = std::mem::take(young);
     }
-    young.insert(name, valid);
+    young.insert(key, entry);
 }
 
 #[cfg(test)]
@@ -69,19 +69,19 @@ mod tests {
 
     #[test]
     fn cache_is_bounded_and_keeps_used_entries() {
-        let known = VerifiedCache::default();
+        let entry = VerifiedCache::default();
         let valid = Arc::new(());
-        let name = |n: usize| {
-            let mut name = [0; 32];
-            name[..8].copy_from_slice(&n.to_le_bytes());
-            name
+        let key = |n: usize| {
+            let mut key = [0; 32];
+            key[..8].copy_from_slice(&n.to_le_bytes());
+            key
         };
-        for n in 0..10 * HALF {
-            known.put(name(n), &valid);
-            assert!(known.get(&name(0)).is_some(), "{n}");
+        for n in 0..10 * HALF_CAPACITY {
+            entry.put(key(n), &valid);
+            assert!(entry.get(&key(0)).is_some(), "{n}");
         }
-        assert!(known.get(&name(1)).is_none());
-        let halves = known.0.lock();
-        assert!(halves.iter().all(|half| half.len() <= HALF));
+        assert!(entry.get(&key(1)).is_none());
+        let halves = entry.0.lock();
+        assert!(halves.iter().all(|half| half.len() <= HALF_CAPACITY));
     }
 }

@@ -17,11 +17,11 @@ use crate::{
 use base::with_names;
 
 /// Maximum number of certificate authorities in a CA bundle. A rotation needs two, and a company has some ten.
-const MOST_AUTHORITIES: usize = 100;
+const MAX_AUTHORITIES: usize = 100;
 
 /// Maximum number of certificates that a client may send: its own, and those of three or four intermediate
 /// authorities.
-const LONGEST_CHAIN: usize = 10;
+const MAX_CHAIN_LENGTH: usize = 10;
 
 /// Names of which a client certificate must have at least one. If all lists are empty, every certificate is
 /// accepted.
@@ -54,7 +54,7 @@ with_names! {
 pub struct Judge {
     authorities: Vec<TrustAnchor<'static>>,
     names: Names,
-    known: VerifiedCache<Validity>,
+    cache: VerifiedCache<Validity>,
 }
 
 /// Period in which a certificate chain is valid, in Unix seconds.
@@ -79,20 +79,20 @@ impl fmt::Debug for Judge {
 /// # Errors
 /// The file has no certificate, or one that can't be read.
 pub fn authorities(pem: &[u8]) -> Result<Vec<TrustAnchor<'static>>, Unreadable> {
-    let mut all = Vec::new();
-    for certificate in CertificateDer::pem_slice_iter(pem).take(MOST_AUTHORITIES) {
-        let broken = |_| Unreadable::new("a certificate can't be read");
+    let mut anchors = Vec::new();
+    for certificate in CertificateDer::pem_slice_iter(pem).take(MAX_AUTHORITIES) {
+        let unreadable = |_| Unreadable::new("a certificate can't be read");
         let certificate = certificate.map_err(|_error| Unreadable::new("a PEM block is broken"))?;
-        all.push(
+        anchors.push(
             anchor_from_trusted_cert(&certificate)
-                .map_err(broken)?
+                .map_err(unreadable)?
                 .to_owned(),
         );
     }
-    if all.is_empty() {
+    if anchors.is_empty() {
         return Err(Unreadable::new("it holds no certificate in PEM"));
     }
-    Ok(all)
+    Ok(anchors)
 }
 
 /// Returns whether the first certificate of a PEM file belongs to an authority, and not to a server or a client.
@@ -111,7 +111,7 @@ impl Judge {
         Self {
             authorities,
             names,
-            known: VerifiedCache::default(),
+            cache: VerifiedCache::default(),
         }
     }
 
@@ -127,60 +127,66 @@ impl Judge {
     /// # Errors
     /// The certificates are refused. The error is the reason.
     pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
-        let name = cache::cache_key(chain.iter().map(AsRef::as_ref));
-        let valid = if let Some(known) = self.known.get(&name) {
-            known
+        let key = cache::cache_key(chain.iter().map(AsRef::as_ref));
+        let validity = if let Some(cached) = self.cache.get(&key) {
+            cached
         } else {
-            let valid = Arc::new(self.read(chain, now)?);
-            self.known.put(name, &valid);
-            valid
+            let validity = Arc::new(self.verify_chain(chain, now)?);
+            self.cache.put(key, &validity);
+            validity
         };
-        if (valid.from..=valid.to).contains(&now) {
+        if (validity.from..=validity.to).contains(&now) {
             Ok(())
         } else {
             Err(CertificateError::Stale)
         }
     }
 
-    fn read(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<Validity, CertificateError> {
-        let (own, between) = chain.split_first().ok_or(CertificateError::Missing)?;
-        if between.len() >= LONGEST_CHAIN {
+    fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        now: i64,
+    ) -> Result<Validity, CertificateError> {
+        let (leaf, intermediates) = chain.split_first().ok_or(CertificateError::Missing)?;
+        if intermediates.len() >= MAX_CHAIN_LENGTH {
             return Err(CertificateError::Malformed);
         }
-        let end = EndEntityCert::try_from(own).map_err(|_broken| CertificateError::Malformed)?;
-        let at = Duration::from_secs(u64::try_from(now).unwrap_or_default());
-        end.verify_for_usage(
-            ALL_VERIFICATION_ALGS,
-            &self.authorities,
-            between,
-            UnixTime::since_unix_epoch(at),
-            KeyUsage::client_auth(),
-            None,
-            None,
-        )
-        .map_err(|error| to_rejection(&error))?;
+        let end_entity =
+            EndEntityCert::try_from(leaf).map_err(|_broken| CertificateError::Malformed)?;
+        let since_epoch = Duration::from_secs(u64::try_from(now).unwrap_or_default());
+        end_entity
+            .verify_for_usage(
+                ALL_VERIFICATION_ALGS,
+                &self.authorities,
+                intermediates,
+                UnixTime::since_unix_epoch(since_epoch),
+                KeyUsage::client_auth(),
+                None,
+                None,
+            )
+            .map_err(|error| to_rejection(&error))?;
         let (_, certificate) =
-            X509Certificate::from_der(own).map_err(|_broken| CertificateError::Malformed)?;
-        if !self.names.fit(&certificate) {
+            X509Certificate::from_der(leaf).map_err(|_broken| CertificateError::Malformed)?;
+        if !self.names.matches(&certificate) {
             return Err(CertificateError::OtherName);
         }
         // An authority between may end before the client's own certificate.
-        let mut valid = Validity {
+        let mut validity = Validity {
             from: i64::MIN,
             to: i64::MAX,
         };
         for der in chain {
-            if let Ok((_, one)) = X509Certificate::from_der(der) {
-                valid.from = valid.from.max(one.validity().not_before.timestamp());
-                valid.to = valid.to.min(one.validity().not_after.timestamp());
+            if let Ok((_, parsed)) = X509Certificate::from_der(der) {
+                validity.from = validity.from.max(parsed.validity().not_before.timestamp());
+                validity.to = validity.to.min(parsed.validity().not_after.timestamp());
             }
         }
-        Ok(valid)
+        Ok(validity)
     }
 }
 
 impl Names {
-    fn fit(&self, certificate: &X509Certificate<'_>) -> bool {
+    fn matches(&self, certificate: &X509Certificate<'_>) -> bool {
         if self.dns.is_empty() && self.uris.is_empty() && self.emails.is_empty() {
             return true;
         }
@@ -188,11 +194,15 @@ impl Names {
         let names = names.map(|names| names.value.general_names.as_slice());
         names.unwrap_or_default().iter().any(|name| {
             if let GeneralName::DNSName(name) = name {
-                self.dns.iter().any(|one| one.eq_ignore_ascii_case(name))
+                self.dns
+                    .iter()
+                    .any(|expected| expected.eq_ignore_ascii_case(name))
             } else if let GeneralName::URI(uri) = name {
-                self.uris.iter().any(|one| one == uri)
+                self.uris.iter().any(|expected| expected == uri)
             } else if let GeneralName::RFC822Name(name) = name {
-                self.emails.iter().any(|one| is_same_mail(one, name))
+                self.emails
+                    .iter()
+                    .any(|expected| is_same_mail(expected, name))
             } else {
                 false
             }
@@ -218,7 +228,9 @@ const fn to_rejection(error: &webpki::Error) -> CertificateError {
 /// Returns whether two email addresses are equal. Only the host is compared without case (RFC 5280, 7.5).
 fn is_same_mail(one: &str, other: &str) -> bool {
     match (one.rsplit_once('@'), other.rsplit_once('@')) {
-        (Some((one, host)), Some((other, of))) => one == other && host.eq_ignore_ascii_case(of),
+        (Some((one, host)), Some((other, other_host))) => {
+            one == other && host.eq_ignore_ascii_case(other_host)
+        }
         _ => false,
     }
 }

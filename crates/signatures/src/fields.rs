@@ -10,7 +10,7 @@ use base64::{
 
 /// Maximum number of entries in a structured header (RFC 9651), and in a list within it. A signature covers some
 /// ten components.
-const MOST: usize = 64;
+const MAX_ENTRIES: usize = 64;
 
 /// Base64 that accepts missing padding, since other implementations may omit it (RFC 9651, 4.2.7).
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -61,12 +61,12 @@ pub(crate) fn parse_dictionary(text: &str) -> Option<Vec<(String, Member)>> {
             let value = Bare::Boolean(true);
             Member::Item(Item { value, parameters })
         };
-        members.retain(|(known, _)| *known != key);
-        if members.len() == MOST {
+        members.retain(|(name, _)| *name != key);
+        if members.len() == MAX_ENTRIES {
             return None;
         }
         members.push((key, member));
-        reader.comma()?;
+        reader.skip_comma()?;
     }
     Some(members)
 }
@@ -76,11 +76,11 @@ pub(crate) fn parse_list(text: &str) -> Option<Vec<Member>> {
     let mut reader = Reader(text.trim_matches([' ', '\t']).as_bytes());
     let mut members = Vec::new();
     while !reader.0.is_empty() {
-        if members.len() == MOST {
+        if members.len() == MAX_ENTRIES {
             return None;
         }
         members.push(reader.member()?);
-        reader.comma()?;
+        reader.skip_comma()?;
     }
     Some(members)
 }
@@ -98,12 +98,12 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads bytes from the rest of the header until one doesn't satisfy `fits`, and returns them as text.
-    fn take_while(&mut self, fits: impl Fn(u8) -> bool) -> String {
-        let end = self.0.iter().position(|byte| !fits(*byte));
-        let (run, rest) = self.0.split_at(end.unwrap_or(self.0.len()));
+    /// Reads bytes from the rest of the header until one doesn't satisfy `accepts`, and returns them as text.
+    fn take_while(&mut self, accepts: impl Fn(u8) -> bool) -> String {
+        let end = self.0.iter().position(|byte| !accepts(*byte));
+        let (taken, rest) = self.0.split_at(end.unwrap_or(self.0.len()));
         self.0 = rest;
-        run.iter().copied().map(char::from).collect()
+        taken.iter().copied().map(char::from).collect()
     }
 
     fn skip_spaces(&mut self) {
@@ -111,7 +111,7 @@ impl Reader<'_> {
     }
 
     /// Reads the separator of two entries in a header: a comma, after which another entry must follow.
-    fn comma(&mut self) -> Option<()> {
+    fn skip_comma(&mut self) -> Option<()> {
         let blank = |byte| byte == b' ' || byte == b'\t';
         self.take_while(blank);
         if self.0.is_empty() {
@@ -125,12 +125,14 @@ impl Reader<'_> {
     }
 
     fn key(&mut self) -> Option<String> {
-        let begins = |byte: u8| byte.is_ascii_lowercase() || byte == b'*';
-        if !self.0.first().copied().is_some_and(begins) {
+        let may_start = |byte: u8| byte.is_ascii_lowercase() || byte == b'*';
+        if !self.0.first().copied().is_some_and(may_start) {
             return None;
         }
         Some(
-            self.take_while(|byte| begins(byte) || byte.is_ascii_digit() || b"_-.".contains(&byte)),
+            self.take_while(|byte| {
+                may_start(byte) || byte.is_ascii_digit() || b"_-.".contains(&byte)
+            }),
         )
     }
 
@@ -144,7 +146,7 @@ impl Reader<'_> {
             if self.eat(b')') {
                 return Some(Member::Inner(items, self.parameters()?));
             }
-            if items.len() == MOST {
+            if items.len() == MAX_ENTRIES {
                 return None;
             }
             items.push(self.item()?);
@@ -155,7 +157,7 @@ impl Reader<'_> {
     }
 
     fn item(&mut self) -> Option<Item> {
-        let value = self.bare()?;
+        let value = self.bare_item()?;
         let parameters = self.parameters()?;
         Some(Item { value, parameters })
     }
@@ -166,12 +168,12 @@ impl Reader<'_> {
             self.skip_spaces();
             let key = self.key()?;
             let value = if self.eat(b'=') {
-                self.bare()?
+                self.bare_item()?
             } else {
                 Bare::Boolean(true)
             };
-            parameters.retain(|(known, _)| *known != key);
-            if parameters.len() == MOST {
+            parameters.retain(|(name, _)| *name != key);
+            if parameters.len() == MAX_ENTRIES {
                 return None;
             }
             parameters.push((key, value));
@@ -179,15 +181,15 @@ impl Reader<'_> {
         Some(parameters)
     }
 
-    fn bare(&mut self) -> Option<Bare> {
+    fn bare_item(&mut self) -> Option<Bare> {
         match self.0.first()? {
             b'"' => self.text(),
             b':' => {
                 self.eat(b':');
                 let text = self.take_while(|byte| byte != b':');
-                let ends = self.eat(b':');
+                let is_closed = self.eat(b':');
                 let bytes = LENIENT.decode(text).ok();
-                bytes.filter(|_| ends).map(Bare::Bytes)
+                bytes.filter(|_| is_closed).map(Bare::Bytes)
             }
             b'?' => {
                 self.eat(b'?');
@@ -232,22 +234,22 @@ impl Reader<'_> {
 
     fn number(&mut self) -> Option<Bare> {
         let sign = if self.eat(b'-') { "-" } else { "" };
-        let whole = self.take_while(|byte| byte.is_ascii_digit());
+        let integer = self.take_while(|byte| byte.is_ascii_digit());
         if !self.eat(b'.') {
-            let fits = (1..=15).contains(&whole.len());
-            let number = format!("{sign}{whole}").parse().ok();
-            return number.filter(|_| fits).map(Bare::Integer);
+            let has_valid_length = (1..=15).contains(&integer.len());
+            let number = format!("{sign}{integer}").parse().ok();
+            return number.filter(|_| has_valid_length).map(Bare::Integer);
         }
         let fraction = self.take_while(|byte| byte.is_ascii_digit());
-        if !(1..=12).contains(&whole.len()) || !(1..=3).contains(&fraction.len()) {
+        if !(1..=12).contains(&integer.len()) || !(1..=3).contains(&fraction.len()) {
             return None;
         }
-        let whole: u64 = whole.parse().ok()?;
+        let integer: u64 = integer.parse().ok()?;
         let fraction = match fraction.trim_end_matches('0') {
             "" => "0",
             digits => digits,
         };
-        Some(Bare::Decimal(format!("{sign}{whole}.{fraction}")))
+        Some(Bare::Decimal(format!("{sign}{integer}.{fraction}")))
     }
 }
 
@@ -304,8 +306,8 @@ impl fmt::Display for Member {
 pub(crate) fn dictionary_text(members: &[(String, Member)]) -> String {
     let member = |(key, member): &(String, Member)| match member {
         Member::Item(item) if item.value == Bare::Boolean(true) => {
-            let whole = item.to_string();
-            format!("{key}{}", whole.strip_prefix("?1").unwrap_or_default())
+            let text = item.to_string();
+            format!("{key}{}", text.strip_prefix("?1").unwrap_or_default())
         }
         Member::Item(_) | Member::Inner(..) => format!("{key}={member}"),
     };

@@ -19,10 +19,10 @@ use crate::{
 use base::with_names;
 
 /// Maximum length of a JSON Web Token in bytes. Tokens of the large providers have 1 to 10 KiB.
-const LONGEST: usize = 16 * 1_024;
+const MAX_TOKEN_BYTES: usize = 16 * 1_024;
 
 /// Maximum number of keys that are tried for a JSON Web Token without a key id.
-const MOST_TRIED: usize = 8;
+const MAX_KEYS_TRIED: usize = 8;
 
 /// Requirements that a JSON Web Token must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub struct Token {
     /// Value of the token's claim that holds the tenant.
     pub tenant: Option<Arc<str>>,
     expires: i64,
-    begins: Option<i64>,
+    not_before: Option<i64>,
 }
 
 impl Token {
@@ -91,7 +91,7 @@ with_names! {
 pub struct Judge {
     rules: Rules,
     keys: Vec<Pinned>,
-    known: VerifiedCache<Token>,
+    cache: VerifiedCache<Token>,
 }
 
 #[derive(Deserialize)]
@@ -111,7 +111,7 @@ impl Judge {
         Self {
             keys: keys.collect(),
             rules,
-            known: VerifiedCache::default(),
+            cache: VerifiedCache::default(),
         }
     }
 
@@ -126,22 +126,25 @@ impl Judge {
     /// # Errors
     /// The token is refused. The error is the reason.
     pub fn judge(&self, token: &str, now: i64) -> Result<Arc<Token>, TokenError> {
-        if token.len() > LONGEST {
+        if token.len() > MAX_TOKEN_BYTES {
             return Err(TokenError::Malformed);
         }
-        let name = cache::cache_key([token.as_bytes()]);
-        let token = if let Some(known) = self.known.get(&name) {
-            known
+        let key = cache::cache_key([token.as_bytes()]);
+        let token = if let Some(cached) = self.cache.get(&key) {
+            cached
         } else {
-            let read = Arc::new(self.check_static(token)?);
-            self.known.put(name, &read);
-            read
+            let verified = Arc::new(self.check_static(token)?);
+            self.cache.put(key, &verified);
+            verified
         };
         let skew = i64::from(self.rules.skew);
         if now > token.expires.saturating_add(skew) {
             return Err(TokenError::Expired);
         }
-        if token.begins.is_some_and(|at| now < at.saturating_sub(skew)) {
+        if token
+            .not_before
+            .is_some_and(|at| now < at.saturating_sub(skew))
+        {
             return Err(TokenError::NotYetValid);
         }
         Ok(token)
@@ -170,13 +173,13 @@ impl Judge {
             return Err(TokenError::BadHeader);
         }
         // `typ` is a media type, whose `application/` may be left out (RFC 7515, 4.1.9).
-        let bare = |text: &str| {
+        let subtype = |text: &str| {
             let text = text.to_ascii_lowercase();
             let short = text.strip_prefix("application/").map(str::to_owned);
             short.unwrap_or(text)
         };
         match (&self.rules.kind, &header.typ) {
-            (Some(wanted), Some(given)) if bare(wanted) == bare(given) => Ok(()),
+            (Some(expected), Some(actual)) if subtype(expected) == subtype(actual) => Ok(()),
             (Some(_), _) => Err(TokenError::BadHeader),
             (None, _) => Ok(()),
         }
@@ -189,19 +192,19 @@ impl Judge {
         signature: &str,
     ) -> Result<(), TokenError> {
         let algorithm = Algorithm::from_jose(&header.alg);
-        let algorithm = algorithm.filter(|one| self.rules.algorithms.contains(one));
+        let algorithm = algorithm.filter(|named| self.rules.algorithms.contains(named));
         let algorithm = algorithm.ok_or(TokenError::BadAlgorithm)?;
         let id = header.kid.as_deref();
-        let mut meant = self.keys.iter().filter(|key| key.matches_id(id)).peekable();
-        if meant.peek().is_none() {
+        let mut by_id = self.keys.iter().filter(|key| key.matches_id(id)).peekable();
+        if by_id.peek().is_none() {
             return Err(TokenError::UnknownKey);
         }
-        let mut fitting = meant.filter(|key| key.algorithm() == algorithm).peekable();
-        if fitting.peek().is_none() {
+        let mut by_algorithm = by_id.filter(|key| key.algorithm() == algorithm).peekable();
+        if by_algorithm.peek().is_none() {
             return Err(TokenError::BadAlgorithm);
         }
-        let valid = fitting
-            .take(MOST_TRIED)
+        let valid = by_algorithm
+            .take(MAX_KEYS_TRIED)
             .any(|key| key.verifies_token(signed, signature));
         valid.then_some(()).ok_or(TokenError::BadSignature)
     }
@@ -216,13 +219,13 @@ impl Judge {
             .rules
             .audiences
             .iter()
-            .any(|one| claim_has(audiences, one))
+            .any(|audience| claim_has(audiences, audience))
         {
             return Err(TokenError::WrongAudience);
         }
         for (name, values) in &self.rules.claims {
-            let given = claims.get(name).ok_or(TokenError::BadClaim)?;
-            if !values.iter().any(|value| claim_has(given, value)) {
+            let claim = claims.get(name).ok_or(TokenError::BadClaim)?;
+            if !values.iter().any(|value| claim_has(claim, value)) {
                 return Err(TokenError::BadClaim);
             }
         }
@@ -238,7 +241,7 @@ impl Judge {
             id,
             tenant,
             expires: time_claim(claims.get("exp"))?.ok_or(TokenError::BadClaim)?,
-            begins: time_claim(claims.get("nbf"))?,
+            not_before: time_claim(claims.get("nbf"))?,
         })
     }
 }

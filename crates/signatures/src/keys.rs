@@ -36,7 +36,7 @@ pub struct Key {
     /// The id by which a token or signature selects the key. `None`: the key is tried for every one.
     id: Option<Box<str>>,
     /// The only algorithm that the key's source allows. `None`: any that fits the key.
-    declared: Option<Algorithm>,
+    declared_algorithm: Option<Algorithm>,
     kind: Kind,
     material: Material,
 }
@@ -54,7 +54,7 @@ pub struct Pinned {
     algorithm: Algorithm,
     parsed: Parsed,
     /// The key in `parsed` once more, in the form that the crate `jsonwebtoken` needs.
-    token: DecodingKey,
+    decoding_key: DecodingKey,
 }
 
 #[expect(
@@ -83,7 +83,7 @@ pub enum Source {
 
 /// Shows whether a JSON text is a key set (JWKS), which has `keys`, or a single key.
 #[derive(Deserialize)]
-struct Probe {
+struct JwksProbe {
     keys: Option<IgnoredAny>,
 }
 
@@ -95,9 +95,9 @@ struct Jwks {
 /// A text with a secret, whose memory is wiped when it is dropped.
 #[derive(Deserialize)]
 #[serde(from = "String")]
-struct Wiped(Zeroizing<String>);
+struct SecretText(Zeroizing<String>);
 
-impl From<String> for Wiped {
+impl From<String> for SecretText {
     fn from(text: String) -> Self {
         Self(Zeroizing::new(text))
     }
@@ -116,7 +116,7 @@ struct Jwk {
     e: Option<String>,
     x: Option<String>,
     y: Option<String>,
-    k: Option<Wiped>,
+    k: Option<SecretText>,
     d: Option<IgnoredAny>,
 }
 
@@ -169,31 +169,31 @@ pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>,
 }
 
 fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
-    let Ok(probe) = serde_json::from_slice::<Probe>(text) else {
+    let Ok(probe) = serde_json::from_slice::<JwksProbe>(text) else {
         return unreadable("it begins like a JWKS and is no JSON");
     };
-    let all = if probe.keys.is_some() {
+    let jwks = if probe.keys.is_some() {
         serde_json::from_slice(text).map(|set: Jwks| set.keys)
     } else {
         serde_json::from_slice(text).map(|key| vec![key])
     };
-    let Ok(all) = all else {
+    let Ok(jwks) = jwks else {
         return unreadable("it is no JWKS: a member has the wrong type");
     };
-    if all.len() > MOST_KEYS {
-        return unreadable(format!("it has {} keys, {MOST_KEYS} at most", all.len()));
+    if jwks.len() > MOST_KEYS {
+        return unreadable(format!("it has {} keys, {MOST_KEYS} at most", jwks.len()));
     }
     let mut keys = Vec::new();
-    let mut why = "it has no keys".to_owned();
-    for jwk in all {
+    let mut last_error = "it has no keys".to_owned();
+    for jwk in jwks {
         match Key::from_jwk(&jwk, name, source) {
             Ok(key) => keys.push(key),
             // Sets hold keys for encryption, or of kinds that are unknown here, beside the others.
-            Err(error) => why = error.0,
+            Err(error) => last_error = error.0,
         }
     }
     if keys.is_empty() {
-        return unreadable(why);
+        return unreadable(last_error);
     }
     Ok(keys)
 }
@@ -230,9 +230,9 @@ fn read_pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
     Ok(keys)
 }
 
-fn bytes(text: Option<&String>, what: &str) -> Result<Vec<u8>, Unreadable> {
+fn decode_member(text: Option<&String>, name: &str) -> Result<Vec<u8>, Unreadable> {
     let decoded = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
-    decoded.ok_or_else(|| Unreadable(format!("a key's `{what}` is missing or no base64url")))
+    decoded.ok_or_else(|| Unreadable(format!("a key's `{name}` is missing or no base64url")))
 }
 
 impl Key {
@@ -249,16 +249,16 @@ impl Key {
         }
         Ok(Self {
             id,
-            declared: None,
+            declared_algorithm: None,
             kind: Kind::Shared,
             material: Material::Shared(Zeroizing::new(secret.to_vec())),
         })
     }
 
     fn from_jwk(jwk: &Jwk, name: Option<&str>, source: Source) -> Result<Self, Unreadable> {
-        let signs = jwk.usage.as_deref().is_none_or(|usage| usage == "sig");
+        let is_for_signatures = jwk.usage.as_deref().is_none_or(|usage| usage == "sig");
         let verifies = |ops: &Vec<String>| ops.iter().any(|op| op == "verify");
-        if !signs || jwk.key_ops.as_ref().is_some_and(|ops| !verifies(ops)) {
+        if !is_for_signatures || jwk.key_ops.as_ref().is_some_and(|ops| !verifies(ops)) {
             return unreadable("its keys aren't for signatures");
         }
         if jwk.d.is_some() {
@@ -272,21 +272,23 @@ impl Key {
             },
         };
         let (kind, material) = match (jwk.kty.as_deref().unwrap_or_default(), jwk.crv.as_deref()) {
-            ("RSA", _) => (Kind::Rsa, rsa(jwk)?),
+            ("RSA", _) => (Kind::Rsa, rsa_public_key(jwk)?),
             ("EC", Some("P-256")) => (Kind::P256, ec_point(jwk, 32)?),
             ("EC", Some("P-384")) => (Kind::P384, ec_point(jwk, 48)?),
             ("OKP", Some("Ed25519")) => {
-                let x = bytes(jwk.x.as_ref(), "x")?;
+                let x = decode_member(jwk.x.as_ref(), "x")?;
                 if x.len() != 32 {
                     return unreadable("a key of Ed25519 has 32 bytes");
                 }
                 (Kind::Ed25519, x)
             }
             ("oct", _) if source == Source::Secret => {
-                let secret = bytes(jwk.k.as_ref().map(|text| &*text.0), "k").map(Zeroizing::new)?;
+                let secret =
+                    decode_member(jwk.k.as_ref().map(|text| &*text.0), "k").map(Zeroizing::new)?;
                 let id = jwk.kid.as_deref().or(name).map(Box::from);
                 let mut key = Self::shared(&secret, id)?;
-                key.declared = declared.filter(|algorithm| algorithm.kind() == Kind::Shared);
+                key.declared_algorithm =
+                    declared.filter(|algorithm| algorithm.kind() == Kind::Shared);
                 return Ok(key);
             }
             ("oct", _) => {
@@ -299,7 +301,7 @@ impl Key {
         }
         Ok(Self {
             id: jwk.kid.as_deref().or(name).map(Box::from),
-            declared,
+            declared_algorithm: declared,
             kind,
             material: Material::Public(material),
         })
@@ -324,7 +326,7 @@ impl Key {
         };
         Ok(Self {
             id,
-            declared: None,
+            declared_algorithm: None,
             kind,
             material: Material::Public(der.to_vec()),
         })
@@ -340,16 +342,16 @@ impl Key {
     #[must_use]
     pub fn pin(&self, allowed: &[Algorithm]) -> Option<Pinned> {
         let mut allowed = allowed.iter().copied();
-        let algorithm = match self.declared {
-            Some(declared) => allowed.find(|one| *one == declared)?,
-            None => allowed.find(|one| one.kind() == self.kind)?,
+        let algorithm = match self.declared_algorithm {
+            Some(declared) => allowed.find(|allowed_one| *allowed_one == declared)?,
+            None => allowed.find(|allowed_one| allowed_one.kind() == self.kind)?,
         };
         let parsed = match (&self.material, algorithm.to_aws_lc()) {
             (Material::Shared(secret), None) => {
                 Parsed::Shared(hmac::Key::new(hmac::HMAC_SHA256, secret))
             }
-            (Material::Public(der), Some(by)) => {
-                Parsed::Public(ParsedPublicKey::new(by, der).ok()?)
+            (Material::Public(der), Some(verifier)) => {
+                Parsed::Public(ParsedPublicKey::new(verifier, der).ok()?)
             }
             _ => return None,
         };
@@ -357,11 +359,11 @@ impl Key {
             id: self.id.clone(),
             algorithm,
             parsed,
-            token: self.token()?,
+            decoding_key: self.decoding_key()?,
         })
     }
 
-    fn token(&self) -> Option<DecodingKey> {
+    fn decoding_key(&self) -> Option<DecodingKey> {
         let der = match &self.material {
             Material::Shared(secret) => return DecodingKey::from_secret(secret).ok(),
             Material::Public(der) => der,
@@ -378,8 +380,11 @@ impl Key {
     }
 }
 
-fn rsa(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
-    let (n, e) = (bytes(jwk.n.as_ref(), "n")?, bytes(jwk.e.as_ref(), "e")?);
+fn rsa_public_key(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
+    let (n, e) = (
+        decode_member(jwk.n.as_ref(), "n")?,
+        decode_member(jwk.e.as_ref(), "e")?,
+    );
     let first = n.iter().position(|byte| *byte != 0).unwrap_or(n.len());
     let n = n.get(first..).unwrap_or_default();
     let bits = n.first().map_or(0, |first| {
@@ -400,7 +405,10 @@ fn rsa(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
 
 /// Returns the public key in a JWK as an uncompressed point on an elliptic curve.
 fn ec_point(jwk: &Jwk, size: usize) -> Result<Vec<u8>, Unreadable> {
-    let (x, y) = (bytes(jwk.x.as_ref(), "x")?, bytes(jwk.y.as_ref(), "y")?);
+    let (x, y) = (
+        decode_member(jwk.x.as_ref(), "x")?,
+        decode_member(jwk.y.as_ref(), "y")?,
+    );
     if x.len() != size || y.len() != size {
         return unreadable("a key's `x` or `y` has another length than its curve");
     }
@@ -423,7 +431,7 @@ impl Pinned {
     #[must_use]
     pub fn matches_id(&self, id: Option<&str>) -> bool {
         match (&self.id, id) {
-            (Some(own), Some(named)) => **own == *named,
+            (Some(key_id), Some(requested)) => **key_id == *requested,
             _ => true,
         }
     }
@@ -432,7 +440,8 @@ impl Pinned {
     #[must_use]
     pub(crate) fn verifies_token(&self, signed: &[u8], signature: &str) -> bool {
         let algorithm = self.algorithm.to_jsonwebtoken();
-        jsonwebtoken::crypto::verify(signature, signed, &self.token, algorithm).unwrap_or(false)
+        jsonwebtoken::crypto::verify(signature, signed, &self.decoding_key, algorithm)
+            .unwrap_or(false)
     }
 
     #[must_use]

@@ -27,10 +27,10 @@ pub const CONTENT_DIGEST: HeaderName = HeaderName::from_static("content-digest")
 
 /// Maximum number of signatures that are checked for one request: one of the sender, and some of proxies on the
 /// way.
-const MOST_SIGNATURES: usize = 4;
+const MAX_SIGNATURES: usize = 4;
 
 /// Maximum number of keys that are tried for a request's signature without `keyid`.
-const MOST_TRIED: usize = 8;
+const MAX_KEYS_TRIED: usize = 8;
 
 /// A received request whose signature is to be verified, or a new one that is to be signed.
 #[derive(Clone, Copy, Debug)]
@@ -118,18 +118,18 @@ impl Judge {
     /// # Errors
     /// No signature of the request is accepted. The error is the reason for refusing the first one.
     pub fn judge(&self, request: &Request<'_>, now: i64) -> Result<Signed, SignatureError> {
-        let field = |name: &HeaderName| {
+        let dictionary = |name: &HeaderName| {
             let mut values = request.headers.get_all(name).iter();
             let value = values.next().ok_or(SignatureError::Missing)?;
             let text = value
                 .to_str()
                 .map_err(|_binary| SignatureError::Malformed)?;
-            let read = parse_dictionary(text).filter(|_| values.next().is_none());
-            read.ok_or(SignatureError::Malformed)
+            let parsed = parse_dictionary(text).filter(|_| values.next().is_none());
+            parsed.ok_or(SignatureError::Malformed)
         };
-        let (inputs, signatures) = (field(&SIGNATURE_INPUT)?, field(&SIGNATURE)?);
-        let mut why = None;
-        for (label, signature) in signatures.iter().take(MOST_SIGNATURES) {
+        let (inputs, signatures) = (dictionary(&SIGNATURE_INPUT)?, dictionary(&SIGNATURE)?);
+        let mut first_error = None;
+        for (label, signature) in signatures.iter().take(MAX_SIGNATURES) {
             let input = inputs.iter().find(|(name, _)| name == label);
             let verdict = match (input, signature) {
                 (Some((_, Member::Inner(items, parameters))), Member::Item(signature)) => {
@@ -139,12 +139,12 @@ impl Judge {
             };
             match verdict {
                 Ok(signed) => return Ok(signed),
-                Err(refused) => {
-                    why.get_or_insert(refused);
+                Err(error) => {
+                    first_error.get_or_insert(error);
                 }
             }
         }
-        Err(why.unwrap_or(SignatureError::Missing))
+        Err(first_error.unwrap_or(SignatureError::Missing))
     }
 
     fn verify_one(
@@ -158,21 +158,21 @@ impl Judge {
             return Err(SignatureError::Malformed);
         };
         self.check_times(parameters, now)?;
-        let nonce = match value(parameters, "nonce") {
+        let nonce = match parameter(parameters, "nonce") {
             None if self.rules.nonce => return Err(SignatureError::NotCovered),
             None => None,
             Some(Bare::Text(nonce)) if is_id(nonce) => Some(nonce.clone()),
             Some(_) => return Err(SignatureError::Malformed),
         };
         if let Some(tag) = &self.rules.tag
-            && value(parameters, "tag") != Some(&Bare::Text(tag.clone()))
+            && parameter(parameters, "tag") != Some(&Bare::Text(tag.clone()))
         {
             return Err(SignatureError::NotCovered);
         }
         let covered = Covered::from_items(items).ok_or(SignatureError::Malformed)?;
-        let mut wanted = self.rules.components.iter();
+        let mut required = self.rules.components.iter();
         if !covered.has(CONTENT_DIGEST.as_str())
-            || !wanted.all(|name| covered.covers(name, request.target))
+            || !required.all(|name| covered.covers(name, request.target))
         {
             return Err(SignatureError::NotCovered);
         }
@@ -195,12 +195,12 @@ impl Judge {
     }
 
     fn check_times(&self, parameters: &Parameters, now: i64) -> Result<(), SignatureError> {
-        match value(parameters, "created") {
+        match parameter(parameters, "created") {
             Some(Bare::Integer(at)) if at.abs_diff(now) <= u64::from(self.rules.tolerance) => {}
             Some(Bare::Integer(_)) | None => return Err(SignatureError::Stale),
             Some(_) => return Err(SignatureError::Malformed),
         }
-        match value(parameters, "expires") {
+        match parameter(parameters, "expires") {
             Some(Bare::Integer(at)) if *at < now => Err(SignatureError::Stale),
             Some(Bare::Integer(_)) | None => Ok(()),
             Some(_) => Err(SignatureError::Malformed),
@@ -209,7 +209,7 @@ impl Judge {
 
     /// Returns the keys that fit the parameters `keyid` and `alg` of a signature.
     fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, SignatureError> {
-        let text = |name: &str| match value(parameters, name) {
+        let text = |name: &str| match parameter(parameters, name) {
             Some(Bare::Text(text)) => Ok(Some(text.as_str())),
             None => Ok(None),
             Some(_) => Err(SignatureError::Malformed),
@@ -219,18 +219,24 @@ impl Judge {
         if keys.is_empty() {
             return Err(SignatureError::UnknownKey);
         }
-        let fits = |key: &&&Pinned| algorithm.is_none() || key.algorithm().http() == algorithm;
-        let fitting: Vec<_> = keys.iter().filter(fits).copied().take(MOST_TRIED).collect();
-        if fitting.is_empty() {
+        let has_algorithm =
+            |key: &&&Pinned| algorithm.is_none() || key.algorithm().http() == algorithm;
+        let matching: Vec<_> = keys
+            .iter()
+            .filter(has_algorithm)
+            .copied()
+            .take(MAX_KEYS_TRIED)
+            .collect();
+        if matching.is_empty() {
             return Err(SignatureError::BadAlgorithm);
         }
-        Ok(fitting)
+        Ok(matching)
     }
 }
 
-fn value<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a Bare> {
-    let found = parameters.iter().find(|(known, _)| known == name);
-    found.map(|(_, value)| value)
+fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a Bare> {
+    let entry = parameters.iter().find(|(key, _)| key == name);
+    entry.map(|(_, value)| value)
 }
 
 /// Returns whether a text can be an event's id: 1 to 255 visible ASCII characters.
@@ -277,7 +283,7 @@ pub struct SignatureParameters<'a> {
 pub fn prepare(
     request: &Request<'_>,
     components: &[&str],
-    saying: &SignatureParameters<'_>,
+    signing: &SignatureParameters<'_>,
 ) -> Option<(String, String)> {
     let item = |name: &&str| Item {
         value: Bare::Text((*name).to_owned()),
@@ -286,11 +292,11 @@ pub fn prepare(
     let items: Vec<_> = components.iter().map(item).collect();
     let text = |name: &str, value: &str| (name.to_owned(), Bare::Text(value.to_owned()));
     let mut parameters = vec![
-        ("created".to_owned(), Bare::Integer(saying.created)),
-        text("nonce", saying.nonce),
-        text("alg", saying.algorithm.http()?),
+        ("created".to_owned(), Bare::Integer(signing.created)),
+        text("nonce", signing.nonce),
+        text("alg", signing.algorithm.http()?),
     ];
-    parameters.extend(saying.key.map(|key| text("keyid", key)));
+    parameters.extend(signing.key.map(|key| text("keyid", key)));
     let base = signature_base(request, &items, &parameters)?;
     let input = Member::Inner(items, parameters);
     Some((format!("sig1={input}"), base))

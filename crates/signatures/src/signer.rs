@@ -44,10 +44,10 @@ impl Signer {
     /// # Errors
     /// The text is no private key that can sign, or the shared secret is too short. The error says why.
     pub fn read(secret: &[u8]) -> Result<Self, Unreadable> {
-        let refused = |why: &str| Err(Unreadable::new(why));
+        let unreadable = |why: &str| Err(Unreadable::new(why));
         if !secret.trim_ascii().starts_with(b"-----BEGIN") {
             if secret.len() < SHARED_BYTES {
-                return refused(
+                return unreadable(
                     "a shared secret has 32 bytes at least, and a private key is in PEM",
                 );
             }
@@ -55,10 +55,10 @@ impl Signer {
         }
         let block = Pem::iter_from_buffer(secret).next();
         let Some(Ok(block)) = block else {
-            return refused("the PEM block is broken");
+            return unreadable("the PEM block is broken");
         };
         if block.label != "PRIVATE KEY" {
-            return refused(
+            return unreadable(
                 "the key must be `PRIVATE KEY` in PEM: convert it with `openssl pkcs8 -topk8 -nodes`",
             );
         }
@@ -74,7 +74,7 @@ impl Signer {
         }
         match RsaKeyPair::from_pkcs8(der) {
             Ok(key) => Ok(Self::Rsa(Box::new(key))),
-            Err(_) => refused("the private key is of a kind that is unknown here"),
+            Err(_) => unreadable("the private key is of a kind that is unknown here"),
         }
     }
 

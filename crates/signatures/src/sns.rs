@@ -20,7 +20,7 @@ use x509_parser::{
 use base::with_names;
 
 /// Maximum length, in bytes, of a URL in an SNS message. URLs of SNS have some 600.
-const LONGEST_URL: usize = 2_048;
+const MAX_URL_BYTES: usize = 2_048;
 
 /// An SNS topic, such as `arn:aws:sns:eu-west-1:123456789012:name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,12 +85,12 @@ pub struct Certificate {
     sha1: ParsedPublicKey,
     sha256: ParsedPublicKey,
     /// Start and end of the certificate's validity in Unix seconds.
-    valid: (i64, i64),
+    validity: (i64, i64),
 }
 
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Certificate(valid {:?})", self.valid)
+        write!(f, "Certificate(valid {:?})", self.validity)
     }
 }
 
@@ -108,13 +108,13 @@ impl std::str::FromStr for Topic {
             "aws-eusc" => "amazonaws.eu",
             _ => return Err(NoTopic),
         };
-        let part = |text: &str, more: &[u8]| {
-            let fits = |byte: u8| byte.is_ascii_alphanumeric() || more.contains(&byte);
-            !text.is_empty() && text.bytes().all(fits)
+        let is_word = |text: &str, punctuation: &[u8]| {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || punctuation.contains(&byte);
+            !text.is_empty() && text.bytes().all(is_allowed)
         };
-        let is_region = part(region, b"-") && !region.bytes().any(|b| b.is_ascii_uppercase());
+        let is_region = is_word(region, b"-") && !region.bytes().any(|b| b.is_ascii_uppercase());
         let is_account = account.len() == 12 && account.bytes().all(|byte| byte.is_ascii_digit());
-        if !is_region || !is_account || !part(name, b"-_.") || name.len() > 256 {
+        if !is_region || !is_account || !is_word(name, b"-_.") || name.len() > 256 {
             return Err(NoTopic);
         }
         Ok(Self {
@@ -139,10 +139,11 @@ impl Topic {
     /// Returns path and query of a URL if it points to the SNS host in the topic's region by https, without a port
     /// or a user.
     fn path_at_topic_host<'a>(&self, url: &'a str) -> Option<&'a str> {
-        let rest = url.strip_prefix("https://")?.strip_prefix(&*self.host)?;
-        let plain = |byte: u8| byte.is_ascii_graphic() && !b"\\#\"<>^`{|}".contains(&byte);
-        let right = rest.starts_with('/') && url.len() <= LONGEST_URL && rest.bytes().all(plain);
-        right.then_some(rest)
+        let path = url.strip_prefix("https://")?.strip_prefix(&*self.host)?;
+        let is_safe = |byte: u8| byte.is_ascii_graphic() && !b"\\#\"<>^`{|}".contains(&byte);
+        let is_valid =
+            path.starts_with('/') && url.len() <= MAX_URL_BYTES && path.bytes().all(is_safe);
+        is_valid.then_some(path)
     }
 
     /// Returns whether this URL is one at which SNS publishes its certificates.
@@ -173,8 +174,8 @@ impl Message {
     pub fn certificate_url(&self, topics: &[Topic]) -> Result<&str, MessageError> {
         let topic = topics.iter().find(|topic| topic.arn == self.topic_arn);
         let topic = topic.ok_or(MessageError::OtherTopic)?;
-        let right = topic.is_certificate(&self.certificate_url);
-        right
+        let is_from_sns = topic.is_certificate(&self.certificate_url);
+        is_from_sns
             .then_some(self.certificate_url.as_str())
             .ok_or(MessageError::ForeignCertificate)
     }
@@ -194,18 +195,18 @@ impl Message {
             "2" => &certificate.sha256,
             _ => return Err(MessageError::Malformed),
         };
-        let (from, to) = certificate.valid;
+        let (from, to) = certificate.validity;
         let signature = STANDARD.decode(&self.signature);
         let signature = signature.map_err(|_broken| MessageError::Malformed)?;
         let signed = self.signed_text().ok_or(MessageError::Malformed)?;
         if !(from..=to).contains(&now) || key.verify_sig(signed.as_bytes(), &signature).is_err() {
             return Err(MessageError::BadSignature);
         }
-        let at: Timestamp = self
+        let published: Timestamp = self
             .timestamp
             .parse()
             .map_err(|_none| MessageError::Malformed)?;
-        if at.as_second().abs_diff(now) > u64::from(tolerance) {
+        if published.as_second().abs_diff(now) > u64::from(tolerance) {
             return Err(MessageError::Stale);
         }
         Ok(())
@@ -259,15 +260,20 @@ impl Certificate {
     pub fn read(pem: &[u8]) -> Result<Self, &'static str> {
         let block = Pem::iter_from_buffer(pem).next();
         let block = block.and_then(Result::ok).ok_or("it is no PEM file")?;
-        let (_, read) = X509Certificate::from_der(&block.contents)
+        let (_, certificate) = X509Certificate::from_der(&block.contents)
             .map_err(|_broken| "it holds no certificate")?;
-        let key = read.public_key().raw;
-        let parsed = |by| ParsedPublicKey::new(by, key).map_err(|_other| "its key is none of RSA");
-        let valid = read.validity();
+        let key = certificate.public_key().raw;
+        let parsed = |algorithm| {
+            ParsedPublicKey::new(algorithm, key).map_err(|_other| "its key is none of RSA")
+        };
+        let validity = certificate.validity();
         Ok(Self {
             sha1: parsed(&RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY)?,
             sha256: parsed(&RSA_PKCS1_2048_8192_SHA256)?,
-            valid: (valid.not_before.timestamp(), valid.not_after.timestamp()),
+            validity: (
+                validity.not_before.timestamp(),
+                validity.not_after.timestamp(),
+            ),
         })
     }
 }

@@ -5,7 +5,7 @@ use super::{
     hashed::{self, Hashes},
     header_name, optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, to_headers},
     secret_text,
 };
 use api::ingestor::{ApiKeyAuth, Auth, SecretRef};
@@ -64,8 +64,8 @@ impl Scheme for ApiKey {
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let key = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
-        let is_ours = |key: &[u8]| !key.is_empty() && self.hashes.contains(key);
-        if !is_ours(key) && !self.without_auth_scheme(key).is_some_and(is_ours) {
+        let is_valid = |key: &[u8]| !key.is_empty() && self.hashes.contains(key);
+        if !is_valid(key) && !self.without_auth_scheme(key).is_some_and(is_valid) {
             return Err(Rejected::BadSignature.into());
         }
         Ok(Accepted::new(Self::ABOUT.name))
@@ -80,7 +80,7 @@ impl Scheme for ApiKey {
         } else {
             key.to_owned()
         };
-        fields(&[(&config.header, &key), ("idempotency-key", outgoing.id)])
+        to_headers(&[(&config.header, &key), ("idempotency-key", outgoing.id)])
     }
 }
 
@@ -88,8 +88,8 @@ impl ApiKey {
     /// Returns the key that follows a word such as `Bearer` in the `Authorization` header. The Secret may hold the
     /// key with or without that word.
     fn without_auth_scheme<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
-        let blank = value.iter().position(|byte| *byte == b' ')?;
-        let behind = value.get(blank..)?.trim_ascii();
-        (self.header == "authorization").then_some(behind)
+        let space = value.iter().position(|byte| *byte == b' ')?;
+        let key = value.get(space..)?.trim_ascii();
+        (self.header == "authorization").then_some(key)
     }
 }

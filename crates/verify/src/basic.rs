@@ -15,12 +15,12 @@ use super::{
     hashed::{self, Hash},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, to_headers},
     trimmed_secret,
 };
 
 const HEADER: &str = "authorization";
-const HOLDS: &str = "`user:password`, or `user:sha256:` and the password's SHA-256 in hexadecimal; or the keys `username` and `password`, as Secrets of the type `kubernetes.io/basic-auth` have them";
+const SECRET_FORMAT: &str = "`user:password`, or `user:sha256:` and the password's SHA-256 in hexadecimal; or the keys `username` and `password`, as Secrets of the type `kubernetes.io/basic-auth` have them";
 
 /// Verifies requests by user and password, for the entry `basic` of an Ingestor's `auth`. Contains the hashes of
 /// users and passwords.
@@ -40,7 +40,7 @@ impl Scheme for Basic {
         flag: "basic",
         summary: "user and password in Authorization",
         secret: Some(SecretFormat {
-            holds: HOLDS,
+            holds: SECRET_FORMAT,
             shortest: 2,
         }),
         headers: &[Header::hidden(HEADER)],
@@ -80,14 +80,17 @@ impl Scheme for Basic {
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, HEADER).ok_or(Rejected::MissingSignature)?;
-        let other = || Rejected::BadSignature.because("Authorization has no user and password");
-        let given = decode_credentials(header).ok_or_else(other)?;
-        let (user, password) = split_credentials(&given).ok_or_else(other)?;
+        let malformed = || Rejected::BadSignature.because("Authorization has no user and password");
+        let credentials = decode_credentials(header).ok_or_else(malformed)?;
+        let (user, password) = split_credentials(&credentials).ok_or_else(malformed)?;
         let (user, password) = (Hash::digest(user), Hash::digest(password));
         // Every user is compared, so that the time doesn't tell which one matched.
-        let matches = self.0.iter().fold(Choice::from(0), |any, (known, hash)| {
-            any | (known.ct_eq(&user) & hash.ct_eq(&password))
-        });
+        let matches = self
+            .0
+            .iter()
+            .fold(Choice::from(0), |any, (user_hash, hash)| {
+                any | (user_hash.ct_eq(&user) & hash.ct_eq(&password))
+            });
         if !bool::from(matches) {
             return Err(Rejected::BadSignature.into());
         }
@@ -97,7 +100,7 @@ impl Scheme for Basic {
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         split_credentials(secret).ok_or("the secret of basic is `user:password`")?;
         let credentials = Zeroizing::new(BASE64_STANDARD.encode(secret));
-        fields(&[
+        to_headers(&[
             (HEADER, &format!("Basic {}", *credentials)),
             ("idempotency-key", outgoing.id),
         ])

@@ -11,7 +11,7 @@ use super::{
     mac::{Keys, mac},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, to_headers},
     written::Written,
 };
 
@@ -90,12 +90,12 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
             return Err(Rejected::BadSignature.into());
         }
         let delivery = P::delivery(request.headers);
-        Ok(Accepted::new(P::ABOUT.name).delivery(delivery))
+        Ok(Accepted::new(P::ABOUT.name).with_id_header(delivery))
     }
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let signature = mac(HmacAlgorithm::Sha256, secret, &[outgoing.body]);
-        fields(&[
+        to_headers(&[
             (P::SIGNATURE, &P::WRITTEN.write(&signature)),
             (P::DELIVERY, outgoing.id),
         ])

@@ -10,7 +10,9 @@ use super::{
     hashed::{self, Hashes},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, JSON, Material, Provider, Scheme, SecretFormat, Signed, fields},
+    scheme::{
+        About, Bad, Header, JSON, Material, Provider, Scheme, SecretFormat, Signed, to_headers,
+    },
     secret_text,
 };
 
@@ -67,11 +69,11 @@ impl Scheme for GitlabToken {
         }
         // "Resend Request" sends what GitLab's log has, without the e-mail addresses that were in it.
         Ok(Accepted::new(Self::ABOUT.name)
-            .delivery(DELIVERY)
-            .rewritten())
+            .with_id_header(DELIVERY)
+            .with_changing_body())
     }
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        fields(&[(TOKEN, secret_text(secret)?), (DELIVERY, outgoing.id)])
+        to_headers(&[(TOKEN, secret_text(secret)?), (DELIVERY, outgoing.id)])
     }
 }

@@ -69,8 +69,8 @@ impl Hashes {
     /// Returns whether one of the hashes is the hash of `text`. It compares all of them, so that the time doesn't
     /// reveal which one matched.
     pub(super) fn contains(&self, text: &[u8]) -> bool {
-        let given = Hash::digest(text);
+        let digest = Hash::digest(text);
         let hashes = self.0.iter();
-        bool::from(hashes.fold(Choice::from(0), |any, hash| any | hash.ct_eq(&given)))
+        bool::from(hashes.fold(Choice::from(0), |any, hash| any | hash.ct_eq(&digest)))
     }
 }

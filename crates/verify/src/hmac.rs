@@ -18,7 +18,7 @@ use super::{
     optional_header, parse_time,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
     sign::hex,
 };
 
@@ -33,10 +33,10 @@ pub struct Hmac {
     prefix: String,
     encoding: HmacEncoding,
     template: Vec<TemplatePart>,
-    time: Option<TimeHeader>,
-    id: Option<String>,
+    time_header: Option<TimeHeader>,
+    id_header: Option<String>,
     /// Scheme and host of the URL to which senders send requests, because the signature may cover it.
-    base: String,
+    base_url: String,
     tolerance: u32,
     keys: Keys,
 }
@@ -52,7 +52,7 @@ struct TimeHeader {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum TemplatePart {
     Text(String),
-    Known(Placeholder),
+    Value(Placeholder),
 }
 
 /// Placeholder in the template of the signed text, such as `{body}`.
@@ -103,9 +103,9 @@ impl Scheme for Hmac {
     }
 
     fn tolerance(config: &HmacAuth) -> u32 {
-        let timed = config.timestamp_header.is_some();
+        let signs_time = config.timestamp_header.is_some();
         let tolerance = config.tolerance_seconds.unwrap_or(TOLERANCE);
-        if timed { tolerance } else { 0 }
+        if signs_time { tolerance } else { 0 }
     }
 
     fn headers(config: &HmacAuth) -> Vec<Header> {
@@ -124,15 +124,15 @@ impl Scheme for Hmac {
         let base = config.public_url.as_deref();
         let id = config.id_header.as_deref();
         Ok(Self {
-            time: time_header(config, &header)?,
+            time_header: time_header(config, &header)?,
             header,
             prefix: config.prefix.clone().unwrap_or_default(),
             encoding: config.encoding,
             template,
-            id: id
+            id_header: id
                 .map(|name| header_name("hmac.idHeader", name))
                 .transpose()?,
-            base: base
+            base_url: base
                 .unwrap_or(material.place.public_url)
                 .trim_end_matches('/')
                 .to_owned(),
@@ -149,7 +149,7 @@ impl Scheme for Hmac {
         let (_, id) = self.find_signer(request)?;
         let accepted = Accepted::new(Self::ABOUT.name);
         Ok(match id {
-            Some(id) => accepted.signed(id),
+            Some(id) => accepted.with_signed_id(id),
             None => accepted,
         })
     }
@@ -162,21 +162,21 @@ impl Scheme for Hmac {
     }
 
     fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        let template = checked_template(config).map_err(|wrong| wrong.to_string())?;
-        let in_one = time_header(config, &config.header.to_ascii_lowercase());
-        let in_one = in_one.map_err(|wrong| wrong.to_string())?;
-        let stamp = outgoing.now.to_string();
-        let own = outgoing.base();
+        let template = checked_template(config).map_err(|error| error.to_string())?;
+        let timestamp_header = time_header(config, &config.header.to_ascii_lowercase());
+        let timestamp_header = timestamp_header.map_err(|error| error.to_string())?;
+        let now = outgoing.now.to_string();
+        let request_base = outgoing.base();
         let values = PlaceholderValues {
             body: outgoing.body,
-            time: stamp.as_bytes(),
+            time: now.as_bytes(),
             id: outgoing.id,
             method: outgoing.method.as_str(),
             target: outgoing.target(),
             base: config
                 .public_url
                 .as_deref()
-                .unwrap_or(&own)
+                .unwrap_or(&request_base)
                 .trim_end_matches('/'),
         };
         let signature = mac(config.algorithm, secret, &values.signed_parts(&template));
@@ -191,18 +191,18 @@ impl Scheme for Hmac {
             config.id_header.as_deref().unwrap_or("idempotency-key"),
             outgoing.id,
         )];
-        let stamped = in_one
+        let time_value = timestamp_header
             .as_ref()
-            .map(|time| format!("{}{stamp}", time.prefix));
-        if let (Some(time), Some(stamped)) = (&in_one, &stamped) {
+            .map(|time| format!("{}{now}", time.prefix));
+        if let (Some(time), Some(time_value)) = (&timestamp_header, &time_value) {
             if time.header.eq_ignore_ascii_case(&config.header) {
-                signature = format!("{stamped},{signature}");
+                signature = format!("{time_value},{signature}");
             } else {
-                headers.push((&time.header, stamped));
+                headers.push((&time.header, time_value));
             }
         }
         headers.push((&config.header, &signature));
-        fields(&headers)
+        to_headers(&headers)
     }
 }
 
@@ -214,14 +214,17 @@ impl Hmac {
     ) -> Result<(usize, Option<&'a str>), Rejection> {
         let header = optional_header(request, &self.header).ok_or(Rejected::MissingSignature)?;
         let time = self
-            .time
+            .time_header
             .as_ref()
             .map(|time| time.value_of(request))
             .transpose()?;
         if let Some(time) = time {
             check_fresh(parse_time(time)?, request.now, self.tolerance)?;
         }
-        let id = self.id.as_ref().map(|name| delivery_id(request, name));
+        let id = self
+            .id_header
+            .as_ref()
+            .map(|name| delivery_id(request, name));
         let id = id.transpose()?;
         let values = PlaceholderValues {
             body: request.body,
@@ -229,7 +232,7 @@ impl Hmac {
             id: id.unwrap_or_default(),
             method: request.method.as_str(),
             target: request.target,
-            base: &self.base,
+            base: &self.base_url,
         };
         let signatures = list::signatures(header, self.prefix.as_bytes())?;
         let expected = self.keys.tags(&values.signed_parts(&self.template));
@@ -260,12 +263,12 @@ impl<'a> PlaceholderValues<'a> {
         for part in template {
             match part {
                 TemplatePart::Text(text) => pieces.push(text.as_bytes()),
-                TemplatePart::Known(Placeholder::Body) => pieces.push(self.body),
-                TemplatePart::Known(Placeholder::Timestamp) => pieces.push(self.time),
-                TemplatePart::Known(Placeholder::Id) => pieces.push(self.id.as_bytes()),
-                TemplatePart::Known(Placeholder::Method) => pieces.push(self.method.as_bytes()),
-                TemplatePart::Known(Placeholder::Path) => pieces.push(self.target.as_bytes()),
-                TemplatePart::Known(Placeholder::Url) => {
+                TemplatePart::Value(Placeholder::Body) => pieces.push(self.body),
+                TemplatePart::Value(Placeholder::Timestamp) => pieces.push(self.time),
+                TemplatePart::Value(Placeholder::Id) => pieces.push(self.id.as_bytes()),
+                TemplatePart::Value(Placeholder::Method) => pieces.push(self.method.as_bytes()),
+                TemplatePart::Value(Placeholder::Path) => pieces.push(self.target.as_bytes()),
+                TemplatePart::Value(Placeholder::Url) => {
                     pieces.extend([self.base.as_bytes(), self.target.as_bytes()]);
                 }
             }
@@ -300,8 +303,8 @@ fn time_header(config: &HmacAuth, signature: &str) -> Result<Option<TimeHeader>,
         return Ok(None);
     };
     let header = header_name("hmac.timestampHeader", name)?;
-    let shared = if header == signature { TIME_PREFIX } else { "" };
-    let prefix = config.timestamp_prefix.as_deref().unwrap_or(shared);
+    let default_prefix = if header == signature { TIME_PREFIX } else { "" };
+    let prefix = config.timestamp_prefix.as_deref().unwrap_or(default_prefix);
     Ok(Some(TimeHeader {
         header,
         prefix: prefix.to_owned(),
@@ -311,27 +314,27 @@ fn time_header(config: &HmacAuth, signature: &str) -> Result<Option<TimeHeader>,
 /// Returns the template of the signed text, after checking that the fields of the `auth` entry don't contradict
 /// each other.
 fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
-    let wrong = |field, why: &str| Err(Unusable::configuration(field, why));
+    let invalid = |field, why: &str| Err(Unusable::configuration(field, why));
     if config.algorithm == HmacAlgorithm::Sha1 && !config.allow_sha1 {
-        return wrong("hmac.algorithm", "sha1 needs allowSha1: true");
+        return invalid("hmac.algorithm", "sha1 needs allowSha1: true");
     }
     let template = parse_template(config.template.as_deref().unwrap_or("{body}"))?;
-    let names = |known| template.contains(&TemplatePart::Known(known));
-    if names(Placeholder::Timestamp) != config.timestamp_header.is_some() {
-        return wrong(
+    let has_placeholder = |placeholder| template.contains(&TemplatePart::Value(placeholder));
+    if has_placeholder(Placeholder::Timestamp) != config.timestamp_header.is_some() {
+        return invalid(
             "hmac",
             "timestampHeader and {timestamp} in the template go together: a time that is not signed proves nothing",
         );
     }
-    if names(Placeholder::Id) != config.id_header.is_some() {
-        return wrong(
+    if has_placeholder(Placeholder::Id) != config.id_header.is_some() {
+        return invalid(
             "hmac",
             "idHeader and {id} in the template go together: idempotency.header names an id that is not signed",
         );
     }
     let is_signature = |name: &String| name.eq_ignore_ascii_case(&config.header);
     if config.id_header.as_ref().is_some_and(is_signature) {
-        return wrong(
+        return invalid(
             "hmac.idHeader",
             "is the signature's header: it names no delivery",
         );
@@ -341,14 +344,14 @@ fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
         time.is_some_and(|time| time.eq_ignore_ascii_case(name))
     };
     if config.id_header.as_ref().is_some_and(is_time) {
-        return wrong(
+        return invalid(
             "hmac.idHeader",
             "is the time's header: two events of one second would have one id",
         );
     }
-    let shared = config.timestamp_header.as_ref().is_some_and(is_signature);
-    if shared && config.prefix.is_none() {
-        return wrong(
+    let shares_header = config.timestamp_header.as_ref().is_some_and(is_signature);
+    if shares_header && config.prefix.is_none() {
+        return invalid(
             "hmac.prefix",
             "is needed where time and signature share a header: it says which value is the signature, such as v1=",
         );
@@ -358,7 +361,7 @@ fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
 
 /// Splits the template of the signed text at its placeholders in braces. `{body}` must be one of them.
 fn parse_template(template: &str) -> Result<Vec<TemplatePart>, Misconfigured> {
-    let wrong = |why: String| Misconfigured {
+    let invalid = |why: String| Misconfigured {
         field: "hmac.template",
         why,
     };
@@ -368,8 +371,8 @@ fn parse_template(template: &str) -> Result<Vec<TemplatePart>, Misconfigured> {
         if !text.is_empty() {
             parts.push(TemplatePart::Text(text.to_owned()));
         }
-        let (name, behind) = after.split_once('}').unwrap_or((after, ""));
-        parts.push(TemplatePart::Known(match name {
+        let (name, remainder) = after.split_once('}').unwrap_or((after, ""));
+        parts.push(TemplatePart::Value(match name {
             "body" => Placeholder::Body,
             "timestamp" => Placeholder::Timestamp,
             "id" => Placeholder::Id,
@@ -377,18 +380,18 @@ fn parse_template(template: &str) -> Result<Vec<TemplatePart>, Misconfigured> {
             "path" => Placeholder::Path,
             "url" => Placeholder::Url,
             other => {
-                return Err(wrong(format!(
+                return Err(invalid(format!(
                     "{{{other}}} is unknown; known are {{body}}, {{timestamp}}, {{id}}, {{method}}, {{path}} and {{url}}"
                 )));
             }
         }));
-        rest = behind;
+        rest = remainder;
     }
     if !rest.is_empty() {
         parts.push(TemplatePart::Text(rest.to_owned()));
     }
-    if !parts.contains(&TemplatePart::Known(Placeholder::Body)) {
-        return Err(wrong("{body} must be signed".to_owned()));
+    if !parts.contains(&TemplatePart::Value(Placeholder::Body)) {
+        return Err(invalid("{body} must be signed".to_owned()));
     }
     Ok(parts)
 }

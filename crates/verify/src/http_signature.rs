@@ -15,7 +15,7 @@ use super::{
     keys::{self, Refreshable},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, Source, fields},
+    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, Source, to_headers},
 };
 
 const SIGNATURE: &str = "signature";
@@ -37,9 +37,9 @@ const ALGORITHMS: [HttpAlgorithm; 6] = [
 #[derive(Debug)]
 pub struct HttpSignature {
     rules: Rules,
-    judge: Refreshable<Judge>,
+    verifier: Refreshable<Judge>,
     /// Scheme and host of the URL that senders use.
-    public: (String, String),
+    public_origin: (String, String),
     /// True if a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
     /// the host of the gateway's public URL, which is in the field `public`.
     any_host: bool,
@@ -90,15 +90,15 @@ impl Scheme for HttpSignature {
         let rules = rules(config);
         let judge = Judge::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
-            judge: Refreshable::new(&config.keys, material, judge),
+            verifier: Refreshable::new(&config.keys, material, judge),
             rules,
             any_host: material.place.any_host || authority.is_empty(),
-            public: (scheme.to_owned(), authority.to_owned()),
+            public_origin: (scheme.to_owned(), authority.to_owned()),
         })
     }
 
     fn keys(&self) -> usize {
-        self.judge.get().keys()
+        self.verifier.get().keys()
     }
 
     fn unfit(config: &HttpSignatureAuth, value: &[u8]) -> Option<String> {
@@ -106,8 +106,8 @@ impl Scheme for HttpSignature {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let (scheme, authority) = &self.public;
-        let asked = request::Request {
+        let (scheme, authority) = &self.public_origin;
+        let message = request::Request {
             method: request.method.as_str(),
             scheme,
             authority,
@@ -115,30 +115,30 @@ impl Scheme for HttpSignature {
             headers: request.headers,
             body: request.body,
         };
-        let judge = self.judge.get();
-        let mut verdict = judge.judge(&asked, request.now);
+        let judge = self.verifier.get();
+        let mut verdict = judge.judge(&message, request.now);
         // Where the URL is known, a request for another host was meant for another endpoint.
         let host = optional_header(request, "host").filter(|_| self.any_host);
         let host = host.and_then(|host| std::str::from_utf8(host).ok());
         if verdict == Err(request::SignatureError::BadSignature)
             && let Some(host) = host.filter(|host| host != authority)
         {
-            let asked = request::Request {
+            let message = request::Request {
                 authority: host,
-                ..asked
+                ..message
             };
-            verdict = judge.judge(&asked, request.now);
+            verdict = judge.judge(&message, request.now);
         }
         let signed = verdict.map_err(|why| rejection(why, request, self.rules.tolerance))?;
-        Ok(Accepted::new(Self::ABOUT.name).signed(signed.id))
+        Ok(Accepted::new(Self::ABOUT.name).with_signed_id(signed.id))
     }
 
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        self.judge.url()
+        self.verifier.url()
     }
 
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
-        self.judge
+        self.verifier
             .learn(text, |keys| Judge::new(self.rules.clone(), keys))
     }
 
@@ -150,7 +150,7 @@ impl Scheme for HttpSignature {
         let headers = HeaderMap::from_iter([(CONTENT_DIGEST, value)]);
         let base = outgoing.base();
         let (scheme, authority) = base.split_once("://").unwrap_or_default();
-        let asked = request::Request {
+        let message = request::Request {
             method: outgoing.method.as_str(),
             scheme,
             authority,
@@ -166,11 +166,11 @@ impl Scheme for HttpSignature {
             algorithm,
             nonce: outgoing.id,
         };
-        let (input, text) = request::prepare(&asked, &components, &parameters)
+        let (input, text) = request::prepare(&message, &components, &parameters)
             .ok_or("components: only what begins with `@` can be signed here")?;
         let signature = signer.sign(algorithm, text.as_bytes());
         let signature = request::signature(signature.ok_or("the key can't sign")?);
-        fields(&[(DIGEST, &digest), (INPUT, &input), (SIGNATURE, &signature)])
+        to_headers(&[(DIGEST, &digest), (INPUT, &input), (SIGNATURE, &signature)])
     }
 }
 
@@ -189,8 +189,8 @@ fn rules(config: &HttpSignatureAuth) -> Rules {
     }
 }
 
-const fn algorithm(named: HttpAlgorithm) -> Algorithm {
-    match named {
+const fn algorithm(configured: HttpAlgorithm) -> Algorithm {
+    match configured {
         HttpAlgorithm::Ed25519 => Algorithm::EdDsa,
         HttpAlgorithm::P256 => Algorithm::Es256,
         HttpAlgorithm::P384 => Algorithm::Es384,
@@ -203,8 +203,8 @@ const fn algorithm(named: HttpAlgorithm) -> Algorithm {
 /// Returns the time at which a request was signed: the parameter `created_at` of the first signature that has one.
 fn created_at(request: &Request<'_>) -> Option<i64> {
     let input = std::str::from_utf8(optional_header(request, INPUT)?).ok()?;
-    let (_, behind) = input.split_once(";created=")?;
-    behind.split([';', ',']).next()?.trim().parse().ok()
+    let (_, rest) = input.split_once(";created=")?;
+    rest.split([';', ',']).next()?.trim().parse().ok()
 }
 
 fn rejection(why: request::SignatureError, request: &Request<'_>, tolerance: u32) -> Rejection {

@@ -17,13 +17,13 @@ use super::{
     keys::{self, Refreshable},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, Source, fields},
+    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, Source, to_headers},
 };
 
 const AUTHORIZATION: &str = "authorization";
 
 /// Usual maximum lifetime of a JSON Web Token in seconds: an hour at Google, and minutes elsewhere.
-const LONGEST: u32 = 3_600;
+const MAX_LIFETIME_SECONDS: u32 = 3_600;
 
 /// Lifetime, in seconds, of a JSON Web Token that `zen-fabric send` makes.
 const LIFETIME: i64 = 300;
@@ -35,9 +35,9 @@ pub struct Jwt {
     header: Option<String>,
     namespace: String,
     /// Number of seconds for which the gateway recognizes a repeated delivery. `None`: unknown.
-    remembered: Option<u64>,
+    replay_window: Option<u64>,
     rules: Rules,
-    judge: Refreshable<Judge>,
+    verifier: Refreshable<Judge>,
 }
 
 impl Scheme for Jwt {
@@ -75,15 +75,19 @@ impl Scheme for Jwt {
     }
 
     fn tolerance(config: &JwtAuth) -> u32 {
-        if config.single_use { LONGEST } else { 0 }
+        if config.single_use {
+            MAX_LIFETIME_SECONDS
+        } else {
+            0
+        }
     }
 
     fn new(config: &JwtAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let header = config.header.as_deref();
         let header = header.map(|name| header_name("jwt.header", name));
         keys::check_source("jwt.keys", &config.keys)?;
-        let shared = config.algorithms.contains(&JwtAlgorithm::Hs256);
-        if shared && (config.algorithms.len() > 1 || config.keys.secret_ref.is_none()) {
+        let is_symmetric = config.algorithms.contains(&JwtAlgorithm::Hs256);
+        if is_symmetric && (config.algorithms.len() > 1 || config.keys.secret_ref.is_none()) {
             let why = "HS256 needs keys.secretRef, and no other algorithm beside it: whoever verifies with a shared secret could sign with it, too";
             return Err(Unusable::configuration("jwt.algorithms", why));
         }
@@ -96,14 +100,14 @@ impl Scheme for Jwt {
         Ok(Self {
             header: header.transpose()?,
             namespace: material.place.namespace.to_owned(),
-            remembered: material.place.remembered,
-            judge: Refreshable::new(&config.keys, material, judge),
+            replay_window: material.place.remembered,
+            verifier: Refreshable::new(&config.keys, material, judge),
             rules,
         })
     }
 
     fn keys(&self) -> usize {
-        self.judge.get().keys()
+        self.verifier.get().keys()
     }
 
     fn unfit(config: &JwtAuth, value: &[u8]) -> Option<String> {
@@ -114,7 +118,7 @@ impl Scheme for Jwt {
         let token = self.token(request).ok_or(Rejected::MissingSignature)?;
         let token = std::str::from_utf8(token);
         let token = token.map_err(|_binary| rejection(jwt::TokenError::Malformed))?;
-        let verdict = self.judge.get().judge(token, request.now);
+        let verdict = self.verifier.get().judge(token, request.now);
         let token = verdict.map_err(|why| {
             if matches!(why, jwt::TokenError::Expired | jwt::TokenError::NotYetValid) {
                 expiry_rejection(why, token, request.now)
@@ -126,7 +130,7 @@ impl Scheme for Jwt {
         if token
             .tenant
             .as_deref()
-            .is_some_and(|of| of != self.namespace)
+            .is_some_and(|tenant| tenant != self.namespace)
         {
             return Err(Rejected::OtherTenant.into());
         }
@@ -136,17 +140,17 @@ impl Scheme for Jwt {
         let accepted = Accepted::new(Self::ABOUT.name);
         let id = token.id.as_deref().filter(|_| self.rules.id);
         Ok(match id {
-            Some(id) => accepted.signed(id.to_owned()),
+            Some(id) => accepted.with_signed_id(id.to_owned()),
             None => accepted,
         })
     }
 
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        self.judge.url()
+        self.verifier.url()
     }
 
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
-        self.judge
+        self.verifier
             .learn(text, |keys| Judge::new(self.rules.clone(), keys))
     }
 
@@ -155,8 +159,8 @@ impl Scheme for Jwt {
         let token = signer.token(None, &new_claims(config, outgoing));
         let token = token.ok_or("the key can't sign")?;
         match &config.header {
-            Some(name) => fields(&[(name, &token)]),
-            None => fields(&[(AUTHORIZATION, &format!("Bearer {token}"))]),
+            Some(name) => to_headers(&[(name, &token)]),
+            None => to_headers(&[(AUTHORIZATION, &format!("Bearer {token}"))]),
         }
     }
 }
@@ -165,11 +169,11 @@ impl Jwt {
     /// Refuses a token that may be used only once (`singleUse`) if it stays valid for longer than the gateway
     /// remembers the event that came with it. After that time, the same request would count as a new event.
     fn check_lifetime(&self, expires_in: i64) -> Result<(), Rejection> {
-        let good = expires_in.saturating_add(self.rules.skew.into());
-        let good = u64::try_from(good).unwrap_or_default();
-        match self.remembered {
-            Some(remembered) if good >= remembered => Err(Rejected::BadSignature.because(format!(
-                "the token is good for {good} s, and events are remembered for {remembered} s: `singleUse` needs a token that expires earlier, or a longer `idempotency.window`"
+        let lifetime = expires_in.saturating_add(self.rules.skew.into());
+        let lifetime = u64::try_from(lifetime).unwrap_or_default();
+        match self.replay_window {
+            Some(window) if lifetime >= window => Err(Rejected::BadSignature.because(format!(
+                "the token is good for {lifetime} s, and events are remembered for {window} s: `singleUse` needs a token that expires earlier, or a longer `idempotency.window`"
             ))),
             Some(_) | None => Ok(()),
         }
@@ -203,8 +207,8 @@ fn rules(config: &JwtAuth) -> Rules {
     }
 }
 
-const fn algorithm(named: JwtAlgorithm) -> Algorithm {
-    match named {
+const fn algorithm(configured: JwtAlgorithm) -> Algorithm {
+    match configured {
         JwtAlgorithm::Rs256 => Algorithm::Rs256,
         JwtAlgorithm::Rs384 => Algorithm::Rs384,
         JwtAlgorithm::Rs512 => Algorithm::Rs512,
@@ -280,8 +284,8 @@ fn expiry_rejection(why: jwt::TokenError, token: &str, now: i64) -> Rejection {
 /// Returns the claims for a new token that the endpoint accepts, for `zen-fabric send`.
 fn new_claims(config: &JwtAuth, outgoing: &Outgoing<'_>) -> Value {
     let mut claims = Map::new();
-    let wanted = config.claims.iter();
-    claims.extend(wanted.filter_map(|claim| {
+    let required = config.claims.iter();
+    claims.extend(required.filter_map(|claim| {
         let value = claim.values.first()?;
         Some((claim.name.clone(), Value::from(value.as_str())))
     }));

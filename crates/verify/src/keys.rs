@@ -76,22 +76,22 @@ pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
         Trust::Secret
     };
     let values = material.secrets.iter().zip(material.names);
-    let read = values.filter_map(|(value, name)| {
+    let parsed = values.filter_map(|(value, name)| {
         let name = (!name.is_empty()).then_some(*name);
         keys::read(value, name, source).ok()
     });
-    read.flatten().collect()
+    parsed.flatten().collect()
 }
 
 /// Verifier of signatures whose keys may come from a URL. If a request is signed with a newer key, the verifier is
 /// replaced by one with the URL's present keys.
 pub(super) struct Refreshable<J> {
     url: Option<String>,
-    now: RwLock<CurrentKeys<J>>,
+    current: RwLock<CurrentKeys<J>>,
 }
 
 struct CurrentKeys<J> {
-    judge: Arc<J>,
+    verifier: Arc<J>,
     /// Response of the URL from which the present keys were read.
     text: Vec<u8>,
 }
@@ -103,20 +103,20 @@ impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
 }
 
 impl<J> Refreshable<J> {
-    pub(super) fn new(source: &KeySource, material: &Material<'_>, judge: J) -> Self {
+    pub(super) fn new(source: &KeySource, material: &Material<'_>, verifier: J) -> Self {
         let text = material.secrets.first().filter(|_| source.url.is_some());
         Self {
             url: source.url.clone(),
-            now: RwLock::new(CurrentKeys {
-                judge: Arc::new(judge),
+            current: RwLock::new(CurrentKeys {
+                verifier: Arc::new(verifier),
                 text: text.map_or_else(Vec::new, |text| text.to_vec()),
             }),
         }
     }
 
     pub(super) fn get(&self) -> Arc<J> {
-        let now = self.now.read().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(&now.judge)
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(&current.verifier)
     }
 
     /// Returns the URL that may have newer keys. `None`: the keys come from a Secret or a `ConfigMap`.
@@ -127,18 +127,18 @@ impl<J> Refreshable<J> {
     /// Replaces the verifier by one with the keys in `text`, which the URL has returned. Returns false if the text
     /// is already in use, or has no keys.
     pub(super) fn learn(&self, text: &[u8], make: impl FnOnce(&[Key]) -> J) -> bool {
-        let same = |now: &CurrentKeys<J>| now.text == text;
-        if same(&self.now.read().unwrap_or_else(PoisonError::into_inner)) {
+        let is_current = |current: &CurrentKeys<J>| current.text == text;
+        if is_current(&self.current.read().unwrap_or_else(PoisonError::into_inner)) {
             return false;
         }
         let Ok(keys) = keys::read(text, None, Trust::Public) else {
             return false;
         };
         let newer = CurrentKeys {
-            judge: Arc::new(make(&keys)),
+            verifier: Arc::new(make(&keys)),
             text: text.to_vec(),
         };
-        *self.now.write().unwrap_or_else(PoisonError::into_inner) = newer;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = newer;
         true
     }
 }

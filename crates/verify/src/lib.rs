@@ -124,14 +124,14 @@ impl<'a> Accepted<'a> {
         }
     }
 
-    fn signed(self, id: impl Into<Cow<'a, str>>) -> Self {
+    fn with_signed_id(self, id: impl Into<Cow<'a, str>>) -> Self {
         Self {
             signed_id: Some(id.into()),
             ..self
         }
     }
 
-    fn at(self, time: &'a str) -> Self {
+    fn with_signed_time(self, time: &'a str) -> Self {
         Self {
             signed_time: Some(time),
             ..self
@@ -139,7 +139,7 @@ impl<'a> Accepted<'a> {
     }
 
     /// Marks the delivery as identified by its id alone, because the provider may change the body in a repetition.
-    fn rewritten(self) -> Self {
+    fn with_changing_body(self) -> Self {
         Self {
             is_rewritten: true,
             ..self
@@ -147,7 +147,7 @@ impl<'a> Accepted<'a> {
     }
 
     /// Sets the name of the header that has the delivery's unsigned id.
-    fn delivery(self, header: &'static str) -> Self {
+    fn with_id_header(self, header: &'static str) -> Self {
         Self {
             unsigned_id: Some(header),
             ..self
@@ -164,9 +164,9 @@ pub struct Verifier {
     headers: Vec<Header>,
     /// Explanation for refusing a request that has no signature and no key. Made in advance, since floods consist
     /// of such requests.
-    unsigned: String,
+    unsigned_detail: String,
     /// Finds the secrets of this `auth` entry in texts that a sender wrote, because such texts must not be stored.
-    repeated: SecretFinder,
+    secret_finder: SecretFinder,
     /// True if all secrets of this `auth` entry are binary data. That is a likely mistake, since most secrets are
     /// text.
     is_binary: bool,
@@ -183,43 +183,43 @@ impl Verifier {
     }
 
     /// Creates the verifier of an `auth` entry from the values of its Secret, for the endpoint with the namespace
-    /// and URL in `place`. Some schemes' signatures cover these; for all others, [`Verifier::new`] is enough.
+    /// and URL in `endpoint`. Some schemes' signatures cover these; for all others, [`Verifier::new`] is enough.
     ///
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn at(
-        place: EndpointInfo<'_>,
+        endpoint: EndpointInfo<'_>,
         auth: &Auth,
         secrets: &[SecretBytes],
     ) -> Result<Self, Unusable> {
         let values: Vec<_> = secrets.iter().map(|secret| ("", secret)).collect();
-        Self::of(place, auth, &values)
+        Self::of(endpoint, auth, &values)
     }
 
     /// Creates the verifier of an `auth` entry like [`Verifier::at`], but from the Secret's values with their
-    /// names. Some schemes use the name as the id of a key that has none. `place` has the endpoint's namespace and
+    /// names. Some schemes use the name as the id of a key that has none. `endpoint` has the endpoint's namespace and
     /// URL, which some schemes' signatures cover.
     ///
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn of(
-        place: EndpointInfo<'_>,
+        endpoint: EndpointInfo<'_>,
         auth: &Auth,
         values: &[(&str, &SecretBytes)],
     ) -> Result<Self, Unusable> {
-        let one = || Unusable::configuration("", "an entry of auth names exactly one scheme");
-        let descriptor = Descriptor::find(auth).ok_or_else(one)?;
+        let ambiguous = || Unusable::configuration("", "an entry of auth names exactly one scheme");
+        let descriptor = Descriptor::find(auth).ok_or_else(ambiguous)?;
         let about = &descriptor.about;
-        let shortest = about.secret.map_or(0, |secret| secret.shortest);
+        let min_length = about.secret.map_or(0, |secret| secret.shortest);
         let texts = || {
             values
                 .iter()
                 .map(|(name, value)| (*name, trimmed_secret(value)))
         };
         let (names, usable): (Vec<&str>, Vec<&[u8]>) = texts()
-            .filter(|(_, secret)| !secret.is_empty() && secret.len() >= shortest)
+            .filter(|(_, secret)| !secret.is_empty() && secret.len() >= min_length)
             .filter(|(_, secret)| !is_placeholder(secret))
             .take(MAX_SECRETS)
             .unzip();
@@ -232,9 +232,11 @@ impl Verifier {
             secrets: &usable,
             names: &names,
             public: !matches!(source, None | Some(Source::Secret(_))),
-            place,
+            place: endpoint,
         };
-        let scheme = descriptor.make(auth, &material).ok_or_else(one)??;
+        let scheme = descriptor
+            .create_verifier(auth, &material)
+            .ok_or_else(ambiguous)??;
         // In one place for all schemes: without a key nothing is accepted.
         if let Some(format) = about.secret.filter(|_| scheme.keys() == 0) {
             let unfit = if values.is_empty() {
@@ -242,12 +244,12 @@ impl Verifier {
             } else if texts().all(|(_, secret)| is_placeholder(secret)) {
                 Unfit::Placeholder
             } else if usable.is_empty() {
-                Unfit::Short(shortest)
+                Unfit::Short(min_length)
             } else {
                 let mut unusable = usable.iter();
                 Unfit::Format {
                     holds: format.holds,
-                    why: unusable.find_map(|value| descriptor.unfit(auth, value)),
+                    why: unusable.find_map(|value| descriptor.why_unusable(auth, value)),
                 }
             };
             let scheme = about.name;
@@ -262,8 +264,8 @@ impl Verifier {
             scheme,
             about,
             headers,
-            unsigned: unsigned.into_owned(),
-            repeated: SecretFinder::new(secrets),
+            unsigned_detail: unsigned.into_owned(),
+            secret_finder: SecretFinder::new(secrets),
             is_binary: !secrets.is_empty() && secrets.iter().all(is_binary),
         })
     }
@@ -275,26 +277,26 @@ impl Verifier {
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
     /// request.
     pub fn with_held(
-        place: EndpointInfo<'_>,
+        endpoint: EndpointInfo<'_>,
         auth: &Auth,
-        held: &BTreeMap<String, SecretBytes>,
+        data: &BTreeMap<String, SecretBytes>,
     ) -> Result<(Self, Held), Unusable> {
         let source = Descriptor::find(auth).and_then(|scheme| scheme.source(auth));
-        let named = source.and_then(Source::key);
-        let user = auth.basic.as_ref().and_then(|_| basic::of_keys(held));
-        let mut several = Several::of(auth, held);
-        let counted = named.or_else(|| several.as_ref().map(|several| &*several.keys));
-        let values: Vec<(&str, &SecretBytes)> = match (counted, &user) {
-            (None, Some(user)) => vec![("", user)],
-            (counted, _) => held
+        let named_keys = source.and_then(Source::key);
+        let credentials = auth.basic.as_ref().and_then(|_| basic::of_keys(data));
+        let mut several = Several::of(auth, data);
+        let key_names = named_keys.or_else(|| several.as_ref().map(|several| &*several.keys));
+        let values: Vec<(&str, &SecretBytes)> = match (key_names, &credentials) {
+            (None, Some(credentials)) => vec![("", credentials)],
+            (key_names, _) => data
                 .iter()
-                .filter(|(name, _)| counted.is_none_or(|names| names.contains(name)))
+                .filter(|(name, _)| key_names.is_none_or(|names| names.contains(name)))
                 .map(|(name, value)| (&**name, value))
                 .collect(),
         };
-        let verifier = Self::of(place, auth, &values).map_err(|error| match error {
+        let verifier = Self::of(endpoint, auth, &values).map_err(|error| match error {
             Unusable::Secret { scheme, unfit } => {
-                let unfit = match (unfit, named, &several) {
+                let unfit = match (unfit, named_keys, &several) {
                     (Unfit::Absent, Some(names), _) => Unfit::NoKey(names.join(", ")),
                     (Unfit::Absent, None, Some(several)) => Unfit::Unnamed(several.left_out),
                     (unfit, ..) => unfit,
@@ -305,13 +307,13 @@ impl Verifier {
         })?;
         if let Some(several) = &mut several {
             let is_used = |name: &String| {
-                let value = held.get(name).map(|value| (&**name, value));
-                value.is_some_and(|value| Self::of(place, auth, &[value]).is_ok())
+                let value = data.get(name).map(|value| (&**name, value));
+                value.is_some_and(|value| Self::of(endpoint, auth, &[value]).is_ok())
             };
             several.keys.retain(is_used);
             several.keys.truncate(MAX_SECRETS);
         }
-        let wanted = named.map_or(values.len(), <[_]>::len);
+        let wanted = named_keys.map_or(values.len(), <[_]>::len);
         let unused = wanted.saturating_sub(verifier.keys());
         Ok((verifier, Held { unused, several }))
     }
@@ -324,7 +326,7 @@ impl Verifier {
         // A scheme checks its configuration before anybody looks at its keys.
         match Self::new(auth, &[]) {
             Ok(_) | Err(Unusable::Secret { .. }) => Ok(()),
-            Err(Unusable::Configuration(wrong)) => Err(wrong),
+            Err(Unusable::Configuration(error)) => Err(error),
         }
     }
 
@@ -338,9 +340,9 @@ impl Verifier {
     /// needn't read the body.
     #[must_use]
     pub fn may_accept(&self, headers: &HeaderMap) -> bool {
-        let mut secret = self.headers.iter().filter(|header| !header.stored);
-        let came = |header: &Header| headers.contains_key(&*header.name);
-        secret.clone().next().is_none() || secret.any(came)
+        let mut signature_headers = self.headers.iter().filter(|header| !header.stored);
+        let is_present = |header: &Header| headers.contains_key(&*header.name);
+        signature_headers.clone().next().is_none() || signature_headers.any(is_present)
     }
 
     /// Verifies a request by the keys of this `auth` entry.
@@ -349,7 +351,7 @@ impl Verifier {
     /// The request is refused. The error is the reason.
     pub fn verify<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Rejected> {
         let verdict = self.scheme.verify(&message.into());
-        verdict.map_err(|refused| refused.why)
+        verdict.map_err(|rejection| rejection.why)
     }
 
     /// Verifies a request like [`Verifier::verify`], but explains a refusal in detail for the endpoint's operator.
@@ -358,26 +360,26 @@ impl Verifier {
     /// The request is refused. The error has the reason and an explanation.
     pub fn judge<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Rejection> {
         let verdict = self.scheme.verify(&message.into());
-        verdict.map_err(|refused| self.explain_rejection(refused))
+        verdict.map_err(|rejection| self.explain_rejection(rejection))
     }
 
-    fn explain_rejection(&self, refused: Rejection) -> Rejection {
-        if refused == Rejection::from(Rejected::MissingSignature) {
-            return refused.why.because(self.unsigned.clone());
+    fn explain_rejection(&self, rejection: Rejection) -> Rejection {
+        if rejection == Rejection::from(Rejected::MissingSignature) {
+            return rejection.why.because(self.unsigned_detail.clone());
         }
-        let mut told = refused.or_explained(self.about, &self.headers);
-        if self.is_binary && told.why == Rejected::BadSignature {
+        let mut explained = rejection.or_explained(self.about, &self.headers);
+        if self.is_binary && explained.why == Rejected::BadSignature {
             let why = "the Secret holds no text: plain text belongs under `stringData`, and `data` takes base64";
-            told.detail = format!("{}; {why}", told.detail).into();
+            explained.detail = format!("{}; {why}", explained.detail).into();
         }
-        told
+        explained
     }
 
     /// Returns whether a text that a sender wrote contains a secret of this `auth` entry, such as a password. Such
     /// a text must not be stored.
     #[must_use]
     pub fn repeats(&self, text: &[u8]) -> bool {
-        self.repeated.found_in(text)
+        self.secret_finder.found_in(text)
     }
 
     /// Returns the description of the scheme that this `auth` entry uses.
@@ -398,22 +400,22 @@ impl Verifier {
     #[must_use]
     pub fn lacks(&self, request: &Request<'_>) -> Option<String> {
         // Asked first, since it costs most schemes nothing.
-        let url = self.scheme.lacks(request)?;
-        let unknown = self.verify(*request) == Err(Rejected::UnknownKey);
-        unknown.then_some(url)
+        let url = self.scheme.missing_key_url(request)?;
+        let is_unknown = self.verify(*request) == Err(Rejected::UnknownKey);
+        is_unknown.then_some(url)
     }
 
-    /// Adds the keys that a URL from [`Verifier::lacks`] has returned. Returns false if none of them is new.
+    /// Adds the keys that a URL from [`Verifier::missing_key_url`] has returned. Returns false if none of them is new.
     #[must_use]
     pub fn learn(&self, url: &str, text: &[u8]) -> bool {
-        self.scheme.learn(url, text)
+        self.scheme.add_keys(url, text)
     }
 
     /// Returns the action that a signed request asks of the gateway, such as to confirm a subscription. Such a
     /// request is no event.
     #[must_use]
     pub fn wish(&self, request: &Request<'_>) -> Option<Wish> {
-        self.scheme.wish(request)
+        self.scheme.requested_action(request)
     }
 
     /// Returns the headers on which the verification of a request depends. A request that has one of them twice is
@@ -436,7 +438,7 @@ pub fn verify<'a>(
     security: &[HeaderName],
     message: impl Into<Request<'a>>,
 ) -> Result<Accepted<'a>, Rejected> {
-    judge(verifiers, security, message).map_err(|refused| refused.why)
+    judge(verifiers, security, message).map_err(|rejection| rejection.why)
 }
 
 /// Verifies a request like [`verify`], but explains a refusal in detail for the endpoint's operator.
@@ -458,18 +460,19 @@ pub fn judge<'a>(
     for verifier in verifiers {
         match verifier.scheme.verify(&request) {
             Ok(accepted) => return Ok(accepted),
-            Err(refused) => {
-                let unsigned = |refused: &Rejection| refused.why == Rejected::MissingSignature;
-                let says_more = |first: &Rejection| unsigned(first) && !unsigned(&refused);
+            Err(rejection) => {
+                let is_unsigned =
+                    |rejection: &Rejection| rejection.why == Rejected::MissingSignature;
+                let says_more = |first: &Rejection| is_unsigned(first) && !is_unsigned(&rejection);
                 if first.as_ref().is_none_or(|(_, first)| says_more(first)) {
-                    first = Some((verifier, refused));
+                    first = Some((verifier, rejection));
                 }
             }
         }
     }
     Err(first.map_or_else(
         || Rejected::MissingSignature.because("the endpoint has nothing to verify it by"),
-        |(verifier, refused)| verifier.explain_rejection(refused),
+        |(verifier, rejection)| verifier.explain_rejection(rejection),
     ))
 }
 

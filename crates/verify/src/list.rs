@@ -10,30 +10,30 @@ pub(super) const MAX_SIGNATURES: usize = 16;
 /// values by `,` or `;`, which no signature contains. If `prefix` contains such a character, the whole header is
 /// taken as one value.
 fn values_after<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h [u8]> {
-    let divides = |byte: &u8| matches!(byte, b',' | b';');
-    let whole = prefix.iter().any(divides);
-    let items = header.split(move |byte| !whole && divides(byte));
+    let is_separator = |byte: &u8| matches!(byte, b',' | b';');
+    let is_single = prefix.iter().any(is_separator);
+    let items = header.split(move |byte| !is_single && is_separator(byte));
     items.filter_map(move |item| item.trim_ascii().strip_prefix(prefix))
 }
 
 /// Returns the signatures in a header, such as two after `v1=` in `t=…,v1=…,v1=…`. `prefix` precedes each of them.
 pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h [u8]>, Rejection> {
-    let found: Vec<_> = values_after(header, prefix)
+    let values: Vec<_> = values_after(header, prefix)
         .take(MAX_SIGNATURES + 1)
         .collect();
-    if found.len() > MAX_SIGNATURES {
+    if values.len() > MAX_SIGNATURES {
         return Err(Rejected::Malformed.because(format!(
             "its header has more than {MAX_SIGNATURES} signatures"
         )));
     }
-    Ok(found)
+    Ok(values)
 }
 
 /// Returns the value in a header that begins with `prefix`, without the prefix. The header must have exactly one.
 pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Rejection> {
-    let mut found = values_after(header, prefix);
-    if let (Some(one), None) = (found.next(), found.next()) {
-        return Ok(one);
+    let mut values = values_after(header, prefix);
+    if let (Some(value), None) = (values.next(), values.next()) {
+        return Ok(value);
     }
     let prefix = String::from_utf8_lossy(prefix);
     Err(Rejected::Malformed.because(format!(

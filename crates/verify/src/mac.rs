@@ -95,15 +95,15 @@ pub(super) fn mac(algorithm: HmacAlgorithm, key: &[u8], pieces: &[&[u8]]) -> Vec
 impl Key {
     fn new(algorithm: HmacAlgorithm, secret: &[u8]) -> Self {
         match algorithm {
-            HmacAlgorithm::Sha1 => Self::Sha1(begin(secret)),
-            HmacAlgorithm::Sha256 => Self::Sha256(begin(secret)),
-            HmacAlgorithm::Sha512 => Self::Sha512(begin(secret)),
+            HmacAlgorithm::Sha1 => Self::Sha1(init_mac(secret)),
+            HmacAlgorithm::Sha256 => Self::Sha256(init_mac(secret)),
+            HmacAlgorithm::Sha512 => Self::Sha512(init_mac(secret)),
         }
     }
 }
 
 #[expect(clippy::expect_used, reason = "an HMAC takes a key of any length")]
-fn begin<M: KeyInit>(secret: &[u8]) -> M {
+fn init_mac<M: KeyInit>(secret: &[u8]) -> M {
     M::new_from_slice(secret).expect("any length")
 }
 
@@ -120,14 +120,14 @@ fn finish<M: Mac + Clone>(key: &M, pieces: &[&[u8]]) -> Tag {
     for piece in pieces {
         mac.update(piece);
     }
-    let made = mac.finalize().into_bytes();
+    let digest = mac.finalize().into_bytes();
     let mut bytes = [0; 64];
-    for (to, from) in bytes.iter_mut().zip(&made) {
+    for (to, from) in bytes.iter_mut().zip(&digest) {
         *to = *from;
     }
     Tag {
         bytes,
-        length: made.len(),
+        length: digest.len(),
     }
 }
 

@@ -16,7 +16,7 @@ use super::{
 /// trusted certificate authorities.
 #[derive(Debug)]
 pub struct Mtls {
-    judge: Judge,
+    verifier: Judge,
     /// Number of values in the Secret or `ConfigMap` that hold certificate authorities.
     bundles: usize,
 }
@@ -65,7 +65,7 @@ impl Scheme for Mtls {
         };
         Ok(Self {
             bundles: bundles.len(),
-            judge: Judge::new(bundles.into_iter().flatten().collect(), names),
+            verifier: Judge::new(bundles.into_iter().flatten().collect(), names),
         })
     }
 
@@ -78,7 +78,7 @@ impl Scheme for Mtls {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let verdict = self.judge.judge(request.certificates, request.now);
+        let verdict = self.verifier.judge(request.certificates, request.now);
         verdict.map_err(rejection)?;
         Ok(Accepted::new(Self::ABOUT.name))
     }

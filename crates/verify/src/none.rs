@@ -4,7 +4,7 @@
 use super::{
     Accepted, Rejection, Unusable,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Material, Scheme, Signed, fields},
+    scheme::{About, Bad, Material, Scheme, Signed, to_headers},
 };
 use api::ingestor::{Auth, NoAuth, SecretRef};
 
@@ -47,6 +47,6 @@ impl Scheme for Nothing {
     }
 
     fn sign(_: &NoAuth, _: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        fields(&[("idempotency-key", outgoing.id)])
+        to_headers(&[("idempotency-key", outgoing.id)])
     }
 }

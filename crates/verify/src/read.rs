@@ -39,9 +39,9 @@ pub(super) fn required_header<'a>(
 
 /// Parses a Unix time of 1 to 15 decimal digits, without sign, fraction, space or leading zero.
 pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Rejection> {
-    let digits = (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit);
-    let digits = digits && (text.len() == 1 || !text.starts_with(b"0"));
-    let text = std::str::from_utf8(text).ok().filter(|_| digits);
+    let is_valid = (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit);
+    let is_valid = is_valid && (text.len() == 1 || !text.starts_with(b"0"));
+    let text = std::str::from_utf8(text).ok().filter(|_| is_valid);
     text.and_then(|text| text.parse().ok()).ok_or_else(|| {
         Rejected::Malformed.because("the time that is signed is no Unix time in seconds")
     })
@@ -104,8 +104,8 @@ pub(super) fn delivery_id<'a>(request: &Request<'a>, name: &str) -> Result<&'a s
 
 /// Returns the text if it can be the id of a delivery: 1 to 255 visible ASCII characters.
 fn valid_id(text: &[u8]) -> Option<&str> {
-    let shaped = (1..=MAX_ID).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
-    std::str::from_utf8(text).ok().filter(|_| shaped)
+    let is_valid = (1..=MAX_ID).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
+    std::str::from_utf8(text).ok().filter(|_| is_valid)
 }
 
 /// Returns the time that a request's signature covers as text. [`parse_unix_seconds`] has accepted this time before.
@@ -127,16 +127,16 @@ pub(super) fn id_from_json<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
         return None;
     }
     let mut reader = serde_json::Deserializer::from_slice(body);
-    let found = reader.deserialize_map(Member(name)).ok()??;
-    let text = found.get().strip_prefix('"')?.strip_suffix('"')?;
+    let raw = reader.deserialize_map(FieldVisitor(name)).ok()??;
+    let text = raw.get().strip_prefix('"')?.strip_suffix('"')?;
     valid_id(text.as_bytes()).filter(|text| !text.contains('\\'))
 }
 
 /// Finds one field of a JSON object, and skips the others. If there are several of this name, the last one counts,
 /// as in other JSON readers.
-struct Member<'n>(&'n str);
+struct FieldVisitor<'n>(&'n str);
 
-impl<'de> Visitor<'de> for Member<'_> {
+impl<'de> Visitor<'de> for FieldVisitor<'_> {
     type Value = Option<&'de RawValue>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

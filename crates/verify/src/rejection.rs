@@ -107,22 +107,22 @@ impl Rejection {
         if !self.detail.is_empty() {
             return self;
         }
-        let secret = header_list(headers.iter().filter(|header| !header.stored));
+        let signature_header = header_list(headers.iter().filter(|header| !header.stored));
         let detail = match self.why {
-            Rejected::MissingSignature if secret.is_empty() => {
+            Rejected::MissingSignature if signature_header.is_empty() => {
                 "nothing came by which it could be verified".to_owned()
             }
-            Rejected::MissingSignature => format!("it has no header {secret}"),
+            Rejected::MissingSignature => format!("it has no header {signature_header}"),
             Rejected::Malformed => {
-                let all = header_list(headers.iter());
-                format!("a header is missing beside the signature, or can't be read: {all}")
+                let all_headers = header_list(headers.iter());
+                format!("a header is missing beside the signature, or can't be read: {all_headers}")
             }
             Rejected::BadSignature if about.blind.contains(&Bad::Tampered) => {
-                format!("{secret} has none of the endpoint's keys")
+                format!("{signature_header} has none of the endpoint's keys")
             }
             Rejected::BadSignature => {
                 format!(
-                    "{secret} isn't the signature of this request under any key of the endpoint"
+                    "{signature_header} isn't the signature of this request under any key of the endpoint"
                 )
             }
             Rejected::Stale => "signed too long ago, or in the future".to_owned(),
@@ -147,14 +147,14 @@ fn header_list<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
 
 /// Returns a header's name in the usual case, such as `X-Hub-Signature-256`.
 pub(super) fn title_case(name: &str) -> String {
-    let mut begins = true;
+    let mut starts_word = true;
     let letter = |char: char| {
-        let shown = if begins {
+        let shown = if starts_word {
             char.to_ascii_uppercase()
         } else {
             char
         };
-        begins = char == '-';
+        starts_word = char == '-';
         shown
     };
     name.chars().map(letter).collect()

@@ -14,7 +14,7 @@ use super::{MIN_SECRET, hashed::Hash, sign};
 
 /// Maximum length, in bytes, of a secret that is searched for in a request's headers and URL, so that it isn't
 /// stored with the event. Longer values are sets of keys, which nobody puts into a header.
-const LONGEST: usize = 512;
+const MAX_SECRET_BYTES: usize = 512;
 
 /// Finds out whether a request's header or URL repeats one of the endpoint's secrets. Such a text must not be
 /// stored.
@@ -24,7 +24,7 @@ pub(super) struct SecretFinder {
     /// Hashes of further secrets that must not be stored with a request; the gateway doesn't know the secrets
     /// themselves. Such a secret is found only if it is a header's whole value, or the last word in it.
     hashes: Vec<Hash>,
-    shortest: usize,
+    min_length: usize,
 }
 
 impl fmt::Debug for SecretFinder {
@@ -37,14 +37,14 @@ impl SecretFinder {
     /// Prepares to look for `secrets` in the headers and URLs of requests. Secrets shorter than [`MIN_SECRET`] are
     /// left out, since many texts would contain them by chance.
     pub(super) fn new(secrets: &[&[u8]]) -> Self {
-        let lengths = MIN_SECRET..=LONGEST;
+        let lengths = MIN_SECRET..=MAX_SECRET_BYTES;
         let secrets = secrets
             .iter()
             .copied()
             .filter(|secret| lengths.contains(&secret.len()));
         let (hashed, plain): (Vec<&[u8]>, Vec<&[u8]>) =
             secrets.partition(|secret| secret.starts_with(b"sha256:"));
-        let forms = |secret: &[u8]| {
+        let encodings = |secret: &[u8]| {
             [
                 secret.to_vec(),
                 BASE64_STANDARD_NO_PAD.encode(secret).into_bytes(),
@@ -52,7 +52,7 @@ impl SecretFinder {
                 sign::hex(secret).into_bytes(),
             ]
         };
-        let mut texts: Vec<Vec<u8>> = plain.into_iter().flat_map(forms).collect();
+        let mut texts: Vec<Vec<u8>> = plain.into_iter().flat_map(encodings).collect();
         texts.sort_unstable();
         texts.dedup();
         let hashes: Vec<_> = hashed
@@ -62,7 +62,7 @@ impl SecretFinder {
         let lengths = texts.iter().map(Vec::len);
         let lengths = lengths.chain(hashes.iter().map(|_| MIN_SECRET));
         Self {
-            shortest: lengths.min().unwrap_or(usize::MAX),
+            min_length: lengths.min().unwrap_or(usize::MAX),
             texts: texts.into_iter().map(SecretSlice::from).collect(),
             hashes,
         }
@@ -72,7 +72,7 @@ impl SecretFinder {
     /// the secrets, but it is only done for requests with a valid signature.
     pub(super) fn found_in(&self, text: &[u8]) -> bool {
         // Most headers are shorter than any secret.
-        if text.len() < self.shortest {
+        if text.len() < self.min_length {
             return false;
         }
         let mut texts = self.texts.iter();
@@ -83,8 +83,8 @@ impl SecretFinder {
             return false;
         }
         // A word such as `Bearer` may stand before it.
-        let last = text.rsplit(u8::is_ascii_whitespace).next().unwrap_or(text);
-        [text, last].into_iter().any(|part| {
+        let last_word = text.rsplit(u8::is_ascii_whitespace).next().unwrap_or(text);
+        [text, last_word].into_iter().any(|part| {
             let hash = Hash::digest(part);
             self.hashes.iter().any(|known| known.ct_eq(&hash).into())
         })

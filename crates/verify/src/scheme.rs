@@ -149,7 +149,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Adds the keys that the gateway has fetched from a URL because a request needed them; [`Scheme::lacks`] has
+    /// Adds the keys that the gateway has fetched from a URL because a request needed them; [`Scheme::missing_key_url`] has
     /// returned the URL. Returns false if none of the keys is new.
     fn learn(&self, _url: &str, _text: &[u8]) -> bool {
         false
@@ -207,11 +207,11 @@ pub type Signed = Result<Vec<(HeaderName, HeaderValue)>, String>;
 ///
 /// # Errors
 /// A name or a value can't be that of an HTTP header.
-pub(super) fn fields(fields: &[(&str, &str)]) -> Signed {
+pub(super) fn to_headers(fields: &[(&str, &str)]) -> Signed {
     let field = |(name, value): &(&str, &str)| {
-        let wrong = |why: &dyn fmt::Display| format!("the header {name} can't be sent: {why}");
-        let value = HeaderValue::from_str(value).map_err(|error| wrong(&error))?;
-        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|error| wrong(&error))?;
+        let invalid = |why: &dyn fmt::Display| format!("the header {name} can't be sent: {why}");
+        let value = HeaderValue::from_str(value).map_err(|error| invalid(&error))?;
+        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|error| invalid(&error))?;
         Ok((name, value))
     };
     fields.iter().map(field).collect()
@@ -310,19 +310,19 @@ pub struct EndpointInfo<'a> {
 }
 
 /// Function that creates the verifier of an `auth` entry. It returns `None` if the entry is of another scheme.
-type Make = fn(&Auth, &Material<'_>) -> Option<Result<Box<dyn Verify>, Unusable>>;
+type Constructor = fn(&Auth, &Material<'_>) -> Option<Result<Box<dyn Verify>, Unusable>>;
 
 /// A scheme as a description and a set of functions, so that other code can use all schemes in the same way. Only
 /// `Descriptor::of` makes it.
 pub struct Descriptor {
     pub about: About,
-    names: fn(&Auth) -> bool,
+    is_named_by: fn(&Auth) -> bool,
     secret: fn(&Auth) -> Option<&SecretRef>,
-    elsewhere: fn(&Auth) -> Option<Source<'_>>,
+    external_source: fn(&Auth) -> Option<Source<'_>>,
     headers: fn(&Auth) -> Vec<Header>,
     tolerance: fn(&Auth) -> u32,
-    unfit: fn(&Auth, &[u8]) -> Option<String>,
-    new: Make,
+    why_unusable: fn(&Auth, &[u8]) -> Option<String>,
+    new: Constructor,
     sign: fn(&Auth, &[u8], &Outgoing<'_>) -> Option<Signed>,
 }
 
@@ -331,9 +331,9 @@ pub(super) trait Verify: fmt::Debug + Send + Sync {
     fn keys(&self) -> usize;
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String>;
-    fn lacks(&self, request: &Request<'_>) -> Option<String>;
-    fn learn(&self, url: &str, text: &[u8]) -> bool;
-    fn wish(&self, request: &Request<'_>) -> Option<Wish>;
+    fn missing_key_url(&self, request: &Request<'_>) -> Option<String>;
+    fn add_keys(&self, url: &str, text: &[u8]) -> bool;
+    fn requested_action(&self, request: &Request<'_>) -> Option<Wish>;
 }
 
 impl<S: Scheme> Verify for S {
@@ -349,15 +349,15 @@ impl<S: Scheme> Verify for S {
         Scheme::respond(self, request, challenge)
     }
 
-    fn lacks(&self, request: &Request<'_>) -> Option<String> {
+    fn missing_key_url(&self, request: &Request<'_>) -> Option<String> {
         Scheme::lacks(self, request)
     }
 
-    fn learn(&self, url: &str, text: &[u8]) -> bool {
+    fn add_keys(&self, url: &str, text: &[u8]) -> bool {
         Scheme::learn(self, url, text)
     }
 
-    fn wish(&self, request: &Request<'_>) -> Option<Wish> {
+    fn requested_action(&self, request: &Request<'_>) -> Option<Wish> {
         Scheme::wish(self, request)
     }
 }
@@ -420,12 +420,12 @@ impl Descriptor {
     const fn of<S: Scheme>() -> Self {
         Self {
             about: S::ABOUT,
-            names: |auth| S::config(auth).is_some(),
+            is_named_by: |auth| S::config(auth).is_some(),
             secret: |auth| S::config(auth).and_then(S::secret),
-            elsewhere: |auth| S::config(auth).and_then(S::elsewhere),
+            external_source: |auth| S::config(auth).and_then(S::elsewhere),
             headers: |auth| S::config(auth).map(S::headers).unwrap_or_default(),
             tolerance: |auth| S::config(auth).map(S::tolerance).unwrap_or_default(),
-            unfit: |auth, value| S::unfit(S::config(auth)?, value),
+            why_unusable: |auth, value| S::unfit(S::config(auth)?, value),
             new: |auth, material| {
                 let made = S::new(S::config(auth)?, material);
                 Some(made.map(|scheme| Box::new(scheme) as Box<dyn Verify>))
@@ -437,9 +437,9 @@ impl Descriptor {
     /// Returns the scheme of an entry of `auth`. `None`: the entry names no scheme, or several.
     #[must_use]
     pub fn find(auth: &Auth) -> Option<&'static Self> {
-        let mut named = SCHEMES.iter().filter(|scheme| (scheme.names)(auth));
-        let first = named.next()?;
-        named.next().is_none().then_some(first)
+        let mut matching = SCHEMES.iter().filter(|scheme| (scheme.is_named_by)(auth));
+        let first = matching.next()?;
+        matching.next().is_none().then_some(first)
     }
 
     /// Returns the Secret that an `auth` entry of this scheme references.
@@ -452,7 +452,7 @@ impl Descriptor {
     #[must_use]
     pub fn source<'a>(&self, auth: &'a Auth) -> Option<Source<'a>> {
         let secret = || self.secret(auth).map(Source::Secret);
-        (self.elsewhere)(auth).or_else(secret)
+        (self.external_source)(auth).or_else(secret)
     }
 
     /// Returns the headers on which the verification depends for an `auth` entry of this scheme.
@@ -469,11 +469,11 @@ impl Descriptor {
     }
 
     /// Explains why an `auth` entry of this scheme can't use a value of its Secret as a key.
-    pub(super) fn unfit(&self, auth: &Auth, value: &[u8]) -> Option<String> {
-        (self.unfit)(auth, value)
+    pub(super) fn why_unusable(&self, auth: &Auth, value: &[u8]) -> Option<String> {
+        (self.why_unusable)(auth, value)
     }
 
-    pub(super) fn make(
+    pub(super) fn create_verifier(
         &self,
         auth: &Auth,
         material: &Material<'_>,

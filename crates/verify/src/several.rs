@@ -12,11 +12,11 @@ use super::{Descriptor, SecretBytes, basic, is_placeholder, trimmed_secret};
 
 /// Minimum length, in bytes, of a value that is taken for a key if a Secret has several values. Generated keys are
 /// not shorter. Most ids, such as that of an app, are.
-const SHORTEST: usize = 16;
+const MIN_KEY_BYTES: usize = 16;
 
 /// Maximum length, in bytes, of a value that is taken for a key as it is. Longer values are files, such as
 /// certificates. A key for HMAC needs at most 128 bytes (the block of SHA-512), but tokens are longer.
-const LONGEST: usize = 4_096;
+const MAX_KEY_BYTES: usize = 4_096;
 
 /// Result of guessing whether a value of a Secret is a key, by its content.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,30 +71,30 @@ impl Several {
     /// clear: the `auth` entry names the keys in `secretRef.key`, the Secret has only one value, or it has a user
     /// and a password for `basic`.
     #[must_use]
-    pub fn of(auth: &Auth, held: &BTreeMap<String, SecretBytes>) -> Option<Self> {
+    pub fn of(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Option<Self> {
         let secret = Descriptor::find(auth)?.secret(auth)?;
-        let is_user = auth.basic.is_some() && basic::of_keys(held).is_some();
-        if secret.key.is_some() || is_user || held.len() < 2 {
+        let is_user = auth.basic.is_some() && basic::of_keys(data).is_some();
+        if secret.key.is_some() || is_user || data.len() < 2 {
             return None;
         }
-        let keys = keys(auth, held);
+        let keys = likely_keys(auth, data);
         Some(Self {
-            left_out: held.len() - keys.len(),
+            left_out: data.len() - keys.len(),
             keys,
         })
     }
 }
 
-fn keys(auth: &Auth, held: &BTreeMap<String, SecretBytes>) -> Vec<String> {
-    let has_secret = held
+fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String> {
+    let has_secret = data
         .keys()
         .any(|name| name_suggests_secret(name) == Some(true));
-    let looks = held.iter().map(|(name, value)| {
+    let guesses = data.iter().map(|(name, value)| {
         let value = trimmed_secret(value);
         if is_placeholder(value) || is_key_file(auth, name, value) {
             return (name, KeyGuess::Key);
         }
-        let look = match name_suggests_secret(name) {
+        let guess = match name_suggests_secret(name) {
             _ if auth.mtls.is_some() || is_file(value) => KeyGuess::Other,
             Some(false) => KeyGuess::Other,
             // The public half of a pair, such as `api_key` and `api_secret`.
@@ -104,17 +104,19 @@ fn keys(auth: &Auth, held: &BTreeMap<String, SecretBytes>) -> Vec<String> {
             {
                 KeyGuess::Other
             }
-            Some(true) if value.len() >= SHORTEST && !is_ordinary_value(value) => KeyGuess::Key,
-            Some(true) | None => guess(auth, value),
+            Some(true) if value.len() >= MIN_KEY_BYTES && !is_ordinary_value(value) => {
+                KeyGuess::Key
+            }
+            Some(true) | None => guess_by_content(auth, value),
         };
-        (name, look)
+        (name, guess)
     });
-    let looks: Vec<_> = looks.collect();
+    let guesses: Vec<_> = guesses.collect();
     // Beside anything else, an id is only an id.
-    let alike = looks.iter().all(|(_, look)| *look == KeyGuess::Unsure);
-    let keys = looks
+    let all_unsure = guesses.iter().all(|(_, guess)| *guess == KeyGuess::Unsure);
+    let keys = guesses
         .into_iter()
-        .filter(|(_, look)| *look == KeyGuess::Key || alike);
+        .filter(|(_, guess)| *guess == KeyGuess::Key || all_unsure);
     keys.map(|(name, _)| name.clone()).collect()
 }
 
@@ -166,7 +168,7 @@ fn is_key_file(auth: &Auth, name: &str, value: &[u8]) -> bool {
 fn is_file(value: &[u8]) -> bool {
     let begins = |start: &[u8]| value.trim_ascii_start().starts_with(start);
     let certificate = begins(&[0x30, 0x82]) || (begins(b"MII") && value.len() > 256);
-    certificate || begins(b"-----BEGIN") || begins(b"{") || value.len() > LONGEST
+    certificate || begins(b"-----BEGIN") || begins(b"{") || value.len() > MAX_KEY_BYTES
 }
 
 /// Returns whether a value of a Secret is a number, a time, an address or a URL, and so no key.
@@ -175,17 +177,17 @@ fn is_ordinary_value(value: &[u8]) -> bool {
     url || value.is_ascii() && !value.iter().any(u8::is_ascii_alphabetic)
 }
 
-fn guess(auth: &Auth, value: &[u8]) -> KeyGuess {
+fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
     let Ok(text) = std::str::from_utf8(value) else {
         return KeyGuess::Key;
     };
     if is_ordinary_value(value) || is_public_id(text) {
         return KeyGuess::Other;
     }
-    if text.len() >= SHORTEST && is_id(text) {
+    if text.len() >= MIN_KEY_BYTES && is_id(text) {
         return KeyGuess::Unsure;
     }
-    if text.len() >= SHORTEST && is_random(text) {
+    if text.len() >= MIN_KEY_BYTES && is_random(text) {
         return KeyGuess::Key;
     }
     // People choose passwords. A Secret with nothing but `user:password` is a list of users.
@@ -203,8 +205,8 @@ fn guess(auth: &Auth, value: &[u8]) -> KeyGuess {
 fn is_public_id(text: &str) -> bool {
     let rest = text.strip_prefix("AC").unwrap_or_default();
     let is_account = rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let mut known = ["pk_live_", "pk_test_", "Iv1.", "Iv23", "AKIA"].iter();
-    is_account || known.any(|start| text.starts_with(start))
+    let mut prefixes = ["pk_live_", "pk_test_", "Iv1.", "Iv23", "AKIA"].iter();
+    is_account || prefixes.any(|start| text.starts_with(start))
 }
 
 /// Returns whether a value of a Secret looks like an id, such as that of an app, and not like a key: a UUID, or
@@ -213,27 +215,27 @@ fn is_id(text: &str) -> bool {
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let uuid = text.len() == 36 && text.split('-').count() == 5 && text.split('-').all(digits);
     let last = text.rsplit('.').next().unwrap_or_default();
-    uuid || last.len() < 2 * SHORTEST && digits(last)
+    uuid || last.len() < 2 * MIN_KEY_BYTES && digits(last)
 }
 
 /// Returns whether a text looks like a random key, because letters, capitals and digits alternate. Of 1,000 keys in
 /// hexadecimal or base64 with 32 characters, none was mistaken for a name. Of 20,000 names of packages, one in
 /// sixty was mistaken for a key.
 fn is_random(text: &str) -> bool {
-    let kind = |byte: &u8| match byte {
+    let class = |byte: &u8| match byte {
         b'0'..=b'9' => Some(0),
         b'a'..=b'z' => Some(1),
         b'A'..=b'Z' => Some(2),
         _ => None,
     };
-    let turns = text.as_bytes().windows(2).filter(|pair| {
+    let class_changes = text.as_bytes().windows(2).filter(|pair| {
         let [before, after] = pair else { return false };
-        match (kind(before), kind(after)) {
+        match (class(before), class(after)) {
             // A name begins with a capital.
             (Some(2), Some(1)) | (None, _) | (_, None) => false,
             (before, after) => before != after,
         }
     });
     let marks = text.bytes().filter(|byte| b"!#$%^&*|~<>?;".contains(byte));
-    6 * (turns.count() + marks.count()) >= text.len().min(24)
+    6 * (class_changes.count() + marks.count()) >= text.len().min(24)
 }

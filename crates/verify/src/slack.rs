@@ -9,7 +9,7 @@ use super::{
     Rejection,
     request::Request,
     required_header,
-    scheme::{About, FORM, Header, JSON, Provider, Signed, fields},
+    scheme::{About, FORM, Header, JSON, Provider, Signed, to_headers},
     timed_mac::{SignsTime, about},
     written::Written,
 };
@@ -43,6 +43,6 @@ impl SignsTime for Slack {
     }
 
     fn headers(time: &str, signature: &str) -> Signed {
-        fields(&[(Self::SIGNATURE, signature), (TIME, time)])
+        to_headers(&[(Self::SIGNATURE, signature), (TIME, time)])
     }
 }

@@ -21,7 +21,7 @@ use super::{
 };
 
 /// Maximum number of cached certificates of Amazon SNS. SNS has one per region and year, and two during a change.
-const MOST: usize = 64;
+const MAX_CERTIFICATES: usize = 64;
 
 /// Verifies messages of Amazon SNS, for the entry `sns` of an Ingestor's `auth`. Contains the certificates that
 /// were fetched.
@@ -67,8 +67,8 @@ impl Scheme for Sns {
     fn new(config: &SnsAuth, _material: &Material<'_>) -> Result<Self, Unusable> {
         let topic = |arn: &String| {
             let topic = arn.parse::<Topic>();
-            let refused = |why| Unusable::configuration("sns.topicArns", format!("{arn}: {why}"));
-            topic.map_err(refused)
+            let invalid = |why| Unusable::configuration("sns.topicArns", format!("{arn}: {why}"));
+            topic.map_err(invalid)
         };
         Ok(Self {
             topics: config
@@ -90,7 +90,7 @@ impl Scheme for Sns {
         if message.kind != Kind::Notification {
             return Err(Rejected::Malformed.because("it is no notification"));
         }
-        Ok(Accepted::new(Self::ABOUT.name).signed(message.message_id))
+        Ok(Accepted::new(Self::ABOUT.name).with_signed_id(message.message_id))
     }
 
     fn wish(&self, request: &Request<'_>) -> Option<Wish> {
@@ -117,14 +117,14 @@ impl Scheme for Sns {
         let Ok(certificate) = Certificate::read(text) else {
             return false;
         };
-        let mut known = self
+        let mut cache = self
             .certificates
             .write()
             .unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= MOST {
-            known.clear();
+        if cache.len() >= MAX_CERTIFICATES {
+            cache.clear();
         }
-        known
+        cache
             .insert(url.to_owned(), Arc::new(certificate))
             .is_none()
     }
@@ -142,14 +142,14 @@ impl Sns {
                 .because("the body is no message of Amazon SNS; raw message delivery must be off")
         })?;
         let url = message.certificate_url(&self.topics).map_err(rejection)?;
-        let known = self
+        let cache = self
             .certificates
             .read()
             .unwrap_or_else(PoisonError::into_inner);
-        let certificate = known.get(url).cloned().ok_or_else(|| {
+        let certificate = cache.get(url).cloned().ok_or_else(|| {
             Rejected::UnknownKey.because("the certificate that the message names isn't here")
         })?;
-        drop(known);
+        drop(cache);
         let verified = message.verify(&certificate, request.now, self.tolerance);
         let published: Option<Timestamp> = message.timestamp.parse().ok();
         verified.map_err(|why| match published {

@@ -19,7 +19,7 @@ use super::{
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
 };
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
@@ -36,13 +36,13 @@ const SVIX_SIGNATURE: &str = "svix-signature";
 /// Verifies requests by the Standard Webhooks specification, for the entry `standardWebhooks` of an Ingestor's
 /// `auth`. Contains the keys.
 pub struct StandardWebhooks {
-    shared: Keys,
-    public: Vec<ParsedPublicKey>,
+    hmac_keys: Keys,
+    public_keys: Vec<ParsedPublicKey>,
 }
 
 impl fmt::Debug for StandardWebhooks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (shared, public) = (&self.shared, self.public.len());
+        let (shared, public) = (&self.hmac_keys, self.public_keys.len());
         write!(f, "StandardWebhooks({shared:?}, {public} public keys)")
     }
 }
@@ -102,16 +102,16 @@ impl Scheme for StandardWebhooks {
             ParsedPublicKey::new(&ED25519, bytes).ok()
         });
         Ok(Self {
-            shared: Keys::new(
+            hmac_keys: Keys::new(
                 HmacAlgorithm::Sha256,
                 shared.iter().map(|key| key.as_slice()),
             ),
-            public: public.collect(),
+            public_keys: public.collect(),
         })
     }
 
     fn keys(&self) -> usize {
-        self.shared.len() + self.public.len()
+        self.hmac_keys.len() + self.public_keys.len()
     }
 
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
@@ -130,11 +130,11 @@ impl Scheme for StandardWebhooks {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let signed = Envelope::read(request)?;
-        check_fresh(parse_unix_seconds(signed.time)?, request.now, TOLERANCE)?;
-        let expected = self.shared.tags(&signed.signed_parts(request.body));
+        let envelope = Envelope::read(request)?;
+        check_fresh(parse_unix_seconds(envelope.time)?, request.now, TOLERANCE)?;
+        let expected = self.hmac_keys.tags(&envelope.signed_parts(request.body));
         let mut budget = MAX_VERIFICATIONS;
-        let valid = signed
+        let valid = envelope
             .signatures
             .split(|byte| *byte == b' ')
             .take(MAX_SIGNATURES)
@@ -145,16 +145,16 @@ impl Scheme for StandardWebhooks {
             })
             .any(|(version, signature)| match version {
                 b"v1" => expected.contains(&signature),
-                b"v1a" => self.verify_public(&signed, request.body, &signature, &mut budget),
+                b"v1a" => self.verify_public(&envelope, request.body, &signature, &mut budget),
                 _ => false,
             });
         if !valid {
             return Err(Rejected::BadSignature.into());
         }
-        let accepted = Accepted::new(Self::ABOUT.name).signed(signed.id);
+        let accepted = Accepted::new(Self::ABOUT.name).with_signed_id(envelope.id);
         // See `gitlab_token.rs`: GitLab repeats a delivery with another body.
         Ok(if request.headers.contains_key("x-gitlab-event") {
-            accepted.rewritten()
+            accepted.with_changing_body()
         } else {
             accepted
         })
@@ -162,12 +162,12 @@ impl Scheme for StandardWebhooks {
 
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let time = outgoing.now.to_string();
-        let signed = Envelope {
+        let envelope = Envelope {
             id: outgoing.id,
             time: time.as_bytes(),
             signatures: b"",
         };
-        let pieces = signed.signed_parts(outgoing.body);
+        let pieces = envelope.signed_parts(outgoing.body);
         let signature = if let Some(private) = secret.strip_prefix(b"whsk_") {
             let pair = private_key(private).ok_or(
                 "a private key of standard-webhooks is `whsk_` and 32 or 64 bytes in base64",
@@ -182,7 +182,7 @@ impl Scheme for StandardWebhooks {
                 BASE64.encode(mac(HmacAlgorithm::Sha256, &key, &pieces))
             )
         };
-        fields(&[(ID, outgoing.id), (TIME, &time), (SIGNATURE, &signature)])
+        to_headers(&[(ID, outgoing.id), (TIME, &time), (SIGNATURE, &signature)])
     }
 }
 
@@ -203,19 +203,19 @@ fn private_key(text: &[u8]) -> Option<Ed25519KeyPair> {
 impl StandardWebhooks {
     fn verify_public(
         &self,
-        signed: &Envelope<'_>,
+        envelope: &Envelope<'_>,
         body: &[u8],
         signature: &[u8],
         budget: &mut usize,
     ) -> bool {
-        if self.public.is_empty() || signature.len() != 64 {
+        if self.public_keys.is_empty() || signature.len() != 64 {
             return false;
         }
-        let text = signed.signed_parts(body).concat();
-        self.public.iter().any(|key| {
-            let within = *budget > 0;
+        let text = envelope.signed_parts(body).concat();
+        self.public_keys.iter().any(|key| {
+            let has_budget = *budget > 0;
             *budget = budget.saturating_sub(1);
-            within && key.verify_sig(&text, signature).is_ok()
+            has_budget && key.verify_sig(&text, signature).is_ok()
         })
     }
 }

@@ -9,7 +9,7 @@ use api::ingestor::{Auth, SecretAuth};
 use super::{
     Rejection, list,
     request::Request,
-    scheme::{About, Header, JSON, Provider, Signed, fields},
+    scheme::{About, Header, JSON, Provider, Signed, to_headers},
     timed_mac::{SignsTime, about},
     written::Written,
 };
@@ -41,6 +41,6 @@ impl SignsTime for Stripe {
     }
 
     fn headers(time: &str, signature: &str) -> Signed {
-        fields(&[(Self::SIGNATURE, &format!("t={time},{signature}"))])
+        to_headers(&[(Self::SIGNATURE, &format!("t={time},{signature}"))])
     }
 }

@@ -20,7 +20,9 @@ use super::{
     mac::{Keys, mac},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, FORM, Header, Material, Provider, Scheme, SecretFormat, Signed, fields},
+    scheme::{
+        About, Bad, FORM, Header, Material, Provider, Scheme, SecretFormat, Signed, to_headers,
+    },
 };
 
 const SIGNATURE: &str = "x-twilio-signature";
@@ -33,7 +35,7 @@ const DELIVERY: &str = "i-twilio-idempotency-token";
 pub struct Twilio {
     /// URL of the gateway without the endpoint's path, in two forms: with and without a port. Twilio may have
     /// signed either.
-    bases: Vec<String>,
+    base_urls: Vec<String>,
     sha1: Keys,
     sha256: Keys,
 }
@@ -71,7 +73,7 @@ impl Scheme for Twilio {
         let base = config.public_url.as_deref();
         let keys = |algorithm| Keys::new(algorithm, material.secrets.iter().copied());
         Ok(Self {
-            bases: base_urls(base.unwrap_or(material.place.public_url)),
+            base_urls: base_urls(base.unwrap_or(material.place.public_url)),
             sha1: keys(HmacAlgorithm::Sha1),
             sha256: keys(HmacAlgorithm::Sha256),
         })
@@ -104,22 +106,22 @@ impl Scheme for Twilio {
                 "the body is no form, and the query has no `bodySHA256` that is its SHA-256",
             ));
         };
-        let valid = self.bases.iter().any(|base| {
+        let valid = self.base_urls.iter().any(|base| {
             let pieces = [base.as_bytes(), request.target.as_bytes(), form.as_bytes()];
             keys.verifies(&pieces, &[&signature])
         });
         if !valid {
             return Err(Rejected::BadSignature.into());
         }
-        Ok(Accepted::new(Self::ABOUT.name).delivery(DELIVERY))
+        Ok(Accepted::new(Self::ABOUT.name).with_id_header(DELIVERY))
     }
 
     fn sign(config: &TwilioAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        let own = outgoing.base();
-        let base = config.public_url.as_deref().unwrap_or(&own);
+        let request_base = outgoing.base();
+        let base = config.public_url.as_deref().unwrap_or(&request_base);
         let target = outgoing.target();
         let form = if is_form(outgoing.content_type) {
-            signed_form(outgoing.body).map_err(|refused| refused.detail)?
+            signed_form(outgoing.body).map_err(|rejection| rejection.detail)?
         } else if has_body_hash(target, outgoing.body) {
             String::new()
         } else {
@@ -134,7 +136,7 @@ impl Scheme for Twilio {
             secret,
             &[base, target.as_bytes(), form.as_bytes()],
         );
-        fields(&[
+        to_headers(&[
             (SIGNATURE, &BASE64_STANDARD.encode(signature)),
             (DELIVERY, outgoing.id),
         ])
@@ -145,8 +147,8 @@ impl Scheme for Twilio {
 /// result is empty if the header has none.
 fn algorithm(settings: &[u8]) -> &[u8] {
     let mut settings = settings.split(|byte| *byte == b',');
-    let found = settings.find_map(|one| one.trim_ascii().strip_prefix(b"algorithm="));
-    found.unwrap_or_default()
+    let value = settings.find_map(|setting| setting.trim_ascii().strip_prefix(b"algorithm="));
+    value.unwrap_or_default()
 }
 
 /// Returns the endpoint's URL without its path in two forms: with and without a port. Twilio signs either, and its
@@ -156,13 +158,13 @@ fn base_urls(url: &str) -> Vec<String> {
     let mut bases = vec![url.to_owned()];
     let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
     let (host, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
-    let other = match host.rsplit_once(':') {
+    let other_host = match host.rsplit_once(':') {
         // The last colon of an IPv6 address without a port is within its brackets.
         Some((host, port)) if !port.contains(']') => host.to_owned(),
         _ if scheme == "https" => format!("{host}:443"),
         _ => format!("{host}:80"),
     };
-    bases.push(format!("{scheme}://{other}{path}"));
+    bases.push(format!("{scheme}://{other_host}{path}"));
     bases
 }
 
@@ -176,9 +178,10 @@ fn is_form(content_type: &[u8]) -> bool {
 fn has_body_hash(target: &str, body: &[u8]) -> bool {
     let query = target.split_once('?').map_or("", |(_, query)| query);
     let mut fields = query.split('&');
-    let given = fields.find_map(|field| field.strip_prefix("bodySHA256="));
-    let given = given.and_then(|hex| Hash::from_secret_value(format!("sha256:{hex}").as_bytes()));
-    given.is_some_and(|hash| bool::from(hash.ct_eq(&Hash::digest(body))))
+    let claimed = fields.find_map(|field| field.strip_prefix("bodySHA256="));
+    let claimed =
+        claimed.and_then(|hex| Hash::from_secret_value(format!("sha256:{hex}").as_bytes()));
+    claimed.is_some_and(|hash| bool::from(hash.ct_eq(&Hash::digest(body))))
 }
 
 /// Returns the fields of a form as Twilio signs them: sorted, each name before its value, without duplicates.

@@ -81,8 +81,8 @@ impl fmt::Display for Unfit {
 }
 
 impl From<Misconfigured> for Unusable {
-    fn from(wrong: Misconfigured) -> Self {
-        Self::Configuration(wrong)
+    fn from(error: Misconfigured) -> Self {
+        Self::Configuration(error)
     }
 }
 

@@ -19,18 +19,18 @@ impl Written {
     /// Reads the signatures from the value of the header `name`, which must have the format that `self` describes,
     /// such as hexadecimal digits after `sha256=`. There must be at least one.
     pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Rejection> {
-        let of_hex = |text: &[u8]| {
+        let from_hex = |text: &[u8]| {
             let mut signature = [0; 32];
             decode_lower_hex(text, &mut signature).map(|()| signature)
         };
-        let found: Vec<_> = match self {
+        let signatures: Vec<_> = match self {
             Self::Hex(prefix) => {
                 let text = value.strip_prefix(prefix.as_bytes());
-                text.and_then(of_hex).into_iter().collect()
+                text.and_then(from_hex).into_iter().collect()
             }
             Self::ListOfHex(prefix) => {
                 let all = list::signatures(value, prefix.as_bytes())?;
-                all.into_iter().filter_map(of_hex).collect()
+                all.into_iter().filter_map(from_hex).collect()
             }
             Self::Base64 => {
                 let bytes = BASE64_STANDARD.decode(value).ok();
@@ -38,11 +38,11 @@ impl Written {
                 signature.into_iter().collect()
             }
         };
-        if found.is_empty() {
+        if signatures.is_empty() {
             let (name, form) = (title_case(name), self.format_description());
             return Err(Rejected::BadSignature.because(format!("{name} has no signature: {form}")));
         }
-        Ok(found)
+        Ok(signatures)
     }
 
     pub(super) fn write(self, signature: &[u8]) -> String {

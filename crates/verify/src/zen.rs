@@ -14,7 +14,7 @@ use super::{
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, fields},
+    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
     sign::hex,
 };
 
@@ -123,7 +123,7 @@ impl Scheme for Zen {
         let mut signature = [0; 32];
         let text = header.strip_prefix(b"sha256=").unwrap_or(header);
         decode_lower_hex(text, &mut signature)
-            .filter(|()| envelope.signed(&self.keys, request.body, &signature))
+            .filter(|()| envelope.has_signature(&self.keys, request.body, &signature))
             .ok_or(Rejected::BadSignature)?;
         // Only who has the key learns that the tenant is another.
         if envelope.tenant != self.tenant.as_bytes() {
@@ -131,7 +131,7 @@ impl Scheme for Zen {
         }
         Ok(Accepted {
             event_name: Some(EVENT),
-            ..Accepted::new(Self::ABOUT.name).signed(envelope.nonce)
+            ..Accepted::new(Self::ABOUT.name).with_signed_id(envelope.nonce)
         })
     }
 
@@ -151,7 +151,7 @@ impl Scheme for Zen {
         let signature = envelope.with_signed_parts(outgoing.body, |pieces| {
             hex(&mac(HmacAlgorithm::Sha256, secret, pieces))
         });
-        fields(&[
+        to_headers(&[
             (VERSION_HEADER, VERSION),
             (REQUEST_ID, outgoing.request_id),
             (TENANT, tenant),
@@ -163,7 +163,7 @@ impl Scheme for Zen {
 }
 
 impl Envelope<'_> {
-    fn signed(&self, keys: &Keys, body: &[u8], signature: &[u8]) -> bool {
+    fn has_signature(&self, keys: &Keys, body: &[u8], signature: &[u8]) -> bool {
         self.with_signed_parts(body, |pieces| keys.verifies(pieces, &[signature]))
     }
 
@@ -189,16 +189,16 @@ impl Envelope<'_> {
 
 /// Returns the text if it can be the signed id of a delivery: 16 to 128 characters of `[A-Za-z0-9_-]`.
 fn valid_nonce(text: &[u8]) -> Option<&str> {
-    let known = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
-    let shaped = (16..=128).contains(&text.len()) && text.iter().all(known);
-    std::str::from_utf8(text).ok().filter(|_| shaped)
+    let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
+    let is_valid = (16..=128).contains(&text.len()) && text.iter().all(is_allowed);
+    std::str::from_utf8(text).ok().filter(|_| is_valid)
 }
 
 /// Returns whether a text is a UUID with its four hyphens.
 fn is_uuid(text: &[u8]) -> bool {
-    let at = |(place, byte): (usize, &u8)| match place {
+    let is_valid = |(index, byte): (usize, &u8)| match index {
         8 | 13 | 18 | 23 => *byte == b'-',
         _ => byte.is_ascii_hexdigit(),
     };
-    text.len() == 36 && text.iter().enumerate().all(at)
+    text.len() == 36 && text.iter().enumerate().all(is_valid)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Machine, Outcome, map_key};
+use super::{Evaluator, Outcome, map_key};
 use crate::{
     budget::Fault,
     pattern::Pattern,
@@ -12,13 +12,13 @@ use crate::{
 
 // === loops ===
 
-impl Machine<'_> {
-    pub(super) fn opt_map(&mut self, of: &Node, body: &Node, flat: bool) -> Outcome {
-        let inner = match self.eval(of)? {
+impl Evaluator<'_> {
+    pub(super) fn opt_map(&mut self, operand: &Node, body: &Node, flat: bool) -> Outcome {
+        let inner = match self.eval(operand)? {
             Value::Optional(inner) => inner,
             other => {
                 return Fault::new(format!(
-                    "optMap needs an optional value, and {of} is a {}",
+                    "optMap needs an optional value, and {operand} is a {}",
                     other.type_name()
                 ));
             }
@@ -27,12 +27,12 @@ impl Machine<'_> {
             return Ok(Value::Optional(None));
         };
         self.locals.push(inner.as_ref().clone());
-        let made = self.eval(body);
+        let result = self.eval(body);
         self.locals.pop();
-        let made = made?;
-        match (flat, made) {
-            (false, made) => Ok(Value::Optional(Some(Arc::new(made)))),
-            (true, made @ Value::Optional(_)) => Ok(made),
+        let result = result?;
+        match (flat, result) {
+            (false, result) => Ok(Value::Optional(Some(Arc::new(result)))),
+            (true, result @ Value::Optional(_)) => Ok(result),
             (true, other) => Fault::new(format!(
                 "optFlatMap needs an optional result, and this is a {}",
                 other.type_name()
@@ -43,7 +43,7 @@ impl Machine<'_> {
     pub(super) fn fold(&mut self, fold: &Fold) -> Outcome {
         let range = self.eval(&fold.range)?;
         let depth = self.locals.len();
-        let mut tally = Accumulator::new(fold.kind);
+        let mut state = Accumulator::new(fold.kind);
         let length = match &range {
             Value::List(items) => items.len(),
             Value::Map(map) => map.len(),
@@ -56,61 +56,61 @@ impl Machine<'_> {
             }
         };
         for index in 0..length {
-            let (first, second) = loop_variables(&range, index, fold.two);
+            let (first, second) = loop_variables(&range, index, fold.has_two_variables);
             self.budget.charge(1)?;
             self.locals.push(first.clone());
             self.locals.extend(second.clone());
-            let more = self.run_iteration(fold, &mut tally, &first, second.as_ref());
+            let continues = self.run_iteration(fold, &mut state, &first, second.as_ref());
             self.locals.truncate(depth);
-            if !more? {
+            if !continues? {
                 break;
             }
         }
-        tally.finish()
+        state.finish()
     }
 
     /// Runs one iteration of a macro that loops, such as `filter`, and returns whether the loop continues.
     fn run_iteration(
         &mut self,
         fold: &Fold,
-        tally: &mut Accumulator,
+        state: &mut Accumulator,
         first: &Value,
         second: Option<&Value>,
     ) -> Result<bool, Fault> {
         if let Some(filter) = &fold.filter
-            && !self.bool(filter, "the condition of a loop")?
+            && !self.eval_bool(filter, "the condition of a loop")?
         {
             return Ok(true);
         }
         match fold.kind {
             FoldKind::All | FoldKind::Exists => {
                 let decisive = fold.kind == FoldKind::Exists;
-                match self.bool(&fold.body, "the condition of a loop") {
+                match self.eval_bool(&fold.body, "the condition of a loop") {
                     Ok(value) if value == decisive => {
-                        tally.decided = Some(decisive);
+                        state.decided = Some(decisive);
                         return Ok(false);
                     }
                     Ok(_) => {}
                     Err(spent @ Fault::Budget(_)) => return Err(spent),
-                    Err(error) => tally.failed = tally.failed.take().or(Some(error)),
+                    Err(error) => state.first_error = state.first_error.take().or(Some(error)),
                 }
             }
             FoldKind::ExistsOne => {
-                tally.found += usize::from(self.bool(&fold.body, "existsOne")?);
+                state.matches += usize::from(self.eval_bool(&fold.body, "existsOne")?);
             }
             FoldKind::Filter => {
-                if self.bool(&fold.body, "filter")? {
-                    tally.items.push(first.clone());
+                if self.eval_bool(&fold.body, "filter")? {
+                    state.items.push(first.clone());
                 }
             }
             FoldKind::Map => {
                 let value = self.eval(&fold.body)?;
-                tally.items.push(value);
+                state.items.push(value);
             }
             FoldKind::TransformMap => {
                 let value = self.eval(&fold.body)?;
                 let key = map_key(second.map_or(&Value::Null, |_| first))?;
-                tally.entries.push((key, value));
+                state.entries.push((key, value));
             }
         }
         Ok(true)
@@ -119,19 +119,19 @@ impl Machine<'_> {
 
 /// Returns the loop variables of one iteration. For a list: the element, or index and element. For a map: the key,
 /// or key and value.
-fn loop_variables(range: &Value, index: usize, two: bool) -> (Value, Option<Value>) {
+fn loop_variables(range: &Value, index: usize, has_two: bool) -> (Value, Option<Value>) {
     let position = || Value::Int(i64::try_from(index).unwrap_or(i64::MAX));
     match range {
         Value::List(items) => {
             let item = items.get(index).cloned().unwrap_or(Value::Null);
-            if two {
+            if has_two {
                 (position(), Some(item))
             } else {
                 (item, None)
             }
         }
         Value::Map(map) => match map.at(index) {
-            Some((key, value)) => (key.value(), two.then(|| value.clone())),
+            Some((key, value)) => (key.value(), has_two.then(|| value.clone())),
             None => (Value::Null, None),
         },
         _ => (Value::Null, None),
@@ -143,9 +143,9 @@ struct Accumulator {
     kind: FoldKind,
     items: Vec<Value>,
     entries: Vec<(Key, Value)>,
-    found: usize,
+    matches: usize,
     decided: Option<bool>,
-    failed: Option<Fault>,
+    first_error: Option<Fault>,
 }
 
 impl Accumulator {
@@ -154,20 +154,20 @@ impl Accumulator {
             kind,
             items: Vec::new(),
             entries: Vec::new(),
-            found: 0,
+            matches: 0,
             decided: None,
-            failed: None,
+            first_error: None,
         }
     }
 
     fn finish(self) -> Outcome {
         match self.kind {
-            FoldKind::All | FoldKind::Exists => match (self.decided, self.failed) {
+            FoldKind::All | FoldKind::Exists => match (self.decided, self.first_error) {
                 (Some(value), _) => Ok(Value::Bool(value)),
                 (None, Some(error)) => Err(error),
                 (None, None) => Ok(Value::Bool(self.kind == FoldKind::All)),
             },
-            FoldKind::ExistsOne => Ok(Value::Bool(self.found == 1)),
+            FoldKind::ExistsOne => Ok(Value::Bool(self.matches == 1)),
             FoldKind::Map | FoldKind::Filter => Ok(Value::list(self.items)),
             FoldKind::TransformMap => Ok(Value::Map(Arc::new(Map::new(self.entries)))),
         }
@@ -176,7 +176,7 @@ impl Accumulator {
 
 // === patterns ===
 
-impl Machine<'_> {
+impl Evaluator<'_> {
     pub(super) fn regex(
         &mut self,
         operation: RegexOperation,

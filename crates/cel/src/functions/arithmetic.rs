@@ -17,7 +17,7 @@ pub(crate) fn negate(value: &Value) -> Outcome {
     match value {
         Value::Int(int) => checked(int.checked_neg().map(Value::Int)),
         Value::Double(double) => Ok(Value::Double(-double)),
-        Value::Duration(duration) => span(duration.checked_neg()),
+        Value::Duration(duration) => checked_duration(duration.checked_neg()),
         other => Fault::new(format!("- needs a number, not a {}", other.type_name())),
     }
 }
@@ -27,23 +27,23 @@ fn checked(result: Option<Value>) -> Outcome {
 }
 
 /// Returns whether CEL can represent this time: the years 1 to 9999.
-pub(super) fn storable_time(at: Timestamp) -> bool {
+pub(super) fn is_valid_time(at: Timestamp) -> bool {
     // 0001-01-01T00:00:00Z; the library ends with the year 9999.
     at.as_nanosecond() >= -62_135_596_800_000_000_000
 }
 
 /// Returns whether CEL can represent this duration: up to 10,000 years.
-pub(crate) fn storable_span(span: SignedDuration) -> bool {
+pub(crate) fn is_valid_duration(span: SignedDuration) -> bool {
     span.as_secs().unsigned_abs() <= 315_576_000_000
 }
 
-fn time(at: Option<Timestamp>) -> Outcome {
-    checked(at.filter(|at| storable_time(*at)).map(Value::Timestamp))
+fn checked_time(at: Option<Timestamp>) -> Outcome {
+    checked(at.filter(|at| is_valid_time(*at)).map(Value::Timestamp))
 }
 
-pub(super) fn span(span: Option<SignedDuration>) -> Outcome {
+pub(super) fn checked_duration(span: Option<SignedDuration>) -> Outcome {
     checked(
-        span.filter(|span| storable_span(*span))
+        span.filter(|span| is_valid_duration(*span))
             .map(Value::Duration),
     )
 }
@@ -60,11 +60,11 @@ pub(crate) fn binary(
         (Value::Double(a), Value::Double(b)) => double(operator, a, *b),
         (Value::Timestamp(a), b) => timestamp(operator, a, b),
         (Value::Duration(a), Value::Timestamp(b)) if operator == Operator::Add => {
-            time(b.checked_add(a).ok())
+            checked_time(b.checked_add(a).ok())
         }
         (Value::Duration(a), Value::Duration(b)) => match operator {
-            Operator::Add => span(a.checked_add(*b)),
-            Operator::Subtract => span(a.checked_sub(*b)),
+            Operator::Add => checked_duration(a.checked_add(*b)),
+            Operator::Subtract => checked_duration(a.checked_sub(*b)),
             _ => mismatch(operator, &Value::Duration(a), right),
         },
         (left, right) if operator == Operator::Add => concatenate(left, right, budget),
@@ -127,8 +127,8 @@ fn double(operator: Operator, a: f64, b: f64) -> Outcome {
 
 fn timestamp(operator: Operator, a: Timestamp, b: &Value) -> Outcome {
     match (operator, b) {
-        (Operator::Add, Value::Duration(b)) => time(a.checked_add(*b).ok()),
-        (Operator::Subtract, Value::Duration(b)) => time(a.checked_sub(*b).ok()),
+        (Operator::Add, Value::Duration(b)) => checked_time(a.checked_add(*b).ok()),
+        (Operator::Subtract, Value::Duration(b)) => checked_time(a.checked_sub(*b).ok()),
         (Operator::Subtract, Value::Timestamp(b)) => Ok(Value::Duration(a.duration_since(*b))),
         _ => mismatch(operator, &Value::Timestamp(a), b),
     }

@@ -198,13 +198,13 @@ fn bytes(args: &[Value], budget: &mut Budget) -> Outcome {
 }
 
 fn timestamp(args: &[Value], _: &mut Budget) -> Outcome {
-    let made = match arg(args, 0) {
+    let parsed_time = match arg(args, 0) {
         Value::Timestamp(at) => Some(*at),
         Value::Int(seconds) => Timestamp::from_second(*seconds).ok(),
         Value::String(text) => times::rfc3339(text),
         other => return wrong_argument("timestamp", "an RFC 3339 text or Unix seconds", other),
     };
-    match made.filter(|at| arithmetic::storable_time(*at)) {
+    match parsed_time.filter(|at| arithmetic::is_valid_time(*at)) {
         Some(at) => Ok(Value::Timestamp(at)),
         None => Fault::new("timestamp(): not RFC 3339, or out of range"),
     }
@@ -213,7 +213,9 @@ fn timestamp(args: &[Value], _: &mut Budget) -> Outcome {
 fn duration(args: &[Value], _: &mut Budget) -> Outcome {
     match arg(args, 0) {
         Value::Duration(span) => Ok(Value::Duration(*span)),
-        Value::Int(seconds) => arithmetic::span(Some(SignedDuration::from_secs(*seconds))),
+        Value::Int(seconds) => {
+            arithmetic::checked_duration(Some(SignedDuration::from_secs(*seconds)))
+        }
         Value::String(text) => match times::duration(text) {
             Some(span) => Ok(Value::Duration(span)),
             None => Fault::new("duration(): not such as 1h30m, 1.5s or 250ms"),

@@ -16,31 +16,31 @@ fn format(args: &[Value], budget: &mut Budget) -> Outcome {
     let template = text("format", args, 0)?;
     let mut values = list("format", args, 1)?.iter();
     budget.charge_bytes(template.len())?;
-    let mut made = String::new();
+    let mut output = String::new();
     let mut rest = template.as_ref();
     while let Some((before, clause)) = rest.split_once('%') {
-        made.push_str(before);
+        output.push_str(before);
         let (precision, clause) = precision(clause)?;
         let Some(verb) = clause.chars().next() else {
             return Fault::new("format(): a % at the end; %% writes one");
         };
         rest = clause.get(verb.len_utf8()..).unwrap_or_default();
         if verb == '%' {
-            made.push('%');
+            output.push('%');
             continue;
         }
         let Some(value) = values.next() else {
             return Fault::new("format(): more % than values");
         };
-        let length = made.len();
-        write(verb, precision, value, budget, &mut made)?;
-        budget.charge_bytes(made.len() - length)?;
+        let length = output.len();
+        write(verb, precision, value, budget, &mut output)?;
+        budget.charge_bytes(output.len() - length)?;
     }
     if values.next().is_some() {
         return Fault::new("format(): more values than %");
     }
-    made.push_str(rest);
-    Ok(Value::text(&made))
+    output.push_str(rest);
+    Ok(Value::text(&output))
 }
 
 fn precision(clause: &str) -> Result<(usize, &str), Fault> {
@@ -62,40 +62,40 @@ fn write(
     precision: usize,
     value: &Value,
     budget: &mut Budget,
-    made: &mut String,
+    output: &mut String,
 ) -> Result<(), Fault> {
     use std::fmt::Write as _;
     let written = match (verb, value) {
         ('s', value) => {
-            append_text(value, budget, made)?;
+            append_text(value, budget, output)?;
             Ok(())
         }
-        ('d', Value::Int(int)) => write!(made, "{int}"),
-        ('d', Value::Uint(uint)) => write!(made, "{uint}"),
+        ('d', Value::Int(int)) => write!(output, "{int}"),
+        ('d', Value::Uint(uint)) => write!(output, "{uint}"),
         ('f' | 'e' | 'd', Value::Double(double)) if !double.is_finite() => {
-            append_text(value, budget, made)?;
+            append_text(value, budget, output)?;
             Ok(())
         }
         ('f' | 'e', number @ (Value::Int(_) | Value::Uint(_) | Value::Double(_))) => {
             let double = nearest(number).unwrap_or_default();
             if verb == 'f' {
-                write!(made, "{double:.precision$}")
+                write!(output, "{double:.precision$}")
             } else {
-                made.push_str(&scientific(double, precision));
+                output.push_str(&scientific(double, precision));
                 Ok(())
             }
         }
-        ('b', Value::Int(int)) => write!(made, "{}{:b}", sign(*int), int.unsigned_abs()),
-        ('b', Value::Uint(uint)) => write!(made, "{uint:b}"),
-        ('b', Value::Bool(bool)) => write!(made, "{}", u8::from(*bool)),
-        ('o', Value::Int(int)) => write!(made, "{}{:o}", sign(*int), int.unsigned_abs()),
-        ('o', Value::Uint(uint)) => write!(made, "{uint:o}"),
-        ('x', Value::Int(int)) => write!(made, "{}{:x}", sign(*int), int.unsigned_abs()),
-        ('x', Value::Uint(uint)) => write!(made, "{uint:x}"),
-        ('X', Value::Int(int)) => write!(made, "{}{:X}", sign(*int), int.unsigned_abs()),
-        ('X', Value::Uint(uint)) => write!(made, "{uint:X}"),
-        ('x' | 'X', Value::String(text)) => hex(verb, text.as_bytes(), budget, made),
-        ('x' | 'X', Value::Bytes(bytes)) => hex(verb, bytes, budget, made),
+        ('b', Value::Int(int)) => write!(output, "{}{:b}", sign(*int), int.unsigned_abs()),
+        ('b', Value::Uint(uint)) => write!(output, "{uint:b}"),
+        ('b', Value::Bool(bool)) => write!(output, "{}", u8::from(*bool)),
+        ('o', Value::Int(int)) => write!(output, "{}{:o}", sign(*int), int.unsigned_abs()),
+        ('o', Value::Uint(uint)) => write!(output, "{uint:o}"),
+        ('x', Value::Int(int)) => write!(output, "{}{:x}", sign(*int), int.unsigned_abs()),
+        ('x', Value::Uint(uint)) => write!(output, "{uint:x}"),
+        ('X', Value::Int(int)) => write!(output, "{}{:X}", sign(*int), int.unsigned_abs()),
+        ('X', Value::Uint(uint)) => write!(output, "{uint:X}"),
+        ('x' | 'X', Value::String(text)) => hex(verb, text.as_bytes(), budget, output),
+        ('x' | 'X', Value::Bytes(bytes)) => hex(verb, bytes, budget, output),
         (verb, value) => {
             return Fault::new(format!(
                 "format(): %{verb} can't write a {}",
@@ -121,58 +121,58 @@ const fn sign(int: i64) -> &'static str {
     if int < 0 { "-" } else { "" }
 }
 
-fn hex(verb: char, bytes: &[u8], budget: &mut Budget, made: &mut String) -> std::fmt::Result {
+fn hex(verb: char, bytes: &[u8], budget: &mut Budget, output: &mut String) -> std::fmt::Result {
     use std::fmt::Write as _;
     budget
         .charge_bytes(bytes.len())
         .map_err(|_spent| std::fmt::Error)?;
     bytes.iter().try_for_each(|byte| match verb {
-        'x' => write!(made, "{byte:02x}"),
-        _ => write!(made, "{byte:02X}"),
+        'x' => write!(output, "{byte:02x}"),
+        _ => write!(output, "{byte:02X}"),
     })
 }
 
-/// Appends a CEL value to `made`, as text. Every element of a list or map costs work from the budget, since a short
+/// Appends a CEL value to `output`, as text. Every element of a list or map costs work from the budget, since a short
 /// expression can build a list that contains the same long value many times.
-fn append_text(value: &Value, budget: &mut Budget, made: &mut String) -> Result<(), Fault> {
+fn append_text(value: &Value, budget: &mut Budget, output: &mut String) -> Result<(), Fault> {
     budget.charge(1 + value.weight())?;
     if let Some(text) = convert::plain(value) {
-        made.push_str(&text);
+        output.push_str(&text);
         return Ok(());
     }
     match value {
-        Value::Null => made.push_str("null"),
-        Value::Type(name) => made.push_str(name),
-        Value::Bytes(bytes) => made.push_str(&String::from_utf8_lossy(bytes)),
-        Value::Optional(None) => made.push_str("optional.none()"),
+        Value::Null => output.push_str("null"),
+        Value::Type(name) => output.push_str(name),
+        Value::Bytes(bytes) => output.push_str(&String::from_utf8_lossy(bytes)),
+        Value::Optional(None) => output.push_str("optional.none()"),
         Value::Optional(Some(inner)) => {
-            made.push_str("optional.of(");
-            append_text(inner, budget, made)?;
-            made.push(')');
+            output.push_str("optional.of(");
+            append_text(inner, budget, output)?;
+            output.push(')');
         }
         Value::List(items) => {
-            made.push('[');
+            output.push('[');
             for (index, item) in items.iter().enumerate() {
-                made.push_str(if index > 0 { ", " } else { "" });
-                append_text(item, budget, made)?;
+                output.push_str(if index > 0 { ", " } else { "" });
+                append_text(item, budget, output)?;
             }
-            made.push(']');
+            output.push(']');
         }
         Value::Map(map) => {
-            made.push('{');
+            output.push('{');
             let mut sorted: Vec<_> = map
                 .iter()
                 .map(|(key, item)| (key.to_string(), item))
                 .collect();
             sorted.sort_by(|(a, _), (b, _)| a.cmp(b));
             for (index, (key, item)) in sorted.into_iter().enumerate() {
-                made.push_str(if index > 0 { ", " } else { "" });
+                output.push_str(if index > 0 { ", " } else { "" });
                 budget.charge_bytes(key.len())?;
-                made.push_str(&key);
-                made.push_str(": ");
-                append_text(item, budget, made)?;
+                output.push_str(&key);
+                output.push_str(": ");
+                append_text(item, budget, output)?;
             }
-            made.push('}');
+            output.push('}');
         }
         _ => {}
     }

@@ -47,17 +47,17 @@ pub(super) const TABLE: &[Entry] = &[
     }),
 ];
 
-/// Returns whether every element of the argument `part` is in the argument `whole`.
+/// Returns whether every element of the argument `subset` is in the argument `superset`.
 fn contains_all(
     function: &str,
     args: &[Value],
-    part: usize,
-    whole: usize,
+    subset: usize,
+    superset: usize,
     budget: &mut Budget,
 ) -> Result<bool, Fault> {
-    list(function, args, whole)?;
-    for item in list(function, args, part)?.iter() {
-        if !contains(arg(args, whole), item, budget)? {
+    list(function, args, superset)?;
+    for item in list(function, args, subset)?.iter() {
+        if !contains(arg(args, superset), item, budget)? {
             return Ok(false);
         }
     }
@@ -177,7 +177,7 @@ fn sort(args: &[Value], budget: &mut Budget) -> Outcome {
 }
 
 fn merge(left: Vec<Value>, right: Vec<Value>, budget: &mut Budget) -> Result<Vec<Value>, Fault> {
-    let mut made = Vec::with_capacity(left.len() + right.len());
+    let mut merged = Vec::with_capacity(left.len() + right.len());
     let (mut left, mut right) = (left.into_iter().peekable(), right.into_iter().peekable());
     while let (Some(a), Some(b)) = (left.peek(), right.peek()) {
         let next = if ordered(a, b, budget)?.is_gt() {
@@ -185,30 +185,30 @@ fn merge(left: Vec<Value>, right: Vec<Value>, budget: &mut Budget) -> Result<Vec
         } else {
             left.next()
         };
-        made.extend(next);
+        merged.extend(next);
     }
     budget.charge(left.len() + right.len())?;
-    made.extend(left);
-    made.extend(right);
-    Ok(made)
+    merged.extend(left);
+    merged.extend(right);
+    Ok(merged)
 }
 
 fn distinct(args: &[Value], budget: &mut Budget) -> Outcome {
-    let mut kept: Vec<Value> = Vec::new();
+    let mut unique: Vec<Value> = Vec::new();
     for item in list("distinct", args, 0)?.iter() {
-        let mut known = false;
-        for other in &kept {
+        let mut is_duplicate = false;
+        for other in &unique {
             if equal(item, other, budget)? {
-                known = true;
+                is_duplicate = true;
                 break;
             }
         }
-        if !known {
+        if !is_duplicate {
             budget.charge(1)?;
-            kept.push(item.clone());
+            unique.push(item.clone());
         }
     }
-    Ok(Value::list(kept))
+    Ok(Value::list(unique))
 }
 
 fn flatten(args: &[Value], budget: &mut Budget) -> Outcome {

@@ -39,14 +39,14 @@ fn is_cidr(text: &str) -> bool {
     let Some((address, bits)) = text.split_once('/') else {
         return false;
     };
-    let most = match address.parse() {
+    let max_bits = match address.parse() {
         Ok(IpAddr::V4(_)) => 32,
         Ok(IpAddr::V6(_)) => 128,
         Err(_) => return false,
     };
     // Neither a sign nor a leading zero.
     bits.parse::<u8>()
-        .is_ok_and(|number| number <= most && number.to_string() == bits)
+        .is_ok_and(|number| number <= max_bits && number.to_string() == bits)
 }
 
 /// Returns whether a text can be the key of a label, such as `app` or `example.com/app`.

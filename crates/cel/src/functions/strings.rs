@@ -11,26 +11,26 @@ use crate::{
 pub(super) const TABLE: &[Entry] = &[
     method("contains", 2, 2, contains),
     method("startsWith", 2, 2, |args, budget| {
-        let (whole, part) = pair("startsWith", args, budget)?;
+        let (whole, part) = text_pair("startsWith", args, budget)?;
         Ok(Value::Bool(whole.starts_with(part)))
     }),
     method("endsWith", 2, 2, |args, budget| {
-        let (whole, part) = pair("endsWith", args, budget)?;
+        let (whole, part) = text_pair("endsWith", args, budget)?;
         Ok(Value::Bool(whole.ends_with(part)))
     }),
     method("charAt", 2, 2, char_at),
     method("indexOf", 2, 3, index_of),
     method("lastIndexOf", 2, 3, last_index_of),
     method("lowerAscii", 1, 1, |args, budget| {
-        let text = charged("lowerAscii", args, budget)?;
+        let text = charged_text("lowerAscii", args, budget)?;
         Ok(Value::text(&text.to_ascii_lowercase()))
     }),
     method("upperAscii", 1, 1, |args, budget| {
-        let text = charged("upperAscii", args, budget)?;
+        let text = charged_text("upperAscii", args, budget)?;
         Ok(Value::text(&text.to_ascii_uppercase()))
     }),
     method("trim", 1, 1, |args, budget| {
-        Ok(Value::text(charged("trim", args, budget)?.trim()))
+        Ok(Value::text(charged_text("trim", args, budget)?.trim()))
     }),
     method("replace", 3, 4, replace),
     method("split", 2, 3, split),
@@ -40,28 +40,32 @@ pub(super) const TABLE: &[Entry] = &[
     global("strings.quote", 1, 1, quote),
 ];
 
-fn charged<'a>(function: &str, args: &'a [Value], budget: &mut Budget) -> Result<&'a str, Fault> {
+fn charged_text<'a>(
+    function: &str,
+    args: &'a [Value],
+    budget: &mut Budget,
+) -> Result<&'a str, Fault> {
     let text = text(function, args, 0)?;
     budget.charge_bytes(text.len())?;
     Ok(text)
 }
 
-fn pair<'a>(
+fn text_pair<'a>(
     function: &str,
     args: &'a [Value],
     budget: &mut Budget,
 ) -> Result<(&'a str, &'a str), Fault> {
-    let whole = text(function, args, 0)?;
+    let haystack = text(function, args, 0)?;
     let part = text(function, args, 1)?;
     budget.charge_bytes(part.len())?;
-    Ok((whole, part))
+    Ok((haystack, part))
 }
 
 /// Returns whether a text contains another one. The search is linear in both lengths.
 fn contains(args: &[Value], budget: &mut Budget) -> Outcome {
-    let (whole, part) = pair("contains", args, budget)?;
-    budget.charge_bytes(whole.len())?;
-    Ok(Value::Bool(whole.contains(part)))
+    let (haystack, part) = text_pair("contains", args, budget)?;
+    budget.charge_bytes(haystack.len())?;
+    Ok(Value::Bool(haystack.contains(part)))
 }
 
 /// Returns the byte at which the character `index` begins. The index after the last character gives the text's
@@ -77,12 +81,12 @@ fn byte_offset(function: &str, text: &str, index: i64) -> Result<usize, Fault> {
     }
 }
 
-fn characters(text: &str) -> Value {
+fn char_count(text: &str) -> Value {
     length(text.chars().count())
 }
 
 fn char_at(args: &[Value], budget: &mut Budget) -> Outcome {
-    let text = charged("charAt", args, budget)?;
+    let text = charged_text("charAt", args, budget)?;
     let at = byte_offset("charAt", text, int("charAt", args, 1)?)?;
     let rest = text.get(at..).unwrap_or_default();
     Ok(Value::text(rest.chars().next().map_or("", |c| {
@@ -94,15 +98,15 @@ fn index_of(args: &[Value], budget: &mut Budget) -> Outcome {
     if let Value::List(_) = arg(args, 0) {
         return lists::index_of(args, budget);
     }
-    let whole = charged("indexOf", args, budget)?;
+    let haystack = charged_text("indexOf", args, budget)?;
     let part = text("indexOf", args, 1)?;
     let from = match args.len() {
-        3 => byte_offset("indexOf", whole, int("indexOf", args, 2)?)?,
+        3 => byte_offset("indexOf", haystack, int("indexOf", args, 2)?)?,
         _ => 0,
     };
-    let behind = whole.get(from..).unwrap_or_default();
-    Ok(match behind.find(part.as_ref()) {
-        Some(at) => characters(whole.get(..from + at).unwrap_or_default()),
+    let tail = haystack.get(from..).unwrap_or_default();
+    Ok(match tail.find(part.as_ref()) {
+        Some(at) => char_count(haystack.get(..from + at).unwrap_or_default()),
         None => Value::Int(-1),
     })
 }
@@ -111,19 +115,19 @@ fn last_index_of(args: &[Value], budget: &mut Budget) -> Outcome {
     if let Value::List(_) = arg(args, 0) {
         return lists::last_index_of(args, budget);
     }
-    let whole = charged("lastIndexOf", args, budget)?;
+    let haystack = charged_text("lastIndexOf", args, budget)?;
     let part = text("lastIndexOf", args, 1)?;
     // A match may begin at the position, and reach behind it.
     let until = match args.len() {
         3 => {
-            let begin = byte_offset("lastIndexOf", whole, int("lastIndexOf", args, 2)?)?;
-            floor_char(whole, begin.saturating_add(part.len()))
+            let begin = byte_offset("lastIndexOf", haystack, int("lastIndexOf", args, 2)?)?;
+            floor_char(haystack, begin.saturating_add(part.len()))
         }
-        _ => whole.len(),
+        _ => haystack.len(),
     };
-    let searched = whole.get(..until).unwrap_or(whole);
+    let searched = haystack.get(..until).unwrap_or(haystack);
     Ok(match searched.rfind(part.as_ref()) {
-        Some(at) => characters(whole.get(..at).unwrap_or_default()),
+        Some(at) => char_count(haystack.get(..at).unwrap_or_default()),
         None => Value::Int(-1),
     })
 }
@@ -138,20 +142,24 @@ fn floor_char(text: &str, at: usize) -> usize {
 
 /// Replaces parts of a text. The maximum length of the result is charged before the text is made.
 fn replace(args: &[Value], budget: &mut Budget) -> Outcome {
-    let whole = charged("replace", args, budget)?;
+    let haystack = charged_text("replace", args, budget)?;
     let (from, to) = (text("replace", args, 1)?, text("replace", args, 2)?);
     let limit = match args.len() {
         4 => usize::try_from(int("replace", args, 3)?).unwrap_or(usize::MAX),
         _ => usize::MAX,
     };
-    let times = whole.matches(from.as_ref()).take(limit).count();
-    budget.charge_bytes(whole.len().saturating_add(times.saturating_mul(to.len())))?;
-    let made = whole.replacen(from.as_ref(), to, limit);
-    Ok(Value::text(&made))
+    let matches = haystack.matches(from.as_ref()).take(limit).count();
+    budget.charge_bytes(
+        haystack
+            .len()
+            .saturating_add(matches.saturating_mul(to.len())),
+    )?;
+    let result = haystack.replacen(from.as_ref(), to, limit);
+    Ok(Value::text(&result))
 }
 
 fn split(args: &[Value], budget: &mut Budget) -> Outcome {
-    let whole = charged("split", args, budget)?;
+    let haystack = charged_text("split", args, budget)?;
     let separator = text("split", args, 1)?;
     let limit = match args.len() {
         3 => int("split", args, 2)?,
@@ -168,7 +176,7 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
         Ok::<_, Fault>(())
     };
     if separator.is_empty() {
-        let mut rest = whole;
+        let mut rest = haystack;
         for left in (1..limit).rev() {
             let Some(first) = rest.chars().next() else {
                 break;
@@ -186,7 +194,7 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
             push(rest)?;
         }
     } else {
-        for part in whole.splitn(limit, separator.as_ref()) {
+        for part in haystack.splitn(limit, separator.as_ref()) {
             push(part)?;
         }
     }
@@ -194,13 +202,13 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
 }
 
 fn substring(args: &[Value], budget: &mut Budget) -> Outcome {
-    let whole = charged("substring", args, budget)?;
-    let begin = byte_offset("substring", whole, int("substring", args, 1)?)?;
+    let haystack = charged_text("substring", args, budget)?;
+    let begin = byte_offset("substring", haystack, int("substring", args, 1)?)?;
     let end = match args.len() {
-        3 => byte_offset("substring", whole, int("substring", args, 2)?)?,
-        _ => whole.len(),
+        3 => byte_offset("substring", haystack, int("substring", args, 2)?)?,
+        _ => haystack.len(),
     };
-    match whole.get(begin..end) {
+    match haystack.get(begin..end) {
         Some(part) => Ok(Value::text(part)),
         None => Fault::new("substring(): it ends before it begins"),
     }
@@ -212,16 +220,16 @@ fn join(args: &[Value], budget: &mut Budget) -> Outcome {
         2 => Arc::clone(text("join", args, 1)?),
         _ => Arc::from(""),
     };
-    let mut made = String::new();
+    let mut result = String::new();
     for index in 0..items.len() {
         let part = text("join", items, index)?;
         budget.charge_bytes(part.len() + separator.len())?;
         if index > 0 {
-            made.push_str(&separator);
+            result.push_str(&separator);
         }
-        made.push_str(part);
+        result.push_str(part);
     }
-    Ok(Value::text(&made))
+    Ok(Value::text(&result))
 }
 
 fn reverse(args: &[Value], budget: &mut Budget) -> Outcome {
@@ -229,28 +237,28 @@ fn reverse(args: &[Value], budget: &mut Budget) -> Outcome {
         budget.charge(items.len())?;
         return Ok(Value::list(items.iter().rev().cloned().collect()));
     }
-    let text = charged("reverse", args, budget)?;
+    let text = charged_text("reverse", args, budget)?;
     Ok(Value::text(&text.chars().rev().collect::<String>()))
 }
 
 fn quote(args: &[Value], budget: &mut Budget) -> Outcome {
-    let text = charged("strings.quote", args, budget)?;
-    let mut made = String::with_capacity(text.len() + 2);
-    made.push('"');
+    let text = charged_text("strings.quote", args, budget)?;
+    let mut result = String::with_capacity(text.len() + 2);
+    result.push('"');
     for c in text.chars() {
         match c {
-            '\u{7}' => made.push_str("\\a"),
-            '\u{8}' => made.push_str("\\b"),
-            '\u{c}' => made.push_str("\\f"),
-            '\n' => made.push_str("\\n"),
-            '\r' => made.push_str("\\r"),
-            '\t' => made.push_str("\\t"),
-            '\u{b}' => made.push_str("\\v"),
-            '\\' => made.push_str("\\\\"),
-            '"' => made.push_str("\\\""),
-            other => made.push(other),
+            '\u{7}' => result.push_str("\\a"),
+            '\u{8}' => result.push_str("\\b"),
+            '\u{c}' => result.push_str("\\f"),
+            '\n' => result.push_str("\\n"),
+            '\r' => result.push_str("\\r"),
+            '\t' => result.push_str("\\t"),
+            '\u{b}' => result.push_str("\\v"),
+            '\\' => result.push_str("\\\\"),
+            '"' => result.push_str("\\\""),
+            other => result.push(other),
         }
     }
-    made.push('"');
-    Ok(Value::text(&made))
+    result.push('"');
+    Ok(Value::text(&result))
 }

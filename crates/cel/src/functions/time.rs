@@ -11,46 +11,52 @@ use crate::{budget::Fault, value::Value};
 
 pub(super) const TABLE: &[Entry] = &[
     method("getFullYear", 1, 2, |args, _| {
-        part("getFullYear", args, |at| i64::from(at.year()))
+        timestamp_part("getFullYear", args, |at| i64::from(at.year()))
     }),
     method("getMonth", 1, 2, |args, _| {
-        part("getMonth", args, |at| i64::from(at.month()) - 1)
+        timestamp_part("getMonth", args, |at| i64::from(at.month()) - 1)
     }),
     method("getDate", 1, 2, |args, _| {
-        part("getDate", args, |at| i64::from(at.day()))
+        timestamp_part("getDate", args, |at| i64::from(at.day()))
     }),
     method("getDayOfMonth", 1, 2, |args, _| {
-        part("getDayOfMonth", args, |at| i64::from(at.day()) - 1)
+        timestamp_part("getDayOfMonth", args, |at| i64::from(at.day()) - 1)
     }),
     method("getDayOfWeek", 1, 2, |args, _| {
-        part("getDayOfWeek", args, |at| {
+        timestamp_part("getDayOfWeek", args, |at| {
             i64::from(at.weekday().to_sunday_zero_offset())
         })
     }),
     method("getDayOfYear", 1, 2, |args, _| {
-        part("getDayOfYear", args, |at| i64::from(at.day_of_year()) - 1)
+        timestamp_part("getDayOfYear", args, |at| i64::from(at.day_of_year()) - 1)
     }),
     method("getHours", 1, 2, |args, _| {
-        span("getHours", args, jiff::SignedDuration::as_hours)
-            .unwrap_or_else(|| part("getHours", args, |at| i64::from(at.hour())))
+        duration_part("getHours", args, jiff::SignedDuration::as_hours)
+            .unwrap_or_else(|| timestamp_part("getHours", args, |at| i64::from(at.hour())))
     }),
     method("getMinutes", 1, 2, |args, _| {
-        span("getMinutes", args, jiff::SignedDuration::as_mins)
-            .unwrap_or_else(|| part("getMinutes", args, |at| i64::from(at.minute())))
+        duration_part("getMinutes", args, jiff::SignedDuration::as_mins)
+            .unwrap_or_else(|| timestamp_part("getMinutes", args, |at| i64::from(at.minute())))
     }),
     method("getSeconds", 1, 2, |args, _| {
-        span("getSeconds", args, jiff::SignedDuration::as_secs)
-            .unwrap_or_else(|| part("getSeconds", args, |at| i64::from(at.second())))
+        duration_part("getSeconds", args, jiff::SignedDuration::as_secs)
+            .unwrap_or_else(|| timestamp_part("getSeconds", args, |at| i64::from(at.second())))
     }),
     method("getMilliseconds", 1, 2, |args, _| {
-        span("getMilliseconds", args, |span| {
+        duration_part("getMilliseconds", args, |span| {
             i64::from(span.subsec_millis())
         })
-        .unwrap_or_else(|| part("getMilliseconds", args, |at| i64::from(at.millisecond())))
+        .unwrap_or_else(|| {
+            timestamp_part("getMilliseconds", args, |at| i64::from(at.millisecond()))
+        })
     }),
 ];
 
-fn span(function: &str, args: &[Value], read: fn(&jiff::SignedDuration) -> i64) -> Option<Outcome> {
+fn duration_part(
+    function: &str,
+    args: &[Value],
+    read: fn(&jiff::SignedDuration) -> i64,
+) -> Option<Outcome> {
     match args {
         [Value::Duration(span)] => Some(Ok(Value::Int(read(span)))),
         [Value::Duration(_), ..] => Some(Fault::new(format!(
@@ -60,19 +66,19 @@ fn span(function: &str, args: &[Value], read: fn(&jiff::SignedDuration) -> i64) 
     }
 }
 
-fn part(function: &str, args: &[Value], read: fn(&Zoned) -> i64) -> Outcome {
+fn timestamp_part(function: &str, args: &[Value], read: fn(&Zoned) -> i64) -> Outcome {
     let at = match arg(args, 0) {
         Value::Timestamp(at) => *at,
         other => return wrong_argument(function, "a timestamp", other),
     };
     let zone = match args.len() {
-        2 => offset(text(function, args, 1)?)?,
+        2 => parse_offset(text(function, args, 1)?)?,
         _ => TimeZone::UTC,
     };
     Ok(Value::Int(read(&at.to_zoned(zone))))
 }
 
-fn offset(name: &str) -> Result<TimeZone, Fault> {
+fn parse_offset(name: &str) -> Result<TimeZone, Fault> {
     if name == "UTC" || name == "Z" {
         return Ok(TimeZone::UTC);
     }
@@ -82,11 +88,11 @@ fn offset(name: &str) -> Result<TimeZone, Fault> {
             None => (false, name.strip_prefix('+').unwrap_or(name)),
         };
         let (hours, minutes) = rest.split_once(':')?;
-        let two = |text: &str| {
+        let two_digits = |text: &str| {
             let digits = text.len() == 2 && text.bytes().all(|b| b.is_ascii_digit());
             digits.then(|| text.parse::<i32>().ok()).flatten()
         };
-        let (hours, minutes) = (two(hours)?, two(minutes)?);
+        let (hours, minutes) = (two_digits(hours)?, two_digits(minutes)?);
         let seconds = hours * 3_600 + minutes * 60;
         let signed = if negative { -seconds } else { seconds };
         Offset::from_seconds(signed).ok().filter(|_| minutes < 60)

@@ -44,12 +44,12 @@ enum Word {
 
 /// An error in a JSON text, with its position.
 pub(super) struct JsonError {
-    what: &'static str,
+    message: &'static str,
     line: usize,
     column: usize,
     /// True if the text has an earlier mistake that this tolerant reader has accepted, such as `NaN`. A strict
     /// reader would have stopped there, and not at the mistake that this error describes.
-    pub(super) later: bool,
+    pub(super) follows_tolerated: bool,
 }
 
 impl std::fmt::Display for JsonError {
@@ -57,7 +57,7 @@ impl std::fmt::Display for JsonError {
         write!(
             f,
             "{} at line {} column {}",
-            self.what, self.line, self.column
+            self.message, self.line, self.column
         )
     }
 }
@@ -66,28 +66,28 @@ type Read<T> = Result<T, &'static str>;
 
 struct Reader<'t, 'l, M> {
     text: &'t str,
-    at: usize,
+    offset: usize,
     /// True if the text had something so far that a strict JSON reader refuses.
     tolerated: bool,
     limits: &'l mut Limits,
-    build: M,
+    sink: M,
 }
 
 /// Reads a JSON document, and accepts some common mistakes of senders.
 pub(super) fn read<M: JsonSink>(
     text: &str,
     limits: &mut Limits,
-    build: M,
+    sink: M,
 ) -> Result<M::Out, JsonError> {
-    let whole = *limits;
+    let initial = *limits;
     let mut reader = Reader {
         text,
-        at: 0,
+        offset: 0,
         tolerated: false,
         limits,
-        build,
+        sink,
     };
-    let read = reader.value().and_then(|value| {
+    let result = reader.value().and_then(|value| {
         if reader.is_at_end() {
             return Ok(value);
         }
@@ -97,17 +97,17 @@ pub(super) fn read<M: JsonSink>(
         }
         // The text is read again from its start: as an item of a list, the first object is one level deeper,
         // too.
-        reader.at = 0;
-        *reader.limits = whole;
+        reader.offset = 0;
+        *reader.limits = initial;
         reader.documents()
     });
-    read.map_err(|what| {
-        let before = text.get(..reader.at).unwrap_or(text);
+    result.map_err(|message| {
+        let before = text.get(..reader.offset).unwrap_or(text);
         JsonError {
-            what,
+            message,
             line: before.matches('\n').count() + 1,
             column: before.len() - before.rfind('\n').map_or(0, |newline| newline + 1) + 1,
-            later: reader.tolerated,
+            follows_tolerated: reader.tolerated,
         }
     })
 }
@@ -118,7 +118,7 @@ const fn is_space(byte: u8) -> bool {
 
 impl<'t, M: JsonSink> Reader<'t, '_, M> {
     fn rest(&self) -> &'t str {
-        self.text.get(self.at..).unwrap_or_default()
+        self.text.get(self.offset..).unwrap_or_default()
     }
 
     fn is_at_end(&self) -> bool {
@@ -129,20 +129,20 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     /// Reads JSON objects that follow each other without commas to the end of the text, and makes a list of them.
     fn documents(&mut self) -> Read<M::Out> {
         self.tolerated = true;
-        self.limits.value()?;
+        self.limits.count_value()?;
         self.limits.enter()?;
         let mut list = M::List::default();
         self.skip_space();
         while self.rest().starts_with('{') {
             let item = self.value()?;
-            self.build.push(&mut list, item);
+            self.sink.push(&mut list, item);
             self.skip_space();
         }
         if !self.is_at_end() {
             return Err("trailing characters");
         }
         self.limits.leave();
-        Ok(self.build.list(list))
+        Ok(self.sink.list(list))
     }
 
     /// Reads the character behind an item of a JSON list or object. Returns true for the closing `mark`, and false
@@ -159,16 +159,16 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     fn skip_space(&mut self) {
         let rest = self.rest();
         let spaces = rest.bytes().position(|byte| !is_space(byte));
-        self.at += spaces.unwrap_or(rest.len());
+        self.offset += spaces.unwrap_or(rest.len());
     }
 
     /// Skips white space in the JSON text, and then the character `mark` if it follows. Returns whether `mark`
     /// followed.
     fn eat(&mut self, mark: char) -> bool {
         self.skip_space();
-        let there = self.rest().starts_with(mark);
-        self.at += usize::from(there);
-        there
+        let is_next = self.rest().starts_with(mark);
+        self.offset += usize::from(is_next);
+        is_next
     }
 
     fn expect(&mut self, mark: char, missing: &'static str) -> Read<()> {
@@ -176,29 +176,29 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     }
 
     fn value(&mut self) -> Read<M::Out> {
-        self.limits.value()?;
+        self.limits.count_value()?;
         if self.eat('{') {
             return self.map();
         }
         if self.eat('[') {
             return self.list();
         }
-        let build = self.build;
+        let sink = self.sink;
         if self.rest().starts_with('"') {
             let text = self.string()?;
-            return Ok(build.scalar(|| Value::text(&text)));
+            return Ok(sink.scalar(|| Value::text(&text)));
         }
         let word = WORDS.iter().find(|(word, _)| {
-            let behind = self.rest().strip_prefix(word);
-            behind.is_some_and(|behind| !behind.starts_with(|c: char| c.is_alphanumeric()))
+            let after = self.rest().strip_prefix(word);
+            after.is_some_and(|after| !after.starts_with(|c: char| c.is_alphanumeric()))
         });
         let Some((word, value)) = word else {
             let number = self.number()?;
-            return Ok(build.scalar(|| number));
+            return Ok(sink.scalar(|| number));
         };
-        self.at += word.len();
+        self.offset += word.len();
         self.tolerated |= matches!(value, Word::Double(_));
-        Ok(build.scalar(|| match *value {
+        Ok(sink.scalar(|| match *value {
             Word::Null => Value::Null,
             Word::Bool(bool) => Value::Bool(bool),
             Word::Double(double) => Value::Double(double),
@@ -211,14 +211,14 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         if !self.eat(']') {
             loop {
                 let item = self.value()?;
-                self.build.push(&mut list, item);
+                self.sink.push(&mut list, item);
                 if self.read_separator(']', "expected `,` or `]`")? {
                     break;
                 }
             }
         }
         self.limits.leave();
-        Ok(self.build.list(list))
+        Ok(self.sink.list(list))
     }
 
     fn map(&mut self) -> Read<M::Out> {
@@ -233,33 +233,33 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
                 let name = self.string()?;
                 self.expect(':', "expected `:`")?;
                 let item = self.value()?;
-                self.build.insert(&mut map, &name, item);
+                self.sink.insert(&mut map, &name, item);
                 if self.read_separator('}', "expected `,` or `}`")? {
                     break;
                 }
             }
         }
         self.limits.leave();
-        Ok(self.build.map(map))
+        Ok(self.sink.map(map))
     }
 
     /// Reads a JSON string from its opening quote to the closing one.
     fn string(&mut self) -> Read<Cow<'t, str>> {
-        self.at += 1;
-        let mut made = Cow::Borrowed("");
+        self.offset += 1;
+        let mut text = Cow::Borrowed("");
         loop {
             let rest = self.rest();
             let end = rest.find(['"', '\\']).ok_or("a text has no end")?;
-            let (plain, behind) = rest.split_at_checked(end).unwrap_or_default();
+            let (plain, after) = rest.split_at_checked(end).unwrap_or_default();
             self.tolerated |= plain.bytes().any(|byte| byte < b' ');
-            self.at += end + 1;
+            self.offset += end + 1;
             // An empty text takes over what is added to it, borrowed.
-            made += plain;
-            if behind.starts_with('"') {
-                return Ok(made);
+            text += plain;
+            if after.starts_with('"') {
+                return Ok(text);
             }
             let escaped = self.read_escape()?;
-            made.to_mut().push(escaped);
+            text.to_mut().push(escaped);
         }
     }
 
@@ -276,7 +276,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
             'u' => return self.read_code_unit(),
             _ => return Err("invalid escape"),
         };
-        self.at += 1;
+        self.offset += 1;
         Ok(char)
     }
 
@@ -285,20 +285,20 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     fn read_code_unit(&mut self) -> Read<char> {
         let digits = |text: &str| {
             let digits = text.get(1..5)?;
-            let right = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-            right
+            let is_hex = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+            is_hex
                 .then(|| u32::from_str_radix(digits, 16).ok())
                 .flatten()
         };
         let unit = digits(self.rest()).ok_or("invalid escape")?;
-        self.at += 5;
+        self.offset += 5;
         if let Some(char) = char::from_u32(unit) {
             return Ok(char);
         }
         let second = self
             .rest()
             .strip_prefix('\\')
-            .filter(|behind| behind.starts_with('u'));
+            .filter(|after| after.starts_with('u'));
         let second = second
             .and_then(digits)
             .filter(|low| (0xdc00..0xe000).contains(low));
@@ -306,7 +306,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
             self.tolerated = true;
             return Ok(REPLACEMENT);
         };
-        self.at += 6;
+        self.offset += 6;
         let code = 0x1_0000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
         Ok(char::from_u32(code).unwrap_or(REPLACEMENT))
     }
@@ -318,7 +318,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         if !is_number(text) {
             return Err("expected a value");
         }
-        self.at += text.len();
+        self.offset += text.len();
         if let Ok(int) = text.parse() {
             return Ok(Value::Int(int));
         }

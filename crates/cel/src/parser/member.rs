@@ -62,9 +62,9 @@ impl Parser {
         }
     }
 
-    fn after_dot(&mut self, of: Node) -> Parsed {
+    fn after_dot(&mut self, receiver: Node) -> Parsed {
         let optional = self.eat("?");
-        let at = self.at();
+        let at = self.offset();
         let (field, callable) = match self.take() {
             lexer::Kind::Ident(name) if name.as_ref() != "in" => (name, !optional),
             lexer::Kind::Quoted(name) => (name, false),
@@ -76,23 +76,29 @@ impl Parser {
             }
         };
         if callable && self.eat("(") {
-            return self.method(of, &field, at);
+            return self.method(receiver, &field, at);
         }
-        let depth = self.node_depth([&of])?;
-        let of = Box::new(of);
+        let depth = self.node_depth([&receiver])?;
+        let receiver = Box::new(receiver);
         let kind = if optional {
-            Kind::OptSelect { of, field }
+            Kind::OptSelect {
+                operand: receiver,
+                field,
+            }
         } else {
-            Kind::Select { of, field }
+            Kind::Select {
+                operand: receiver,
+                field,
+            }
         };
         Ok(Node { depth, kind })
     }
 
-    fn method(&mut self, of: Node, name: &Arc<str>, at: usize) -> Parsed {
+    fn method(&mut self, receiver: Node, name: &Arc<str>, at: usize) -> Parsed {
         if let Some(found) = macros::from_name(name) {
-            return self.macro_call(of, found, name);
+            return self.macro_call(receiver, found, name);
         }
-        let mut args = vec![of];
+        let mut args = vec![receiver];
         self.arguments(")", &mut args)?;
         self.call(Style::Method, name, args, at)
     }
@@ -112,8 +118,10 @@ impl Parser {
 
     fn call(&self, style: Style, name: &str, args: Vec<Node>, at: usize) -> Parsed {
         let depth = self.node_depth(&args)?;
-        let kind =
-            functions::resolve(style, name, args).map_err(|message| SyntaxError { at, message })?;
+        let kind = functions::resolve(style, name, args).map_err(|message| SyntaxError {
+            offset: at,
+            message,
+        })?;
         Ok(Node { depth, kind })
     }
 }
@@ -122,7 +130,7 @@ impl Parser {
 
 impl Parser {
     fn primary(&mut self) -> Parsed {
-        let at = self.at();
+        let at = self.offset();
         let constant = |value| Node {
             depth: 1,
             kind: Kind::Const(value),
@@ -236,7 +244,7 @@ impl Parser {
         }
         match functions::type_named(name) {
             Some(name) => leaf(Kind::Const(Value::Type(name))),
-            None => self.error_at(at, self.scope.unknown(name, &self.locals)),
+            None => self.error_at(at, self.scope.undeclared_message(name, &self.locals)),
         }
     }
 
@@ -247,7 +255,7 @@ impl Parser {
         if self.scope.has(variable) {
             return Ok(Some(variable));
         }
-        self.error_at(at, self.scope.absent(variable))
+        self.error_at(at, self.scope.out_of_scope_message(variable))
     }
 
     /// Parses a name with dots: a call such as `namespace.function(…)`, or a type such as
@@ -292,7 +300,13 @@ impl Parser {
             return self.error_at(at, "has() takes one argument, such as has(body.name)");
         };
         let kind = match kind {
-            Kind::Select { of, field } => Kind::Has { of, field },
+            Kind::Select {
+                operand: receiver,
+                field,
+            } => Kind::Has {
+                operand: receiver,
+                field,
+            },
             _ => {
                 return self.error_at(at, "has() takes a field, such as has(body.name)");
             }

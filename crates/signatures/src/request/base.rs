@@ -31,11 +31,11 @@ impl<'a> Covered<'a> {
     /// Collects the names of the request's components that a signature covers, such as `@method`. Returns `None` if
     /// a component occurs twice, or if an item of the list isn't a name.
     pub(super) fn from_items(items: &'a [Item]) -> Option<Self> {
-        let twice = |(position, item): (usize, &Item)| {
+        let is_repeated = |(position, item): (usize, &Item)| {
             let before = items.get(..position).unwrap_or_default();
             before.contains(item)
         };
-        if items.iter().enumerate().any(twice) {
+        if items.iter().enumerate().any(is_repeated) {
             return None;
         }
         let mut names = Vec::with_capacity(items.len());
@@ -44,8 +44,8 @@ impl<'a> Covered<'a> {
                 return None;
             };
             // A part of a field, or its mere bytes, doesn't stand for the field.
-            let whole = item.parameters.iter().all(|(name, _)| name == "sf");
-            if whole {
+            let covers_field = item.parameters.iter().all(|(name, _)| name == "sf");
+            if covers_field {
                 names.push(name.as_str());
             }
         }
@@ -60,10 +60,10 @@ impl<'a> Covered<'a> {
     /// that have the same content.
     pub(super) fn covers(&self, name: &str, target: &str) -> bool {
         let has = |name| self.has(name);
-        let whole = has("@target-uri") || has("@request-target");
+        let has_target = has("@target-uri") || has("@request-target");
         let no_query = !target.contains('?');
-        let path = whole || has("@path");
-        let query = whole || has("@query") || no_query;
+        let path = has_target || has("@path");
+        let query = has_target || has("@query") || no_query;
         match name {
             "@target-uri" => has(name) || (has("@authority") && path && query),
             "@request-target" => path && query,
@@ -84,7 +84,7 @@ pub(super) fn component(request: &Request<'_>, item: &Item) -> Option<String> {
     if name.starts_with('@') {
         return derived_component(request, name, item);
     }
-    field(request.headers, name, item)
+    header_component(request.headers, name, item)
 }
 
 fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<String> {
@@ -126,15 +126,15 @@ fn authority(scheme: &str, authority: &str) -> String {
 
 /// Returns the encoded value of a parameter in the URL's query. `None`: it is absent, or occurs twice.
 fn query_param(query: &str, wanted: &str) -> Option<String> {
-    let mut found = query.split('&').filter_map(|pair| {
+    let mut values = query.split('&').filter_map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (encode(&decode(name)) == wanted).then(|| encode(&decode(value)))
+        (form_encode(&form_decode(name)) == wanted).then(|| form_encode(&form_decode(value)))
     });
-    let value = found.next()?;
-    found.next().is_none().then_some(value)
+    let value = values.next()?;
+    values.next().is_none().then_some(value)
 }
 
-fn decode(text: &str) -> Vec<u8> {
+fn form_decode(text: &str) -> Vec<u8> {
     let mut rest = text.as_bytes();
     let mut decoded = Vec::with_capacity(rest.len());
     while let Some((byte, after)) = rest.split_first() {
@@ -143,7 +143,7 @@ fn decode(text: &str) -> Vec<u8> {
             b'+' => b' ',
             b'%' => match after
                 .split_at_checked(2)
-                .and_then(|(digits, _)| hex(digits))
+                .and_then(|(digits, _)| hex_byte(digits))
             {
                 Some(value) => {
                     rest = after.get(2..).unwrap_or_default();
@@ -157,7 +157,7 @@ fn decode(text: &str) -> Vec<u8> {
     decoded
 }
 
-fn hex(digits: &[u8]) -> Option<u8> {
+fn hex_byte(digits: &[u8]) -> Option<u8> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     let [high, low] = digits else {
         return None;
@@ -166,7 +166,7 @@ fn hex(digits: &[u8]) -> Option<u8> {
 }
 
 /// Encodes a value of the URL's query as in forms, except for spaces, which become `%20` (RFC 9421, 2.2.8).
-fn encode(bytes: &[u8]) -> String {
+fn form_encode(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for byte in bytes {
         if byte.is_ascii_alphanumeric() || b"*-._".contains(byte) {
@@ -179,21 +179,25 @@ fn encode(bytes: &[u8]) -> String {
     text
 }
 
-fn field(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
-    let lower = name.bytes().all(|byte| !byte.is_ascii_uppercase());
-    if !lower || !headers.contains_key(name) {
+fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
+    let is_lowercase = name.bytes().all(|byte| !byte.is_ascii_uppercase());
+    if !is_lowercase || !headers.contains_key(name) {
         return None;
     }
     let values = headers.get_all(name).iter();
-    let has = |name: &str| item.parameters.iter().any(|(known, _)| known == name);
+    let has = |name: &str| {
+        item.parameters
+            .iter()
+            .any(|(parameter, _)| parameter == name)
+    };
     // Trailers aren't read, and a request has no other request.
     if has("tr") || has("req") {
         return None;
     }
     if has("bs") {
-        let each =
+        let encoded =
             values.map(|value| Bare::Bytes(value.as_bytes().trim_ascii().to_vec()).to_string());
-        return (!has("sf") && !has(KEY)).then(|| each.collect::<Vec<_>>().join(", "));
+        return (!has("sf") && !has(KEY)).then(|| encoded.collect::<Vec<_>>().join(", "));
     }
     let mut lines = Vec::new();
     for value in values {
@@ -204,13 +208,19 @@ fn field(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
         );
     }
     let text = lines.join(", ");
-    let key = item.parameters.iter().find(|(known, _)| known == KEY);
+    let key = item
+        .parameters
+        .iter()
+        .find(|(parameter, _)| parameter == KEY);
     if let Some((_, key)) = key {
         let Bare::Text(key) = key else {
             return None;
         };
         let members = fields::parse_dictionary(&text)?;
-        let member = members.into_iter().find(|(known, _)| known == key)?.1;
+        let member = members
+            .into_iter()
+            .find(|(parameter, _)| parameter == key)?
+            .1;
         return Some(member.to_string());
     }
     if !has("sf") {

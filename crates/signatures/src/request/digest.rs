@@ -14,7 +14,7 @@ pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
         return false;
     };
     let digests = value.to_str().ok().and_then(parse_dictionary);
-    let mut strong = 0;
+    let mut strong_digests = 0;
     for (name, member) in digests.unwrap_or_default() {
         let algorithm = match name.as_str() {
             "sha-256" => &SHA256,
@@ -22,18 +22,18 @@ pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
             _ => continue,
         };
         let Member::Item(Item {
-            value: Bare::Bytes(given),
+            value: Bare::Bytes(claimed),
             ..
         }) = member
         else {
             return false;
         };
-        if digest(algorithm, body).as_ref() != given {
+        if digest(algorithm, body).as_ref() != claimed {
             return false;
         }
-        strong += 1;
+        strong_digests += 1;
     }
-    strong > 0
+    strong_digests > 0
 }
 
 /// Returns the value of `Content-Digest` for a body.
