@@ -11,7 +11,7 @@ use std::{
 };
 
 use harness::{
-    endpoints::{LOAD, ingestor, make_secret},
+    endpoints::{LOAD, create_secret, ingestor},
     error::{Attempt as _, Result},
     ledger::Dedup,
     objects::{Answer, INGESTORS, Kind, OBSERVATIONS, Objects, SHARDMAPS, eventually},
@@ -61,7 +61,7 @@ impl Bed {
         let client = cluster.client(&User::admin()).attempt("log in")?;
         let system = Objects::new(client, SYSTEM);
         let bed = Self {
-            load: system.within(LOAD),
+            load: system.in_namespace(LOAD),
             system,
             cluster,
             dir: dir.to_owned(),
@@ -76,8 +76,8 @@ impl Bed {
             let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
             self.system.ensure(path, &crd).await?;
         }
-        self.system.make_namespace().await?;
-        self.load.make_namespace().await?;
+        self.system.create_namespace().await?;
+        self.load.create_namespace().await?;
         for kind in [INGESTORS, OBSERVATIONS, SHARDMAPS] {
             until_served(&self.load, kind).await?;
         }
@@ -91,14 +91,14 @@ impl Bed {
                 objects.apply(&text).await?;
             }
         }
-        make_secret(&self.load).await?;
+        create_secret(&self.load).await?;
         self.until_fenced().await
     }
 
     /// Waits until the API server enforces the project's admission policy, which happens a moment after its
     /// creation.
     async fn until_fenced(&self) -> Result<()> {
-        let probe = ingestor("probe", Dedup::Each);
+        let probe = ingestor("probe", Dedup::PerEvent);
         self.load.create(INGESTORS, &probe).await?;
         let path = format!("{}/probe/status?dryRun=All", self.load.path(INGESTORS));
         let body = json!({
@@ -107,7 +107,7 @@ impl Bed {
         eventually("the admission policy holds", SERVED_WITHIN, async || {
             let merge = Some(("application/merge-patch+json", &body));
             let answer = self.load.send(Method::PATCH, &path, merge).await;
-            Ok(matches!(answer, Answer::Refused(403, _)).then_some(()))
+            Ok(matches!(answer, Answer::Rejected(403, _)).then_some(()))
         })
         .await?;
         self.load.delete(INGESTORS, "probe").await
@@ -119,7 +119,7 @@ async fn until_served(objects: &Objects, kind: Kind) -> Result<()> {
     let what = format!("{} are served", kind.1);
     eventually(&what, SERVED_WITHIN, async || {
         let answer = objects.send(Method::GET, &objects.path(kind), None).await;
-        Ok(matches!(answer, Answer::Done(_)).then_some(()))
+        Ok(matches!(answer, Answer::Success(_)).then_some(()))
     })
     .await
 }

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use harness::{clock::At, judge::Checked};
+use harness::{clock::Moment, judge::RuleCheck};
 use zen_fabric::{
     coordination::{
         names::Holder,
@@ -18,24 +18,24 @@ use crate::history::{History, State};
 
 /// Checks all rules of the fleet's coordination.
 #[must_use]
-pub fn coordination(history: &History) -> Vec<Checked> {
+pub fn coordination(history: &History) -> Vec<RuleCheck> {
     let mut checks = owners(history);
     checks.extend(maps(history));
-    let mut made = Checked::new("no Observation is made a second time");
+    let mut created = RuleCheck::new("no Observation is made a second time");
     for (name, times) in history.observations() {
-        made.count_case((times > 1).then(|| format!("{name} was made {times} times")));
+        created.count_case((times > 1).then(|| format!("{name} was made {times} times")));
     }
-    checks.push(made);
+    checks.push(created);
     checks
 }
 
 /// Checks the cores that named themselves as the owners of Ingestors. Invariant I1: the API server accepts no write
 /// of a former owner.
-fn owners(history: &History) -> Vec<Checked> {
+fn owners(history: &History) -> Vec<RuleCheck> {
     let mut epochs =
-        Checked::new("I1: the epochs of a key's owners never fall, and one epoch has one holder");
+        RuleCheck::new("I1: the epochs of a key's owners never fall, and one epoch has one holder");
     let mut granted =
-        Checked::new("who writes a status was given its bucket at that epoch by a map");
+        RuleCheck::new("who writes a status was given its bucket at that epoch by a map");
     let all = history.in_order();
     let mut grants: BTreeSet<(Bucket, Epoch, &Holder)> = BTreeSet::new();
     for change in &all {
@@ -51,15 +51,16 @@ fn owners(history: &History) -> Vec<Checked> {
         };
         let write = || format!("{uid}: {holder} at epoch {}", epoch.0);
         let before = last.insert(uid, (holder, *epoch));
-        let stale =
-            before.filter(|(before, than)| epoch < than || (epoch == than && holder != *before));
-        epochs.count_case(
-            stale.map(|(before, than)| format!("{} after {before} at epoch {}", write(), than.0)),
-        );
+        let stale = before.filter(|(before, last_epoch)| {
+            epoch < last_epoch || (epoch == last_epoch && holder != *before)
+        });
+        epochs.count_case(stale.map(|(before, last_epoch)| {
+            format!("{} after {before} at epoch {}", write(), last_epoch.0)
+        }));
         let bucket = Bucket::of(&IngestorUid(uid.as_str().into()));
-        let known = grants.contains(&(bucket, *epoch, holder));
+        let is_granted = grants.contains(&(bucket, *epoch, holder));
         // After a gap, the map that gave the bucket may be missing.
-        granted.count_case((!known && history.gaps == 0).then(write));
+        granted.count_case((!is_granted && history.gaps == 0).then(write));
     }
     vec![epochs, granted]
 }
@@ -74,11 +75,11 @@ pub fn stale_writes(history: &History) -> usize {
 
 /// Checks all versions of the ShardMap. Each must be readable, and its numbers must not fall: its version, the term
 /// of the leader, and the epochs of the buckets.
-fn maps(history: &History) -> Vec<Checked> {
+fn maps(history: &History) -> Vec<RuleCheck> {
     let mut order =
-        Checked::new("maps: the version rises, the term never falls, a term has one leader");
+        RuleCheck::new("maps: the version rises, the term never falls, a term has one leader");
     let mut epochs =
-        Checked::new("maps: the epoch of a bucket never falls, and a new owner has a higher one");
+        RuleCheck::new("maps: the epoch of a bucket never falls, and a new owner has a higher one");
     let mut last: Option<&ShardMapSpec> = None;
     let mut issued: BTreeMap<Bucket, &Grant> = BTreeMap::new();
     for (_, map) in history.maps() {
@@ -107,7 +108,7 @@ fn maps(history: &History) -> Vec<Checked> {
         }
         last = Some(map);
     }
-    let mut readable = Checked::new("maps: every one that was stored can be read");
+    let mut readable = RuleCheck::new("maps: every one that was stored can be read");
     for change in history.in_order() {
         if let State::MapUnreadable(why) = &change.state {
             readable.count_case(Some(why.clone()));
@@ -120,7 +121,7 @@ fn maps(history: &History) -> Vec<Checked> {
 
 /// Returns the replicas that were declared dead after `since`, in their Lease or in the ShardMap.
 #[must_use]
-pub fn declared_dead(history: &History, since: At) -> BTreeSet<Holder> {
+pub fn declared_dead(history: &History, since: Moment) -> BTreeSet<Holder> {
     let mut dead = BTreeSet::new();
     for state in history.since(since) {
         if let State::Member(holder, Life::Marked) = state {
@@ -136,23 +137,23 @@ pub fn declared_dead(history: &History, since: At) -> BTreeSet<Holder> {
 
 /// Returns how many buckets changed their owner since `from`. A bucket that moved twice counts twice.
 #[must_use]
-pub fn moved(history: &History, from: At) -> usize {
-    let maps: Vec<(At, &Arc<ShardMapSpec>)> = history.maps().collect();
+pub fn moved_buckets(history: &History, from: Moment) -> usize {
+    let maps: Vec<(Moment, &Arc<ShardMapSpec>)> = history.maps().collect();
     let pairs = maps.array_windows();
     pairs
         .filter(|[_, (at, _)]| *at >= from)
-        .map(|[(_, before), (_, after)]| changed(before, after))
+        .map(|[(_, before), (_, after)]| changed_owners(before, after))
         .sum()
 }
 
 /// Returns how many buckets have different owners in two versions of the ShardMap. A bucket without an owner in one
 /// of them does not count.
-fn changed(one: &ShardMapSpec, other: &ShardMapSpec) -> usize {
-    let counter_mismatch = |(bucket, grant): &(&Bucket, &Grant)| {
+fn changed_owners(one: &ShardMapSpec, other: &ShardMapSpec) -> usize {
+    let has_moved = |(bucket, grant): &(&Bucket, &Grant)| {
         let before = one.grants.get(*bucket);
         before.is_some_and(|before| before.owner != grant.owner)
     };
-    other.grants.iter().filter(counter_mismatch).count()
+    other.grants.iter().filter(has_moved).count()
 }
 
 #[cfg(test)]
@@ -209,9 +210,9 @@ mod tests {
             State::Member(holder("b#1"), Life::Marked),
         ]);
         assert_eq!(
-            declared_dead(&history, At(0)),
+            declared_dead(&history, Moment(0)),
             BTreeSet::from([holder("b#1")])
         );
-        assert!(declared_dead(&history, At(21)).is_empty());
+        assert!(declared_dead(&history, Moment(21)).is_empty());
     }
 }

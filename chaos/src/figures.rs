@@ -3,8 +3,8 @@
 use std::{fmt::Display, io::Write as _, time::Duration};
 
 use harness::{
-    clock::{At, millis},
-    judge::Checked,
+    clock::{Moment, millis},
+    judge::RuleCheck,
     report::{Bar, Measured},
 };
 use zen_fabric::ops::samples::Samples;
@@ -13,10 +13,10 @@ use zen_fabric::ops::samples::Samples;
 #[derive(Clone, Debug)]
 pub struct Figures {
     scenario: String,
-    begun: At,
+    start: Moment,
     samples: Vec<(String, Samples)>,
     pub measured: Vec<Measured>,
-    pub checks: Vec<Checked>,
+    pub checks: Vec<RuleCheck>,
 }
 
 impl Figures {
@@ -24,7 +24,7 @@ impl Figures {
     pub fn new(scenario: &str) -> Self {
         Self {
             scenario: scenario.to_owned(),
-            begun: At::now(),
+            start: Moment::now(),
             samples: Vec::new(),
             measured: Vec::new(),
             checks: Vec::new(),
@@ -33,7 +33,7 @@ impl Figures {
 
     /// Prints an action of the scenario with the time since its beginning.
     pub fn note(&self, what: impl Display) {
-        let seconds = self.begun.passed().as_secs_f64();
+        let seconds = self.start.elapsed().as_secs_f64();
         let line = format!("{seconds:>7.1} s  {}: {what}", self.scenario);
         // This fails where nobody reads standard error.
         drop(writeln!(std::io::stderr(), "{line}"));
@@ -41,8 +41,8 @@ impl Figures {
 
     /// Adds measured values. [`Figures::goal`] evaluates them.
     pub fn add(&mut self, what: &str, values: impl IntoIterator<Item = f64>) {
-        let known = self.samples.iter_mut().find(|(name, _)| name == what);
-        if let Some((_, samples)) = known {
+        let existing = self.samples.iter_mut().find(|(name, _)| name == what);
+        if let Some((_, samples)) = existing {
             samples.extend(values);
         } else {
             let samples = values.into_iter().collect();
@@ -65,19 +65,19 @@ impl Figures {
         let found = self.samples.iter().find(|(name, _)| name == what);
         let samples = found.map(|(_, samples)| samples.clone());
         let samples = samples.unwrap_or_default();
-        let measured = Measured::of(&self.scenario, what, unit, &samples, &bar);
+        let measured = Measured::from_samples(&self.scenario, what, unit, &samples, &bar);
         self.measured.retain(|earlier| earlier.what != what);
         self.measured.push(measured);
     }
 
-    /// Checks a rule in one more case. `wrong` describes how it is broken; `None` if it holds.
-    pub fn check(&mut self, rule: &str, wrong: Option<String>) {
-        let mut known = self.checks.iter_mut();
-        if let Some(checked) = known.find(|checked| checked.rule == rule) {
-            return checked.count_case(wrong);
+    /// Checks a rule in one more case. `violation` describes how it is broken; `None` if it holds.
+    pub fn check(&mut self, rule: &str, violation: Option<String>) {
+        let mut existing = self.checks.iter_mut();
+        if let Some(checked) = existing.find(|checked| checked.rule == rule) {
+            return checked.count_case(violation);
         }
-        let mut checked = Checked::new(rule);
-        checked.count_case(wrong);
+        let mut checked = RuleCheck::new(rule);
+        checked.count_case(violation);
         self.checks.push(checked);
     }
 

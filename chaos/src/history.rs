@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use harness::clock::At;
+use harness::clock::Moment;
 use zen_fabric::{
     coordination::{
         names::Holder,
@@ -24,7 +24,7 @@ use zen_fabric::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectChange {
     /// Time at which a watch reported the change.
-    pub at: At,
+    pub at: Moment,
     /// Resource version of the changed object.
     pub version: u64,
     pub state: State,
@@ -54,9 +54,9 @@ pub struct History {
     changes: Vec<ObjectChange>,
     /// UIDs of all Observations that had a name. Several: the Observation was deleted and made again.
     observations: BTreeMap<String, BTreeSet<String>>,
-    by_number: BTreeMap<u64, At>,
+    by_number: BTreeMap<u64, Moment>,
     /// Time at which the newest Observation of each Ingestor was first seen, by the Ingestor's name.
-    newest: BTreeMap<String, At>,
+    newest: BTreeMap<String, Moment>,
     /// Number of times that a watch had to list its objects anew. Changes before that may be missing.
     pub gaps: u64,
 }
@@ -78,7 +78,14 @@ impl History {
     }
 
     /// Adds an Observation that a watch has reported. `number` is that of its event.
-    pub fn observe(&mut self, name: &str, uid: &str, source: &str, number: Option<u64>, now: At) {
+    pub fn observe(
+        &mut self,
+        name: &str,
+        uid: &str,
+        source: &str,
+        number: Option<u64>,
+        now: Moment,
+    ) {
         if let Some(number) = number {
             self.by_number.entry(number).or_insert(now);
         }
@@ -98,7 +105,7 @@ impl History {
     }
 
     /// Returns the states that watches reported from `moment` on.
-    pub fn since(&self, moment: At) -> impl Iterator<Item = &State> {
+    pub fn since(&self, moment: Moment) -> impl Iterator<Item = &State> {
         let later = self
             .changes
             .iter()
@@ -108,13 +115,13 @@ impl History {
 
     /// Returns when a watch first reported the Observation of an event.
     #[must_use]
-    pub fn seen(&self, number: u64) -> Option<At> {
+    pub fn seen(&self, number: u64) -> Option<Moment> {
         self.by_number.get(&number).copied()
     }
 
     /// Returns when a watch first reported the newest Observation of an Ingestor.
     #[must_use]
-    pub fn newest(&self, ingestor: &str) -> Option<At> {
+    pub fn newest(&self, ingestor: &str) -> Option<Moment> {
         self.newest.get(ingestor).copied()
     }
 
@@ -125,7 +132,7 @@ impl History {
     }
 
     /// Returns all versions of the ShardMap in order, with the time at which a watch reported each.
-    pub fn maps(&self) -> impl Iterator<Item = (At, &Arc<ShardMapSpec>)> {
+    pub fn maps(&self) -> impl Iterator<Item = (Moment, &Arc<ShardMapSpec>)> {
         let all = self.in_order().into_iter();
         all.filter_map(|change| Some((change.at, change.state.map()?)))
     }
@@ -157,7 +164,7 @@ impl History {
 
     /// Returns when a bucket got another owner by the ShardMap. Its first owner doesn't count.
     #[must_use]
-    pub fn moves(&self, bucket: Bucket) -> Vec<At> {
+    pub fn moves(&self, bucket: Bucket) -> Vec<Moment> {
         let (mut owner, mut moves) = (None, Vec::new());
         for (at, map) in self.maps() {
             let now = map.grants.get(&bucket).map(|grant| &grant.owner);
@@ -223,7 +230,7 @@ pub(crate) mod tests {
         let mut history = History::default();
         for (version, state) in (1..).zip(states) {
             history.add(ObjectChange {
-                at: At(version * 10),
+                at: Moment(version * 10),
                 version,
                 state,
             });
@@ -238,6 +245,6 @@ pub(crate) mod tests {
             let map = map(1, version, "a#1", &[(7, owner, version)]);
             State::Map(map.into())
         });
-        assert_eq!(history(maps).moves(Bucket(7)), [At(30), At(40)]);
+        assert_eq!(history(maps).moves(Bucket(7)), [Moment(30), Moment(40)]);
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use harness::{
-    clock::At,
+    clock::Moment,
     error::{Attempt as _, Result},
 };
 use tokio::{
@@ -24,13 +24,13 @@ pub enum Mode {
     /// The proxy forwards nothing, and neither side notices.
     Drop,
     /// The proxy forwards only the bytes from the client to the server.
-    OnlyThere,
+    RequestsOnly,
     /// The proxy resets existing and new connections.
     Reject,
 }
 
 /// Maximum number of reads from a connection that the proxy holds back, each of at most 16 KiB.
-const UNDER_WAY: usize = 64;
+const MAX_HELD_READS: usize = 64;
 
 /// Proxy in front of one server. It ends with the [`Tasks`] in which it runs.
 #[derive(Clone, Debug)]
@@ -46,10 +46,10 @@ struct Rules {
 }
 
 impl Rules {
-    const fn forwards(self, there: bool) -> bool {
+    const fn forwards(self, is_request: bool) -> bool {
         match self.mode {
             Mode::Delay(_) => true,
-            Mode::OnlyThere => there,
+            Mode::RequestsOnly => is_request,
             Mode::Drop | Mode::Reject => false,
         }
     }
@@ -70,7 +70,8 @@ impl Proxy {
             while let Some(Ok((stream, _))) = stop.run_until_cancelled(listener.accept()).await {
                 let (rules, stop) = (watched.clone(), stop.clone());
                 group.spawn_contained("proxied connection", async move {
-                    stop.run_until_cancelled(carry(stream, rules)).await;
+                    stop.run_until_cancelled(proxy_connection(stream, rules))
+                        .await;
                 });
             }
         });
@@ -94,61 +95,61 @@ impl Proxy {
     }
 }
 
-async fn carry(mut near: TcpStream, mut rules: watch::Receiver<Rules>) {
+async fn proxy_connection(mut client: TcpStream, mut rules: watch::Receiver<Rules>) {
     // While nothing goes through, a client must not even learn whether something listens.
     let opened = rules.wait_for(|rules| rules.mode != Mode::Drop).await;
     let Ok(Rules { target, mode }) = opened.map(|rules| *rules) else {
         return;
     };
     let target = target.filter(|_| mode != Mode::Reject);
-    let far = match target {
+    let server = match target {
         Some(target) => TcpStream::connect(target).await.ok(),
         None => None,
     };
-    let Some(mut far) = far else {
-        return reset(near);
+    let Some(mut server) = server else {
+        return reset(client);
     };
-    for socket in [&near, &far] {
+    for socket in [&client, &server] {
         // Only the delay of small writes is at stake.
         drop(socket.set_nodelay(true));
     }
     let rejected = {
-        let ((from_near, to_near), (from_far, to_far)) = (near.split(), far.split());
-        let (there, back) = (rules.clone(), rules.clone());
+        let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+        let (is_request, back) = (rules.clone(), rules.clone());
         tokio::select! {
-            () = pump(true, there, from_near, to_far) => false,
-            () = pump(false, back, from_far, to_near) => false,
+            () = pump(true, is_request, from_client, to_server) => false,
+            () = pump(false, back, from_server, to_client) => false,
             _ = rules.wait_for(|rules| rules.mode == Mode::Reject) => true,
         }
     };
     if rejected {
-        reset(near);
-        reset(far);
+        reset(client);
+        reset(server);
     }
 }
 
 /// Forwards bytes in one direction, in order and after any delay, until either side closes the connection. What is held
 /// back arrives once the way is open, as what TCP sends again would.
 async fn pump(
-    there: bool,
+    is_request: bool,
     mut rules: watch::Receiver<Rules>,
     mut from: tcp::ReadHalf<'_>,
     mut to: tcp::WriteHalf<'_>,
 ) {
-    let (into, mut under_way) = mpsc::channel(UNDER_WAY);
+    let (queue, mut held) = mpsc::channel(MAX_HELD_READS);
     let reading = async move {
         let mut buffer = vec![0; 16 * 1024];
         while let Ok(read @ 1..) = from.read(&mut buffer).await {
             let bytes = buffer.get(..read).unwrap_or_default().to_vec();
-            if into.send((At::now(), bytes)).await.is_err() {
+            if queue.send((Moment::now(), bytes)).await.is_err() {
                 return;
             }
         }
     };
     let writing = async {
-        while let Some((read, bytes)) = under_way.recv().await {
+        while let Some((read, bytes)) = held.recv().await {
             let Ok(mode) = rules
-                .wait_for(|it| it.forwards(there))
+                .wait_for(|it| it.forwards(is_request))
                 .await
                 .map(|it| it.mode)
             else {
@@ -156,7 +157,7 @@ async fn pump(
             };
             if let Mode::Delay(delay) = mode {
                 // Bytes that follow each other closely are all on their way at once.
-                tokio::time::sleep(read.after(delay).since(At::now())).await;
+                tokio::time::sleep(read.after(delay).since(Moment::now())).await;
             }
             if to.write_all(&bytes).await.is_err() {
                 return;
@@ -200,7 +201,7 @@ mod tests {
         });
         let mut stream = TcpStream::connect(proxy.address()).await.unwrap();
         assert!(matches!(echo(&mut stream).await, Some(Ok(1))));
-        for mode in [Mode::Drop, Mode::OnlyThere] {
+        for mode in [Mode::Drop, Mode::RequestsOnly] {
             proxy.set_mode(mode);
             assert!(echo(&mut stream).await.is_none(), "{mode:?}");
         }

@@ -8,14 +8,14 @@ use std::{
 };
 
 use harness::{
-    clock::{At, millis},
-    endpoints::{LOAD, counted, ingestor, make_secret},
+    clock::{Moment, millis},
+    endpoints::{LOAD, count_observations, create_secret, ingestor},
     error::{Attempt as _, Error, Result},
-    judge::Counted,
-    ledger::{Dedup, Key, Ledger, Shared},
+    judge::ObservationCounts,
+    ledger::{Dedup, Ledger, SharedLedger, Target},
     objects::{INGESTORS, Objects, eventually},
     process::{Node, flag},
-    sender::{Load, Post},
+    sender::{HttpClient, Load},
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -33,13 +33,13 @@ pub const OTHER: usize = 1;
 const NAMES: [&str; 2] = ["eu", "us"];
 
 /// Simulated network delay between the regions in each direction, as between two continents.
-pub const FAR: Mode = Mode::Delay(Duration::from_millis(40));
+pub const INTERCONTINENTAL: Mode = Mode::Delay(Duration::from_millis(40));
 
 /// Time for which a region is lost. It is longer than the 2 s for which an event waits for another region.
 pub const FAULT: Duration = Duration::from_secs(3);
 
 /// Pause after a fault of a region. The other one sends it events again only after it has answered for 10 s.
-pub const CALM: Duration = Duration::from_secs(12);
+pub const RECOVERY_TIME: Duration = Duration::from_secs(12);
 
 /// Longest wait until a region serves its Ingestor, and knows of the other one.
 const SERVED_WITHIN: Duration = Duration::from_mins(1);
@@ -60,7 +60,7 @@ struct Region {
 #[derive(Debug)]
 pub struct Regions {
     all: Vec<Region>,
-    pub ledger: Shared,
+    pub ledger: SharedLedger,
     pub figures: Figures,
     tasks: Tasks,
 }
@@ -82,14 +82,14 @@ impl Regions {
         }
         let file = dir.join("regions.yaml");
         fs::write(&file, lines.join("\n")).attempt(format!("write {}", file.display()))?;
-        let key = Key {
+        let key = Target {
             name: "key-0".to_owned(),
             uid: String::new(),
-            dedup: Dedup::Each,
+            dedup: Dedup::PerEvent,
         };
         let mut regions = Self {
             all: Vec::new(),
-            ledger: Shared::new(Ledger::new(vec![key]).into()),
+            ledger: SharedLedger::new(Ledger::new(vec![key]).into()),
             figures: Figures::new(name),
             tasks,
         };
@@ -111,25 +111,25 @@ impl Regions {
             let node = Node::new(None, program, &dir, name, args)?;
             regions.all.push(Region { node, link, data });
         }
-        for place in [HOME, OTHER] {
-            regions.begin(place).await?;
+        for index in [HOME, OTHER] {
+            regions.start_region(index).await?;
         }
-        for place in [HOME, OTHER] {
-            regions.apply(place, copies).await?;
+        for index in [HOME, OTHER] {
+            regions.apply(index, copies).await?;
         }
         regions.until_connected().await?;
         Ok(regions)
     }
 
-    fn region(&mut self, place: usize) -> Result<&mut Region> {
-        let region = self.all.get_mut(place);
+    fn region(&mut self, index: usize) -> Result<&mut Region> {
+        let region = self.all.get_mut(index);
         region.ok_or_else(|| Error::new("find a region"))
     }
 
     /// Starts a region, also after it was killed, and waits until it accepts events.
-    pub async fn begin(&mut self, place: usize) -> Result<()> {
-        let region = self.region(place)?;
-        region.node.begin()?;
+    pub async fn start_region(&mut self, index: usize) -> Result<()> {
+        let region = self.region(index)?;
+        region.node.start()?;
         region.node.ready().await?;
         let address = region.node.address("regions")?;
         region.link.set_target(Some(address));
@@ -137,8 +137,8 @@ impl Regions {
     }
 
     /// Kills a region with SIGKILL; returns the folder of its data.
-    pub fn kill(&mut self, place: usize) -> Result<PathBuf> {
-        let region = self.region(place)?;
+    pub fn kill(&mut self, index: usize) -> Result<PathBuf> {
+        let region = self.region(index)?;
         region.node.kill()?;
         region.link.set_target(None);
         Ok(region.data.clone())
@@ -152,11 +152,11 @@ impl Regions {
     }
 
     /// Creates the objects that are the same in every region: namespace, Secret and Ingestor.
-    async fn apply(&mut self, place: usize, copies: u32) -> Result<()> {
-        let objects = self.objects(place).await?;
-        objects.make_namespace().await?;
-        make_secret(&objects).await?;
-        let mut ingestor = ingestor("key-0", Dedup::Each);
+    async fn apply(&mut self, index: usize, copies: u32) -> Result<()> {
+        let objects = self.objects(index).await?;
+        objects.create_namespace().await?;
+        create_secret(&objects).await?;
+        let mut ingestor = ingestor("key-0", Dedup::PerEvent);
         ingestor["spec"]["placement"] = json!({ "regions": NAMES, "copies": copies });
         objects.create(INGESTORS, &ingestor).await?;
         eventually("a region serves its Ingestor", SERVED_WITHIN, async || {
@@ -172,8 +172,8 @@ impl Regions {
         .await
     }
 
-    async fn objects(&mut self, place: usize) -> Result<Objects> {
-        let kubeconfig = self.region(place)?.node.kubeconfig();
+    async fn objects(&mut self, index: usize) -> Result<Objects> {
+        let kubeconfig = self.region(index)?.node.kubeconfig();
         let client = from_kubeconfig(&kubeconfig).await;
         let (client, _) = client.attempt("log in to a region")?;
         Ok(Objects::new(client, LOAD))
@@ -182,10 +182,10 @@ impl Regions {
     /// Waits until every region knows that all regions accept events.
     pub async fn until_connected(&self) -> Result<()> {
         for region in &self.all {
-            let url = format!("{}/regions", region.node.says("admin")?);
+            let url = format!("{}/regions", region.node.ready_field("admin")?);
             let what = "a region knows that all take events";
             eventually(what, SERVED_WITHIN, async || {
-                let text = Post::default().get(&url).await?;
+                let text = HttpClient::default().get(&url).await?;
                 let known: Vec<Value> = serde_json::from_str(&text).attempt("read the regions")?;
                 Ok(known
                     .iter()
@@ -198,18 +198,18 @@ impl Regions {
     }
 
     /// Starts to send events to a region.
-    pub fn send(&mut self, place: usize, per_second: u32) -> Result<Load> {
-        let gateway = self.region(place)?.node.says("gateway")?.to_owned();
+    pub fn send(&mut self, index: usize, per_second: u32) -> Result<Load> {
+        let gateway = self.region(index)?.node.ready_field("gateway")?.to_owned();
         let hooks = vec![format!("{gateway}/hooks/{LOAD}/")];
         Ok(Load::start(hooks, &self.ledger, per_second))
     }
 
     /// Runs an operator's command for a region, such as `zen-fabric region drain`.
-    pub async fn operate(&mut self, place: usize, binary: &Path, command: &str) -> Result<()> {
+    pub async fn operate(&mut self, index: usize, binary: &Path, command: &str) -> Result<()> {
         self.figures.note(command);
         let mut operator = Command::new(binary);
         operator.args(["region", command, "--kubeconfig"]);
-        operator.arg(self.region(place)?.node.kubeconfig());
+        operator.arg(self.region(index)?.node.kubeconfig());
         let output = operator.output().await;
         let output = output.attempt("run an operator's command")?;
         if !output.status.success() {
@@ -228,7 +228,7 @@ impl Regions {
 
     /// Waits until each acknowledged event has an Observation in some running region, and checks that; returns the
     /// Observations of all of them.
-    pub async fn finish(&mut self) -> Result<Counted> {
+    pub async fn finish(&mut self) -> Result<ObservationCounts> {
         let accepted: Vec<u64> = {
             let ledger = self.ledger.lock();
             let all = ledger.since(0);
@@ -236,38 +236,38 @@ impl Regions {
                 .map(|(number, _)| number)
                 .collect()
         };
-        let (mut least, mut grew) = (usize::MAX, At::now());
+        let (mut fewest_lost, mut progress_at) = (usize::MAX, Moment::now());
         let (found, lost) = loop {
-            let mut found = Counted::default();
-            for place in [HOME, OTHER] {
-                if self.region(place)?.node.is_wanted() {
-                    let objects = self.objects(place).await?;
-                    for (number, many) in counted(&objects, &[]).await?.by_number {
-                        *found.by_number.entry(number).or_default() += many;
+            let mut found = ObservationCounts::default();
+            for index in [HOME, OTHER] {
+                if self.region(index)?.node.should_run() {
+                    let objects = self.objects(index).await?;
+                    for (number, count) in count_observations(&objects, &[]).await?.by_number {
+                        *found.by_number.entry(number).or_default() += count;
                     }
                 }
             }
             let lost = found.lost(accepted.iter().copied());
-            if lost < least {
-                (least, grew) = (lost, At::now());
+            if lost < fewest_lost {
+                (fewest_lost, progress_at) = (lost, Moment::now());
             }
-            if lost == 0 || grew.passed() > DONE_WITHIN {
+            if lost == 0 || progress_at.elapsed() > DONE_WITHIN {
                 break (found, lost);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         };
-        let wrong = (lost > 0).then(|| format!("{lost} of {} did not", accepted.len()));
+        let violation = (lost > 0).then(|| format!("{lost} of {} did not", accepted.len()));
         self.figures
-            .check("each accepted event becomes an Observation", wrong);
+            .check("each accepted event becomes an Observation", violation);
         Ok(found)
     }
 
     /// Checks that no event was refused. The region to which senders sent events was available all the time.
     pub fn check_none_refused(&mut self) {
-        let refused = self.ledger.lock().refused.clone();
-        let wrong = (!refused.is_empty()).then(|| format!("{refused:?}"));
+        let refused = self.ledger.lock().rejections.clone();
+        let violation = (!refused.is_empty()).then(|| format!("{refused:?}"));
         self.figures
-            .check("no event is refused while one region is there", wrong);
+            .check("no event is refused while one region is there", violation);
     }
 }
 

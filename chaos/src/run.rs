@@ -8,10 +8,10 @@ mod wait;
 use std::{sync::Arc, time::Duration};
 
 use harness::{
-    clock::At,
-    endpoints::{LOAD, make_ingestors},
+    clock::Moment,
+    endpoints::{LOAD, create_ingestors},
     error::{Attempt as _, Error, Result},
-    ledger::{self, Key, Ledger},
+    ledger::{self, Ledger, Target},
     sender::Load,
 };
 use zen_fabric::{
@@ -40,9 +40,9 @@ pub const DRAINED_WITHIN: Duration = Duration::from_secs(40);
 pub struct Setup {
     pub cores: usize,
     /// Number of Ingestors that make an Observation of every event.
-    pub each: usize,
+    pub per_event: usize,
     /// Number of Ingestors that make one Observation which counts many events.
-    pub sums: usize,
+    pub aggregates: usize,
     /// Number of events to each Ingestor per second.
     pub per_second: u32,
 }
@@ -51,8 +51,8 @@ impl Default for Setup {
     fn default() -> Self {
         Self {
             cores: 3,
-            each: 12,
-            sums: 2,
+            per_event: 12,
+            aggregates: 2,
             per_second: 8,
         }
     }
@@ -64,10 +64,10 @@ pub struct Run {
     pub bed: Bed,
     pub fleet: Fleet,
     pub load: Load,
-    pub ledger: ledger::Shared,
+    pub ledger: ledger::SharedLedger,
     pub history: watch::Shared,
     /// Ingestors that receive the load generator's events.
-    pub keys: Vec<Key>,
+    pub targets: Vec<Target>,
     pub figures: Figures,
     exits: Vec<String>,
     tasks: Tasks,
@@ -81,16 +81,16 @@ impl Run {
         let (tasks, history) = (Tasks::new(), watch::Shared::default());
         let client = bed.cluster.client(&User::admin());
         let client = client.attempt("log in to watch")?;
-        let place = FleetNames {
+        let fleet_names = FleetNames {
             namespace: SYSTEM.into(),
             release: FLEET.into(),
             owned: false,
         };
         let figures = Figures::new(name);
-        watch::watch_all(&client, &place, LOAD, &history, &tasks);
-        let keys = make_ingestors(&bed.load, setup.each, setup.sums).await?;
+        watch::watch_all(&client, &fleet_names, LOAD, &history, &tasks);
+        let keys = create_ingestors(&bed.load, setup.per_event, setup.aggregates).await?;
         let fleet = Fleet::start(&bed, options.binary.clone(), setup.cores).await?;
-        let ledger = ledger::Shared::new(Ledger::new(keys.clone()).into());
+        let ledger = ledger::SharedLedger::new(Ledger::new(keys.clone()).into());
         // So few in a short run that a debug build on a busy machine keeps up.
         let per_key = options.pick(setup.per_second, setup.per_second.min(4));
         let rate = per_key * u32::try_from(keys.len()).unwrap_or_default();
@@ -100,7 +100,7 @@ impl Run {
             fleet,
             ledger,
             history,
-            keys,
+            targets: keys,
             figures,
             exits: Vec::new(),
             tasks,
@@ -121,24 +121,24 @@ impl Run {
     pub fn leader(&self) -> Result<usize> {
         let leader = self.history.lock().leader();
         let leader = leader.ok_or_else(|| Error::new("find the leader: the Lease names none"))?;
-        self.fleet.place(&leader.pod.0)
+        self.fleet.index_of(&leader.pod.0)
     }
 
     /// Returns the number of a core that owns Ingestors and does not lead.
     pub fn owner(&self) -> Result<usize> {
         let (leader, map) = (self.leader()?, self.map()?);
-        for key in &self.keys {
+        for key in &self.targets {
             let grant = map.grants.get(&key.bucket());
-            let place = grant.and_then(|grant| self.fleet.place(&grant.owner.pod.0).ok());
-            if let Some(place) = place.filter(|place| *place != leader) {
-                return Ok(place);
+            let index = grant.and_then(|grant| self.fleet.index_of(&grant.owner.pod.0).ok());
+            if let Some(index) = index.filter(|index| *index != leader) {
+                return Ok(index);
             }
         }
         Err(Error::new("find a core that owns keys and doesn't lead"))
     }
 
     /// Checks that no core was declared dead since `before`.
-    pub fn nobody_died(&mut self, before: &Mark) {
+    pub fn check_nobody_died(&mut self, before: &Mark) {
         let dead = declared_dead(&self.history.lock(), before.at);
         let wrong = (!dead.is_empty()).then(|| format!("{dead:?} were"));
         let rule = "I11: nobody who lives is declared dead";
@@ -155,10 +155,10 @@ impl Run {
     }
 
     /// Waits for `time`. Meanwhile restarts gateways and cores that end by themselves, and records their ends.
-    pub async fn pass(&mut self, time: Duration) -> Result<()> {
-        let until = At::now().after(time);
-        while At::now() < until {
-            let left = until.since(At::now());
+    pub async fn sleep(&mut self, time: Duration) -> Result<()> {
+        let until = Moment::now().after(time);
+        while Moment::now() < until {
+            let left = until.since(Moment::now());
             tokio::time::sleep(left.min(Duration::from_secs(1))).await;
             self.restart_exited()?;
         }
@@ -167,7 +167,7 @@ impl Run {
 
     /// Restarts gateways and cores that ended by themselves, and records their ends.
     fn restart_exited(&mut self) -> Result<()> {
-        for why in self.fleet.revive()? {
+        for why in self.fleet.restart_exited()? {
             self.figures.note(why.lines().next().unwrap_or_default());
             self.exits.push(why);
         }

@@ -72,7 +72,7 @@ async fn replace_evicted_core(bed: &Bed, fleet: &mut Fleet) -> Result<String> {
             fleet.core(place)?.drain(PATIENCE).await?;
             let path = format!("{}/{name}?gracePeriodSeconds=0", bed.system.path(PODS));
             let deleted = bed.system.send(http::Method::DELETE, &path, None).await;
-            deleted.done(format!("say that {name} has ended"))?;
+            deleted.into_result(format!("say that {name} has ended"))?;
             fleet.add(bed).await?;
             return Ok(name);
         }
@@ -126,7 +126,7 @@ async fn drill_replaces_the_leader() {
 async fn drills(scratch: &Path) -> Result<()> {
     let bed = Bed::start(scratch).await?;
     let mut fleet = Fleet::start(&bed, binary_of_tests()?, 2).await?;
-    let account = Identity::make(&bed, "zen-fabric-drill", "drill").await?;
+    let account = Identity::create(&bed, "zen-fabric-drill", "drill").await?;
     // Its role holds in the fleet's namespace, and so does the gateway's to read Secrets.
     bed.system
         .apply(include_str!("../../deploy/rbac/secrets.yaml"))
@@ -171,7 +171,7 @@ async fn check_guards(bed: &Bed, account: &Identity) -> Result<()> {
     let path = format!("{}/gateway-0/status", bed.system.path(PODS));
     let merge = Some(("application/strategic-merge-patch+json", &ready));
     let patched = bed.system.send(http::Method::PATCH, &path, merge).await;
-    patched.done("say that the gateway is Ready")?;
+    patched.into_result("say that the gateway is Ready")?;
     let output = drill(account, &["--kind=gateway"]).output().await;
     let (code, out, errors) = exit_and_output(&output.expect("the drill runs"));
     assert_eq!(code, Some(2), "{out}{errors}");

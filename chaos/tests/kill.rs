@@ -26,7 +26,7 @@ async fn run(name: &str) {
     for checked in &figures.checks {
         assert!(checked.holds(), "{checked:#?}");
     }
-    let looked_at: usize = figures.checks.iter().map(|checked| checked.looked_at).sum();
+    let looked_at: usize = figures.checks.iter().map(|checked| checked.cases).sum();
     assert!(looked_at > 100, "the checks saw events: {looked_at}");
 }
 

@@ -7,18 +7,18 @@ use std::{
 
 use zen_fabric::ops::time::{Clock as _, SystemClock};
 
-static BEGIN: OnceLock<Instant> = OnceLock::new();
+static PROCESS_START: OnceLock<Instant> = OnceLock::new();
 
 /// Point in time, as microseconds since this process first read the clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct At(pub u64);
+pub struct Moment(pub u64);
 
-impl At {
+impl Moment {
     /// Returns the current time.
     #[must_use]
     pub fn now() -> Self {
         let now = SystemClock.instant();
-        let begin = *BEGIN.get_or_init(|| now);
+        let begin = *PROCESS_START.get_or_init(|| now);
         let micros = now.saturating_duration_since(begin).as_micros();
         Self(u64::try_from(micros).unwrap_or(u64::MAX))
     }
@@ -31,7 +31,7 @@ impl At {
 
     /// Returns how long ago this moment was.
     #[must_use]
-    pub fn passed(self) -> Duration {
+    pub fn elapsed(self) -> Duration {
         Self::now().since(self)
     }
 
@@ -51,7 +51,7 @@ pub fn millis(duration: Duration) -> f64 {
 
 /// Returns the current wall-clock time in whole seconds, in a format for people.
 #[must_use]
-pub fn wall() -> String {
+pub fn wall_clock() -> String {
     let seconds = SystemClock.now().0 / 1000;
     jiff::Timestamp::from_second(seconds)
         .map(|now| now.to_string())

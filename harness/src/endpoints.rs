@@ -5,8 +5,8 @@ use zen_fabric::api::annotations;
 
 use crate::{
     error::Result,
-    judge::Counted,
-    ledger::{Dedup, Id, Key},
+    judge::ObservationCounts,
+    ledger::{Dedup, DeliveryId, Target},
     objects::{INGESTORS, Kind, OBSERVATIONS, Objects, text},
 };
 
@@ -19,7 +19,7 @@ pub const SECRET: &str = "a secret of the load generators";
 const SECRETS: Kind = ("v1", "secrets");
 
 /// Creates the Kubernetes Secret with which senders sign their requests.
-pub async fn make_secret(load: &Objects) -> Result<()> {
+pub async fn create_secret(load: &Objects) -> Result<()> {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret",
         "metadata": { "name": "load" }, "stringData": { "secret": SECRET },
@@ -29,15 +29,15 @@ pub async fn make_secret(load: &Objects) -> Result<()> {
 
 /// Creates the Ingestors that receive a sender's events: `each` Ingestors make one Observation of each event, and
 /// `sums` Ingestors make one Observation that counts their events.
-pub async fn make_ingestors(load: &Objects, each: usize, sums: usize) -> Result<Vec<Key>> {
+pub async fn create_ingestors(load: &Objects, each: usize, sums: usize) -> Result<Vec<Target>> {
     let kinds = (0..each)
-        .map(|n| (format!("key-{n}"), Dedup::Each))
-        .chain((0..sums).map(|n| (format!("sum-{n}"), Dedup::Sums)));
+        .map(|n| (format!("key-{n}"), Dedup::PerEvent))
+        .chain((0..sums).map(|n| (format!("sum-{n}"), Dedup::Aggregate)));
     let mut keys = Vec::new();
     for (name, dedup) in kinds {
-        let made = load.create(INGESTORS, &ingestor(&name, dedup)).await?;
-        let uid = text(&made, "/metadata/uid").to_owned();
-        keys.push(Key { name, uid, dedup });
+        let created = load.create(INGESTORS, &ingestor(&name, dedup)).await?;
+        let uid = text(&created, "/metadata/uid").to_owned();
+        keys.push(Target { name, uid, dedup });
     }
     Ok(keys)
 }
@@ -46,8 +46,10 @@ pub async fn make_ingestors(load: &Objects, each: usize, sums: usize) -> Result<
 #[must_use]
 pub fn ingestor(name: &str, dedup: Dedup) -> Value {
     let dedup = match dedup {
-        Dedup::Each => json!({ "strategy": "event" }),
-        Dedup::Sums => json!({ "strategy": "aggregate", "fields": ["resource"], "window": "24h" }),
+        Dedup::PerEvent => json!({ "strategy": "event" }),
+        Dedup::Aggregate => {
+            json!({ "strategy": "aggregate", "fields": ["resource"], "window": "24h" })
+        }
     };
     json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
@@ -73,20 +75,20 @@ pub fn ingestor(name: &str, dedup: Dedup) -> Value {
 
 /// Returns the number of the event of which an Observation was made; `None` if no sender of a test has sent it.
 #[must_use]
-pub fn number_of(observation: &Value) -> Option<u64> {
-    let notes = observation.pointer("/metadata/annotations")?;
-    Id::number_of(notes.get(annotations::EVENT_ID)?.as_str()?)
+pub fn event_number(observation: &Value) -> Option<u64> {
+    let annotations = observation.pointer("/metadata/annotations")?;
+    DeliveryId::number_of(annotations.get(annotations::EVENT_ID)?.as_str()?)
 }
 
 /// Lists the Observations of a namespace and counts them. Those of the Ingestors in `sums` count many events each.
-pub async fn counted(objects: &Objects, sums: &[&str]) -> Result<Counted> {
-    let mut counted = Counted::default();
+pub async fn count_observations(objects: &Objects, sums: &[&str]) -> Result<ObservationCounts> {
+    let mut counted = ObservationCounts::default();
     for object in objects.list(OBSERVATIONS).await? {
         let source = text(&object, "/spec/source");
         if sums.contains(&source) {
             let count = object.pointer("/spec/count").and_then(Value::as_u64);
             *counted.sums.entry(source.to_owned()).or_default() += count.unwrap_or(1);
-        } else if let Some(number) = number_of(&object) {
+        } else if let Some(number) = event_number(&object) {
             *counted.by_number.entry(number).or_default() += 1;
         } else {
             counted.foreign += 1;
@@ -96,8 +98,11 @@ pub async fn counted(objects: &Objects, sums: &[&str]) -> Result<Counted> {
 }
 
 /// Lists the Observations that were made of a ledger's events, whose Ingestors are `keys`.
-pub async fn counted_of(objects: &Objects, keys: &[Key]) -> Result<Counted> {
-    let sums = keys.iter().filter(|key| key.dedup == Dedup::Sums);
+pub async fn count_observations_of(
+    objects: &Objects,
+    keys: &[Target],
+) -> Result<ObservationCounts> {
+    let sums = keys.iter().filter(|key| key.dedup == Dedup::Aggregate);
     let sums: Vec<&str> = sums.map(|key| key.name.as_str()).collect();
-    counted(objects, &sums).await
+    count_observations(objects, &sums).await
 }

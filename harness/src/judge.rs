@@ -9,22 +9,22 @@ use zen_fabric::journal::Tally;
 use crate::ledger::{Dedup, Entry, Ledger};
 
 /// Maximum number of violations of a rule that are described. All are counted.
-const DESCRIBED: usize = 10;
+const MAX_EXAMPLES: usize = 10;
 
 /// Result of checking one rule, such as "no event is lost".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checked {
+pub struct RuleCheck {
     /// The rule in a few words.
     pub rule: String,
     /// Number of cases, such as events, in which the rule was checked.
-    pub looked_at: usize,
+    pub cases: usize,
     /// Number of cases that violate the rule.
     pub violations: usize,
     /// Descriptions of the first cases that violate the rule.
     pub examples: Vec<String>,
 }
 
-impl Checked {
+impl RuleCheck {
     #[must_use]
     pub fn new(rule: impl Into<String>) -> Self {
         Self {
@@ -33,13 +33,13 @@ impl Checked {
         }
     }
 
-    /// Counts one case. `wrong` describes how it violates the rule; `None` if it does not.
-    pub fn count_case(&mut self, wrong: Option<String>) {
-        self.looked_at += 1;
-        if let Some(wrong) = wrong {
+    /// Counts one case. `violation` describes how it violates the rule; `None` if it does not.
+    pub fn count_case(&mut self, violation: Option<String>) {
+        self.cases += 1;
+        if let Some(violation) = violation {
             self.violations += 1;
-            if self.examples.len() < DESCRIBED {
-                self.examples.push(wrong);
+            if self.examples.len() < MAX_EXAMPLES {
+                self.examples.push(violation);
             }
         }
     }
@@ -47,7 +47,7 @@ impl Checked {
     /// Describes in one line how often the rule is broken, with examples.
     #[must_use]
     pub fn summary(&self) -> String {
-        let mut text = format!("{} of {} against it", self.violations, self.looked_at);
+        let mut text = format!("{} of {} against it", self.violations, self.cases);
         for example in &self.examples {
             text = format!("{text}; {}", example.lines().next().unwrap_or_default());
         }
@@ -64,7 +64,7 @@ impl Checked {
 /// Number of Observations in the API server at the end of a test. They come from a list, so a gap in a watch can't
 /// distort them.
 #[derive(Clone, Debug, Default)]
-pub struct Counted {
+pub struct ObservationCounts {
     /// Number of Observations of each event, by the event's number. Has only the events of Ingestors that make one
     /// Observation of every event.
     pub by_number: BTreeMap<u64, u32>,
@@ -74,7 +74,7 @@ pub struct Counted {
     pub foreign: u64,
 }
 
-impl Counted {
+impl ObservationCounts {
     /// Returns how many of these acknowledged events have no Observation.
     pub fn lost(&self, acknowledged: impl IntoIterator<Item = u64>) -> usize {
         let all = acknowledged.into_iter();
@@ -85,96 +85,96 @@ impl Counted {
     /// Returns how many events have several Observations.
     #[must_use]
     pub fn doubled(&self) -> usize {
-        self.by_number.values().filter(|many| **many > 1).count()
+        self.by_number.values().filter(|count| **count > 1).count()
     }
 }
 
 /// Compares the events that were sent with the Observations at the end.
 #[must_use]
-pub fn judge(ledger: &Ledger, counted: &Counted) -> Vec<Checked> {
+pub fn judge(ledger: &Ledger, counts: &ObservationCounts) -> Vec<RuleCheck> {
     vec![
-        lost(ledger, counted),
-        doubled(ledger, counted),
-        sums(ledger, counted),
+        lost(ledger, counts),
+        doubled(ledger, counts),
+        sums(ledger, counts),
     ]
 }
 
-fn lost(ledger: &Ledger, counted: &Counted) -> Checked {
-    let mut checked = Checked::new("no acknowledged event is lost");
+fn lost(ledger: &Ledger, counts: &ObservationCounts) -> RuleCheck {
+    let mut check = RuleCheck::new("no acknowledged event is lost");
     for (number, entry) in ledger.since(0) {
-        let key = ledger.keys.get(entry.key);
-        let Some(key) = key.filter(|key| key.dedup == Dedup::Each) else {
+        let key = ledger.targets.get(entry.target);
+        let Some(key) = key.filter(|key| key.dedup == Dedup::PerEvent) else {
             continue;
         };
         if entry.acknowledged.is_some() {
-            let missing = counted.lost([number]) > 0;
-            checked.count_case(missing.then(|| format!("event {number} of {}", key.name)));
+            let missing = counts.lost([number]) > 0;
+            check.count_case(missing.then(|| format!("event {number} of {}", key.name)));
         }
     }
-    checked
+    check
 }
 
-fn doubled(ledger: &Ledger, counted: &Counted) -> Checked {
-    let mut checked = Checked::new("every event has exactly one Observation");
-    for (number, objects) in &counted.by_number {
-        let wrong = if *number >= ledger.sent() {
+fn doubled(ledger: &Ledger, counts: &ObservationCounts) -> RuleCheck {
+    let mut check = RuleCheck::new("every event has exactly one Observation");
+    for (number, objects) in &counts.by_number {
+        let violation = if *number >= ledger.sent() {
             Some(format!("event {number} was never sent"))
         } else {
             (*objects != 1).then(|| format!("event {number} has {objects}"))
         };
-        checked.count_case(wrong);
+        check.count_case(violation);
     }
-    let foreign = counted.foreign;
+    let foreign = counts.foreign;
     if foreign > 0 {
-        checked.count_case(Some(format!("{foreign} are of no event of this run")));
+        check.count_case(Some(format!("{foreign} are of no event of this run")));
     }
-    checked
+    check
 }
 
 /// Checks that the count of each aggregate (an Observation of many events) is at least the number of acknowledged
 /// events and at most the number of sent ones.
-fn sums(ledger: &Ledger, counted: &Counted) -> Checked {
-    let mut checked = Checked::new("aggregates count each acknowledged event once");
-    for (place, key) in ledger.keys.iter().enumerate() {
-        if key.dedup == Dedup::Sums {
-            let count = counted.sums.get(&key.name).copied().unwrap_or_default();
-            checked.count_case(outside(
+fn sums(ledger: &Ledger, counts: &ObservationCounts) -> RuleCheck {
+    let mut check = RuleCheck::new("aggregates count each acknowledged event once");
+    for (index, key) in ledger.targets.iter().enumerate() {
+        if key.dedup == Dedup::Aggregate {
+            let count = counts.sums.get(&key.name).copied().unwrap_or_default();
+            check.count_case(out_of_range(
                 ledger,
-                place,
+                index,
                 &format!("{} counts", key.name),
                 count,
             ));
         }
     }
-    checked
+    check
 }
 
 /// Checks invariant I9: the event counters of the gateways' journals agree with each other and with the sent
 /// events. `tallies` has them summed over all gateways, by the Ingestor's UID.
 #[must_use]
-pub fn tallies(ledger: &Ledger, tallies: &BTreeMap<String, Tally>) -> Checked {
-    let mut checked =
-        Checked::new("I9: accepted = ends + backlog, and accepted is what was acknowledged");
-    for (place, key) in ledger.keys.iter().enumerate() {
+pub fn tallies(ledger: &Ledger, tallies: &BTreeMap<String, Tally>) -> RuleCheck {
+    let mut check =
+        RuleCheck::new("I9: accepted = ends + backlog, and accepted is what was acknowledged");
+    for (index, key) in ledger.targets.iter().enumerate() {
         let tally = tallies.get(&key.uid).copied().unwrap_or_default();
         let accepted = tally.requests + tally.replays;
         let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
         let name = &key.name;
-        let wrong = if accepted != ends + tally.damaged + tally.backlog {
+        let violation = if accepted != ends + tally.damaged + tally.backlog {
             Some(format!("{name}: the sum is wrong: {tally:?}"))
-        } else if key.dedup == Dedup::Each && tally.observed + tally.backlog != accepted {
+        } else if key.dedup == Dedup::PerEvent && tally.observed + tally.backlog != accepted {
             Some(format!("{name}: observed {} of {accepted}", tally.observed))
         } else {
-            outside(ledger, place, &format!("{name} accepted"), accepted)
+            out_of_range(ledger, index, &format!("{name} accepted"), accepted)
         };
-        checked.count_case(wrong);
+        check.count_case(violation);
     }
-    checked
+    check
 }
 
 /// Describes a count that is below the number of an Ingestor's acknowledged events, or above that of its sent ones.
-fn outside(ledger: &Ledger, key: usize, what: &str, count: u64) -> Option<String> {
-    let of_key = |(_, entry): &(u64, &Entry)| entry.key == key;
+fn out_of_range(ledger: &Ledger, key: usize, what: &str, count: u64) -> Option<String> {
+    let of_key = |(_, entry): &(u64, &Entry)| entry.target == key;
     let (least, most) = ledger
         .since(0)
         .filter(of_key)
@@ -188,28 +188,31 @@ fn outside(ledger: &Ledger, key: usize, what: &str, count: u64) -> Option<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{clock::At, ledger::Key};
+    use crate::{clock::Moment, ledger::Target};
 
     /// Returns a record of four sent events to two Ingestors: 0 and 2 to `each`, 1 and 3 to `sum`. Event 3 was not
     /// acknowledged.
     fn ledger() -> Ledger {
-        let key = |name: &str, dedup| Key {
+        let key = |name: &str, dedup| Target {
             name: name.to_owned(),
             uid: format!("uid-{name}"),
             dedup,
         };
-        let mut ledger = Ledger::new(vec![key("each", Dedup::Each), key("sum", Dedup::Sums)]);
+        let mut ledger = Ledger::new(vec![
+            key("each", Dedup::PerEvent),
+            key("sum", Dedup::Aggregate),
+        ]);
         for _ in 0..4 {
-            ledger.send(At(1));
+            ledger.send(Moment(1));
         }
         for number in 0..3 {
-            ledger.answer(number, At(2), None);
+            ledger.answer(number, Moment(2), None);
         }
         ledger
     }
 
-    fn counted() -> Counted {
-        Counted {
+    fn counted() -> ObservationCounts {
+        ObservationCounts {
             by_number: BTreeMap::from([(0, 1), (2, 1)]),
             sums: BTreeMap::from([("sum".to_owned(), 2)]),
             foreign: 0,
@@ -217,11 +220,11 @@ mod tests {
     }
 
     /// Returns the number of violations of each rule after `plant` has changed what is stored.
-    fn violations(plant: impl FnOnce(&mut Counted)) -> Vec<usize> {
-        let mut counted = counted();
-        plant(&mut counted);
-        let checks = judge(&ledger(), &counted);
-        checks.iter().map(|checked| checked.violations).collect()
+    fn violations(plant: impl FnOnce(&mut ObservationCounts)) -> Vec<usize> {
+        let mut counts = counted();
+        plant(&mut counts);
+        let checks = judge(&ledger(), &counts);
+        checks.iter().map(|check| check.violations).collect()
     }
 
     #[test]
@@ -231,21 +234,22 @@ mod tests {
 
     #[test]
     fn planted_loss_is_found() {
-        let lose = |counted: &mut Counted| counted.by_number.retain(|number, _| *number != 2);
+        let lose =
+            |counts: &mut ObservationCounts| counts.by_number.retain(|number, _| *number != 2);
         assert_eq!(violations(lose), [1, 0, 0]);
-        let lose = |counted: &mut Counted| counted.sums.clear();
+        let lose = |counts: &mut ObservationCounts| counts.sums.clear();
         assert_eq!(violations(lose), [0, 0, 1]);
     }
 
     #[test]
     fn planted_double_is_found() {
-        let double = |counted: &mut Counted| counted.by_number.extend([(2, 2)]);
+        let double = |counts: &mut ObservationCounts| counts.by_number.extend([(2, 2)]);
         assert_eq!(violations(double), [0, 1, 0]);
-        let double = |counted: &mut Counted| counted.sums.extend([("sum".to_owned(), 3)]);
+        let double = |counts: &mut ObservationCounts| counts.sums.extend([("sum".to_owned(), 3)]);
         assert_eq!(violations(double), [0, 0, 1]);
-        let strange = |counted: &mut Counted| {
-            counted.by_number.insert(8, 1);
-            counted.foreign = 1;
+        let strange = |counts: &mut ObservationCounts| {
+            counts.by_number.insert(8, 1);
+            counts.foreign = 1;
         };
         assert_eq!(violations(strange), [0, 2, 0]);
     }
@@ -265,8 +269,8 @@ mod tests {
         };
         assert_eq!(with(tally(2, 2, 0)), 0);
         // An event without an end, one that was filtered, and one that nobody sent.
-        for wrong in [tally(2, 1, 0), tally(2, 1, 1), tally(3, 3, 0)] {
-            assert_eq!(with(wrong), 1, "{wrong:?}");
+        for violation in [tally(2, 1, 0), tally(2, 1, 1), tally(3, 3, 0)] {
+            assert_eq!(with(violation), 1, "{violation:?}");
         }
     }
 }

@@ -6,20 +6,20 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use parking_lot::Mutex;
 use zen_fabric::journal::{Bucket, IngestorUid};
 
-use crate::clock::At;
+use crate::clock::Moment;
 
 /// How an Ingestor turns events into Observations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dedup {
     /// The Ingestor makes one Observation of each event.
-    Each,
+    PerEvent,
     /// The Ingestor makes one Observation of all events in a time window. It counts them.
-    Sums,
+    Aggregate,
 }
 
 /// Ingestor that receives events of a sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key {
+pub struct Target {
     pub name: String,
     pub uid: String,
     pub dedup: Dedup,
@@ -28,27 +28,27 @@ pub struct Key {
 /// Event that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The Ingestor to which the event was sent, as its index in [`Ledger::keys`].
-    pub key: usize,
-    pub sent: At,
+    /// The Ingestor to which the event was sent, as its index in [`Ledger::targets`].
+    pub target: usize,
+    pub sent: Moment,
     /// Time at which a gateway acknowledged the event. `None`: it did not, but the event may still be stored.
-    pub acknowledged: Option<At>,
+    pub acknowledged: Option<Moment>,
 }
 
 /// All events that one sender has sent.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
     /// Ingestors that receive the events, in turn.
-    pub keys: Vec<Key>,
+    pub targets: Vec<Target>,
     entries: Vec<Entry>,
     /// Number of events that were not acknowledged, by HTTP status or error.
-    pub refused: BTreeMap<String, u64>,
+    pub rejections: BTreeMap<String, u64>,
 }
 
 /// Ledger to which several tasks write.
-pub type Shared = Arc<Mutex<Ledger>>;
+pub type SharedLedger = Arc<Mutex<Ledger>>;
 
-impl Key {
+impl Target {
     /// Returns the Ingestor's bucket.
     #[must_use]
     pub fn bucket(&self) -> Bucket {
@@ -59,32 +59,32 @@ impl Key {
 impl Ledger {
     /// Creates an empty record of the events for these Ingestors.
     #[must_use]
-    pub fn new(keys: Vec<Key>) -> Self {
+    pub fn new(keys: Vec<Target>) -> Self {
         Self {
-            keys,
+            targets: keys,
             ..Self::default()
         }
     }
 
     /// Records an event that is about to be sent, and chooses the Ingestor for it, each in turn. Returns the
     /// event's number and the Ingestor's name.
-    pub fn send(&mut self, now: At) -> (u64, String) {
+    pub fn send(&mut self, now: Moment) -> (u64, String) {
         let number = self.entries.len();
-        let key = number.checked_rem(self.keys.len()).unwrap_or_default();
+        let key = number.checked_rem(self.targets.len()).unwrap_or_default();
         self.entries.push(Entry {
-            key,
+            target: key,
             sent: now,
             acknowledged: None,
         });
-        let name = self.keys.get(key).map(|key| key.name.clone());
+        let name = self.targets.get(key).map(|key| key.name.clone());
         (count(number), name.unwrap_or_default())
     }
 
-    /// Records the answer to an event: `refused` is the HTTP status or the error, or `None` if a gateway
+    /// Records the answer to an event: `rejection` is the HTTP status or the error, or `None` if a gateway
     /// acknowledged the event.
-    pub fn answer(&mut self, number: u64, now: At, refused: Option<String>) {
-        if let Some(why) = refused {
-            *self.refused.entry(why).or_default() += 1;
+    pub fn answer(&mut self, number: u64, now: Moment, rejection: Option<String>) {
+        if let Some(why) = rejection {
+            *self.rejections.entry(why).or_default() += 1;
         } else if let Some(entry) = self.entries.get_mut(index(number)) {
             entry.acknowledged = Some(now);
         }
@@ -121,12 +121,12 @@ pub fn count(things: usize) -> u64 {
 
 /// Delivery id of the event with this number, in the form of GitHub's: a UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Id(pub u64);
+pub struct DeliveryId(pub u64);
 
 /// Part of every delivery id before the event's number.
 const PREFIX: &str = "00000000-0000-4000-8000-";
 
-impl Id {
+impl DeliveryId {
     /// Length in bytes of a delivery id.
     pub const LENGTH: usize = 36;
 
@@ -139,7 +139,7 @@ impl Id {
     }
 }
 
-impl fmt::Display for Id {
+impl fmt::Display for DeliveryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{PREFIX}{:012x}", self.0)
     }
@@ -151,29 +151,29 @@ mod tests {
 
     #[test]
     fn events_go_round_and_answers_are_recorded() {
-        let key = |name: &str| Key {
+        let key = |name: &str| Target {
             name: name.to_owned(),
             uid: name.to_owned(),
-            dedup: Dedup::Each,
+            dedup: Dedup::PerEvent,
         };
         let mut ledger = Ledger::new(vec![key("a"), key("b")]);
         for (number, name) in [(0, "a"), (1, "b"), (2, "a")] {
-            assert_eq!(ledger.send(At(number)), (number, name.to_owned()));
+            assert_eq!(ledger.send(Moment(number)), (number, name.to_owned()));
         }
-        ledger.answer(2, At(4), None);
-        ledger.answer(9, At(4), None);
-        ledger.answer(1, At(4), Some("503".to_owned()));
+        ledger.answer(2, Moment(4), None);
+        ledger.answer(9, Moment(4), None);
+        ledger.answer(1, Moment(4), Some("503".to_owned()));
         assert_eq!((ledger.sent(), ledger.acknowledged()), (3, 1));
-        assert_eq!(ledger.refused["503"], 1);
+        assert_eq!(ledger.rejections["503"], 1);
         let since: Vec<_> = ledger.since(1).map(|(number, _)| number).collect();
         assert_eq!(since, [1, 2]);
     }
 
     #[test]
     fn number_is_read_from_an_event_id() {
-        let text = format!("github/{}", Id(77));
-        assert_eq!(text.len(), "github/".len() + Id::LENGTH);
-        assert_eq!(Id::number_of(&text), Some(77));
-        assert_eq!(Id::number_of("github/another"), None);
+        let text = format!("github/{}", DeliveryId(77));
+        assert_eq!(text.len(), "github/".len() + DeliveryId::LENGTH);
+        assert_eq!(DeliveryId::number_of(&text), Some(77));
+        assert_eq!(DeliveryId::number_of("github/another"), None);
     }
 }

@@ -5,7 +5,7 @@ use kube::Client;
 use serde_json::{Value, json};
 
 use crate::{
-    clock::At,
+    clock::Moment,
     error::{Attempt as _, Error, Result},
 };
 
@@ -30,9 +30,9 @@ pub const SHARDMAPS: Kind = ("zen.watcher.io/v1", "shardmaps");
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// The request succeeded. The value is the object; it may be a status after a deletion.
-    Done(Value),
+    Success(Value),
     /// The API server refused the request: HTTP status and message.
-    Refused(u16, String),
+    Rejected(u16, String),
     /// No answer arrived. The API server may have executed the request or not.
     Lost(String),
 }
@@ -40,10 +40,10 @@ pub enum Answer {
 impl Answer {
     /// Returns the object from the API server's answer, or an error. `attempt` describes the request in the error's
     /// message.
-    pub fn done(self, attempt: impl Into<String>) -> Result<Value> {
+    pub fn into_result(self, attempt: impl Into<String>) -> Result<Value> {
         match self {
-            Self::Done(value) => Ok(value),
-            Self::Refused(code, why) => {
+            Self::Success(value) => Ok(value),
+            Self::Rejected(code, why) => {
                 Err(format!("the API server answered {code}: {why}")).attempt(attempt)
             }
             Self::Lost(why) => Err(why).attempt(attempt),
@@ -53,10 +53,12 @@ impl Answer {
     /// Returns the object in the API server's answer, or `None` if the server refused the request with the HTTP
     /// status `status`. The caller expects this refusal, for example a 404 when it deletes an object, so it is no
     /// error.
-    fn unless(self, status: u16, attempt: String) -> Result<Option<Value>> {
+    fn allow_status(self, status: u16, attempt: String) -> Result<Option<Value>> {
         match self {
-            Self::Refused(code, _) if code == status => Ok(None),
-            Self::Done(_) | Self::Refused(..) | Self::Lost(_) => self.done(attempt).map(Some),
+            Self::Rejected(code, _) if code == status => Ok(None),
+            Self::Success(_) | Self::Rejected(..) | Self::Lost(_) => {
+                self.into_result(attempt).map(Some)
+            }
         }
     }
 }
@@ -80,7 +82,7 @@ impl Objects {
 
     /// Returns a Kubernetes client for the objects of another namespace, with the same identity.
     #[must_use]
-    pub fn within(&self, namespace: &str) -> Self {
+    pub fn in_namespace(&self, namespace: &str) -> Self {
         Self::new(self.client.clone(), namespace)
     }
 
@@ -111,8 +113,8 @@ impl Objects {
             Err(error) => return Answer::Lost(error.to_string()),
         };
         match self.client.request::<Value>(request).await {
-            Ok(value) => Answer::Done(value),
-            Err(kube::Error::Api(status)) => Answer::Refused(status.code, status.message.clone()),
+            Ok(value) => Answer::Success(value),
+            Err(kube::Error::Api(status)) => Answer::Rejected(status.code, status.message.clone()),
             Err(error) => Answer::Lost(error.to_string()),
         }
     }
@@ -121,7 +123,7 @@ impl Objects {
     pub async fn get(&self, kind: Kind, name: &str) -> Result<Option<Value>> {
         let path = format!("{}/{name}", self.path(kind));
         let answer = self.send(Method::GET, &path, None).await;
-        answer.unless(404, format!("read {path}"))
+        answer.allow_status(404, format!("read {path}"))
     }
 
     /// Lists all objects of a kind in this client's namespace, page by page.
@@ -136,7 +138,7 @@ impl Objects {
         loop {
             let page = format!("{path}{query}");
             let page = self.send(Method::GET, &page, None).await;
-            let mut page = page.done(format!("list {path}"))?;
+            let mut page = page.into_result(format!("list {path}"))?;
             if let Some(Value::Array(items)) = page.get_mut("items") {
                 objects.append(items);
             }
@@ -151,7 +153,7 @@ impl Objects {
         let path = self.path(kind);
         self.send(Method::POST, &path, Some(("application/json", object)))
             .await
-            .done(format!("create {} in {path}", name_of(object)))
+            .into_result(format!("create {} in {path}", name_of(object)))
     }
 
     /// Creates an object in the API server, unless one with its name exists.
@@ -159,7 +161,7 @@ impl Objects {
         let body = Some(("application/json", object));
         let answer = self.send(Method::POST, path, body).await;
         answer
-            .unless(409, format!("create {} in {path}", name_of(object)))
+            .allow_status(409, format!("create {} in {path}", name_of(object)))
             .map(drop)
     }
 
@@ -172,14 +174,14 @@ impl Objects {
             Some(("application/merge-patch+json", patch)),
         )
         .await
-        .done(format!("patch {path}"))
+        .into_result(format!("patch {path}"))
     }
 
     /// Deletes an object from the API server. Succeeds also if the object does not exist.
     pub async fn delete(&self, kind: Kind, name: &str) -> Result<()> {
         let path = format!("{}/{name}", self.path(kind));
         let answer = self.send(Method::DELETE, &path, None).await;
-        answer.unless(404, format!("delete {path}")).map(drop)
+        answer.allow_status(404, format!("delete {path}")).map(drop)
     }
 
     /// Creates every object of a manifest, as `kubectl create` does. Existing objects stay unchanged. Objects
@@ -193,7 +195,7 @@ impl Objects {
             let root = if version.contains('/') { "apis" } else { "api" };
             let kind = text("/kind");
             let scope = match text("/metadata/namespace") {
-                "" if WIDE.iter().any(|prefix| kind.starts_with(prefix)) => String::new(),
+                "" if CLUSTER_SCOPED.iter().any(|prefix| kind.starts_with(prefix)) => String::new(),
                 "" => format!("/namespaces/{}", self.namespace),
                 namespace => format!("/namespaces/{namespace}"),
             };
@@ -205,7 +207,7 @@ impl Objects {
     }
 
     /// Creates the namespace of this client, unless it exists.
-    pub async fn make_namespace(&self) -> Result<()> {
+    pub async fn create_namespace(&self) -> Result<()> {
         let object = json!({
             "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": self.namespace },
         });
@@ -215,7 +217,7 @@ impl Objects {
 
 /// Beginnings of the names of kinds that have no namespace, such as `ClusterRole`, as far as the manifests in
 /// `deploy/` use them.
-const WIDE: [&str; 2] = ["Cluster", "ValidatingAdmission"];
+const CLUSTER_SCOPED: [&str; 2] = ["Cluster", "ValidatingAdmission"];
 
 /// Returns the text at a JSON pointer, or an empty string.
 #[must_use]
@@ -239,25 +241,25 @@ fn plural(kind: &str) -> String {
     }
 }
 
-/// Calls `look` repeatedly until it returns a value. Fails after the time `within`.
+/// Calls `condition` repeatedly until it returns a value. Fails after the time `timeout`.
 pub async fn eventually<T, F: Future<Output = Result<Option<T>>>>(
     what: &str,
-    within: std::time::Duration,
-    mut look: impl FnMut() -> F,
+    timeout: std::time::Duration,
+    mut condition: impl FnMut() -> F,
 ) -> Result<T> {
-    let begun = At::now();
+    let start = Moment::now();
     loop {
-        if let Some(found) = look().await? {
+        if let Some(found) = condition().await? {
             return Ok(found);
         }
-        if begun.passed() > within {
+        if start.elapsed() > timeout {
             return Err(Error::new(format!(
-                "wait until {what}: not within {within:?}"
+                "wait until {what}: not within {timeout:?}"
             )));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Interval at which [`eventually`] checks a condition again. Measured times do not depend on it.
-const LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(50);
+const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);

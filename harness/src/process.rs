@@ -12,7 +12,7 @@ use serde_json::Value;
 use zen_fabric::testing::cluster::{Process, RealCluster};
 
 use crate::{
-    clock::At,
+    clock::Moment,
     error::{Attempt as _, Error, Result},
     objects::text,
 };
@@ -21,10 +21,10 @@ use crate::{
 const READY_WITHIN: Duration = Duration::from_mins(1);
 
 /// Interval between two checks whether a process has written its ready file or has exited.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Clock ticks per second in the CPU times of `/proc`. Linux fixes the value for user space.
-const TICKS: f64 = 100.0;
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Process of `zen-fabric`, which ends with this program.
 #[derive(Debug)]
@@ -35,9 +35,9 @@ pub struct Node {
     /// Content of the ready file, the JSON file that the process writes once it is ready.
     pub ready: Value,
     /// True if the process should run. If it exits while this is `true`, it has ended by itself.
-    wanted: bool,
+    should_run: bool,
     /// CPU seconds that the process used before its last restart.
-    spent: f64,
+    earlier_cpu: f64,
 }
 
 impl Node {
@@ -64,8 +64,8 @@ impl Node {
             process,
             ready_file,
             ready: Value::Null,
-            wanted: false,
-            spent: 0.0,
+            should_run: false,
+            earlier_cpu: 0.0,
         })
     }
 
@@ -74,17 +74,17 @@ impl Node {
     }
 
     /// Starts the process. Does not wait until it is ready.
-    pub fn begin(&mut self) -> Result<()> {
+    pub fn start(&mut self) -> Result<()> {
         // The file may be an earlier process's.
         drop(fs::remove_file(&self.ready_file));
         self.ready = Value::Null;
-        self.wanted = true;
+        self.should_run = true;
         self.process.start().attempt(format!("start {}", self.name))
     }
 
     /// Waits until the process has written its ready file.
     pub async fn ready(&mut self) -> Result<()> {
-        let begun = At::now();
+        let start = Moment::now();
         loop {
             let text = fs::read_to_string(&self.ready_file);
             if let Some(ready) = text.ok().and_then(|text| serde_json::from_str(&text).ok()) {
@@ -92,34 +92,36 @@ impl Node {
                 return Ok(());
             }
             if let Some(status) = self.process.ended() {
-                return Err(self.failed(&format!("ended with {status} before it was ready")));
+                return Err(
+                    self.error_with_log(&format!("ended with {status} before it was ready"))
+                );
             }
-            if begun.passed() > READY_WITHIN {
-                return Err(self.failed(&format!("is not ready after {READY_WITHIN:?}")));
+            if start.elapsed() > READY_WITHIN {
+                return Err(self.error_with_log(&format!("is not ready after {READY_WITHIN:?}")));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Creates an error that shows the end of the process's log.
-    fn failed(&self, what: &str) -> Error {
+    fn error_with_log(&self, name: &str) -> Error {
         Error::new(format!(
-            "{} {what}:\n{}",
+            "{} {name}:\n{}",
             self.name,
             self.process.log_tail()
         ))
     }
 
     /// Returns a text of the ready file.
-    pub fn says(&self, what: &str) -> Result<&str> {
-        let found = self.ready.get(what).and_then(Value::as_str);
-        let missing = || self.failed(&format!("has no `{what}` in its ready file"));
+    pub fn ready_field(&self, name: &str) -> Result<&str> {
+        let found = self.ready.get(name).and_then(Value::as_str);
+        let missing = || self.error_with_log(&format!("has no `{name}` in its ready file"));
         found.ok_or_else(missing)
     }
 
     /// Returns the address in a text of the ready file, which may be a URL.
-    pub fn address(&self, what: &str) -> Result<SocketAddr> {
-        let url = self.says(what)?;
+    pub fn address(&self, name: &str) -> Result<SocketAddr> {
+        let url = self.ready_field(name)?;
         let address = url
             .split_once("://")
             .map_or(url, |(_, rest)| rest.trim_end_matches('/'));
@@ -129,73 +131,79 @@ impl Node {
     }
 
     /// Kills the process with SIGKILL; returns the time of the kill.
-    pub fn kill(&mut self) -> Result<At> {
-        self.wanted = false;
-        self.spent += self.running_cpu();
-        let moment = At::now();
+    pub fn kill(&mut self) -> Result<Moment> {
+        self.should_run = false;
+        self.earlier_cpu += self.running_cpu();
+        let moment = Moment::now();
         self.process.kill().attempt(format!("kill {}", self.name))?;
         Ok(moment)
     }
 
     /// Suspends the process with SIGSTOP; returns the time.
-    pub fn pause(&self) -> Result<At> {
+    pub fn pause(&self) -> Result<Moment> {
         let paused = self.process.pause();
         paused
             .attempt(format!("stop {}", self.name))
-            .map(|()| At::now())
+            .map(|()| Moment::now())
     }
 
     /// Continues the suspended process with SIGCONT; returns the time.
-    pub fn resume(&self) -> Result<At> {
+    pub fn resume(&self) -> Result<Moment> {
         let resumed = self.process.resume();
         resumed
             .attempt(format!("continue {}", self.name))
-            .map(|()| At::now())
+            .map(|()| Moment::now())
     }
 
     /// Sends SIGTERM to the process and waits until it has exited; returns how long that took.
-    pub async fn drain(&mut self, within: Duration) -> Result<Duration> {
-        let asked = self.ask()?;
-        self.end(asked, within).await
+    pub async fn drain(&mut self, timeout: Duration) -> Result<Duration> {
+        let terminated_at = self.terminate()?;
+        self.wait_for_exit(terminated_at, timeout).await
     }
 
     /// Sends SIGTERM to the process without waiting for its exit; returns the time.
-    pub fn ask(&mut self) -> Result<At> {
-        self.wanted = false;
-        let moment = At::now();
-        let asked = self.process.terminate();
-        asked.attempt(format!("ask {} to end", self.name))?;
+    pub fn terminate(&mut self) -> Result<Moment> {
+        self.should_run = false;
+        let moment = Moment::now();
+        let terminated_at = self.process.terminate();
+        terminated_at.attempt(format!("ask {} to end", self.name))?;
         Ok(moment)
     }
 
     /// Waits until the process, which received SIGTERM at `asked`, has exited; returns how long that took.
-    pub async fn end(&mut self, asked: At, within: Duration) -> Result<Duration> {
+    pub async fn wait_for_exit(
+        &mut self,
+        terminated_at: Moment,
+        timeout: Duration,
+    ) -> Result<Duration> {
         let cpu = self.running_cpu();
         loop {
             match self.process.ended() {
                 Some(status) if status.success() => {
-                    self.spent += cpu;
-                    return Ok(asked.passed());
+                    self.earlier_cpu += cpu;
+                    return Ok(terminated_at.elapsed());
                 }
-                Some(status) => return Err(self.failed(&format!("drained with {status}"))),
-                None if asked.passed() > within => {
-                    return Err(self.failed(&format!("did not end within {within:?} of SIGTERM")));
+                Some(status) => return Err(self.error_with_log(&format!("drained with {status}"))),
+                None if terminated_at.elapsed() > timeout => {
+                    return Err(
+                        self.error_with_log(&format!("did not end within {timeout:?} of SIGTERM"))
+                    );
                 }
-                None => tokio::time::sleep(LOOK_EVERY).await,
+                None => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
 
     /// Returns how the process ended, if it exited although the test had not stopped it.
-    pub fn died(&self) -> Option<String> {
-        let status = self.wanted.then(|| self.process.ended()).flatten()?;
-        let told = self.failed(&format!("ended by itself with {status}"));
-        Some(told.to_string())
+    pub fn unexpected_exit(&self) -> Option<String> {
+        let status = self.should_run.then(|| self.process.ended()).flatten()?;
+        let error = self.error_with_log(&format!("ended by itself with {status}"));
+        Some(error.to_string())
     }
 
     /// Returns whether the process should run.
-    pub const fn is_wanted(&self) -> bool {
-        self.wanted
+    pub const fn should_run(&self) -> bool {
+        self.should_run
     }
 
     /// Returns the process id, if the process runs.
@@ -205,7 +213,7 @@ impl Node {
 
     /// Returns the CPU seconds that the process has used, over all its starts.
     pub fn cpu(&self) -> f64 {
-        self.spent + self.running_cpu()
+        self.earlier_cpu + self.running_cpu()
     }
 
     fn running_cpu(&self) -> f64 {
@@ -256,13 +264,13 @@ pub fn cpu_of(process: u32) -> f64 {
     let fields = text.rsplit_once(") ").map_or("", |(_, rest)| rest);
     let ticks = fields.split(' ').skip(11).take(2);
     let ticks = ticks.filter_map(|ticks| ticks.parse::<f64>().ok());
-    ticks.sum::<f64>() / TICKS
+    ticks.sum::<f64>() / TICKS_PER_SECOND
 }
 
 /// Current and peak memory of a process, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {
-    pub now: u64,
+    pub current: u64,
     pub peak: u64,
 }
 
@@ -276,7 +284,7 @@ pub fn memory_of(process: u32) -> Memory {
         kibibytes.unwrap_or_default().saturating_mul(1_024)
     };
     Memory {
-        now: bytes("VmRSS:"),
+        current: bytes("VmRSS:"),
         peak: bytes("VmHWM:"),
     }
 }

@@ -7,7 +7,7 @@ use zen_fabric::{ops::samples::Samples, testing::machine};
 
 use crate::{
     error::{Attempt as _, Result},
-    judge::Checked,
+    judge::RuleCheck,
 };
 
 /// Result of a measurement, as it is kept for the report.
@@ -33,8 +33,8 @@ pub struct Bar {
     pub p50: Option<f64>,
     pub p95: Option<f64>,
     pub p99: Option<f64>,
-    pub most: Option<f64>,
-    pub least: Option<f64>,
+    pub max: Option<f64>,
+    pub min: Option<f64>,
     /// Minimum number of values that can show that the goal is met. With fewer, bad values still show that it is
     /// missed, but good ones prove nothing.
     pub count: Option<usize>,
@@ -46,25 +46,25 @@ impl Bar {
         p50: None,
         p95: None,
         p99: None,
-        most: None,
-        least: None,
+        max: None,
+        min: None,
         count: None,
     };
 
     /// All values are at most `value`.
     #[must_use]
-    pub const fn most(value: f64) -> Self {
+    pub const fn max(value: f64) -> Self {
         Self {
-            most: Some(value),
+            max: Some(value),
             ..Self::NONE
         }
     }
 
     /// All values are at least `value`.
     #[must_use]
-    pub const fn least(value: f64) -> Self {
+    pub const fn min(value: f64) -> Self {
         Self {
-            least: Some(value),
+            min: Some(value),
             ..Self::NONE
         }
     }
@@ -98,7 +98,7 @@ impl Bar {
 
     /// Adds a condition: at least `count` values must have been measured.
     #[must_use]
-    pub const fn of(self, count: usize) -> Self {
+    pub const fn with_min_count(self, count: usize) -> Self {
         Self {
             count: Some(count),
             ..self
@@ -114,13 +114,13 @@ impl Bar {
             return Some(false);
         };
         let within = |limit: Option<f64>, value: f64| limit.is_none_or(|limit| value <= limit);
-        let fine = within(self.p50, figures.p50)
+        let is_within = within(self.p50, figures.p50)
             && within(self.p95, percentile(samples, 95))
             && within(self.p99, figures.p99)
-            && within(self.most, figures.max)
-            && self.least.is_none_or(|least| figures.min >= least);
+            && within(self.max, figures.max)
+            && self.min.is_none_or(|least| figures.min >= least);
         let enough = self.count.is_none_or(|count| figures.count >= count);
-        (enough || !fine).then_some(fine)
+        (enough || !is_within).then_some(is_within)
     }
 
     fn text(&self, unit: &str) -> String {
@@ -128,11 +128,11 @@ impl Bar {
             ("p50 ≤", self.p50),
             ("p95 ≤", self.p95),
             ("p99 ≤", self.p99),
-            ("≤", self.most),
-            ("≥", self.least),
+            ("≤", self.max),
+            ("≥", self.min),
         ];
         let limits = limits.into_iter().filter_map(|(sign, limit)| {
-            let text = format!("{sign} {} {unit}", number(limit?));
+            let text = format!("{sign} {} {unit}", format_number(limit?));
             Some(text.trim_end().to_owned())
         });
         let count = self.count.map(|count| format!("n ≥ {count}"));
@@ -143,19 +143,19 @@ impl Bar {
 impl Measured {
     /// Creates the result for measured values with a goal.
     #[must_use]
-    pub fn of(row: &str, what: &str, unit: &str, samples: &Samples, bar: &Bar) -> Self {
+    pub fn from_samples(row: &str, what: &str, unit: &str, samples: &Samples, bar: &Bar) -> Self {
         let p95 = match bar.p95 {
-            Some(_) => format!("p95 {}, ", number(percentile(samples, 95))),
+            Some(_) => format!("p95 {}, ", format_number(percentile(samples, 95))),
             None => String::new(),
         };
         let result = match samples.summary() {
             None => "nothing".to_owned(),
-            Some(one) if one.count == 1 => format!("{} {unit}", number(one.max)),
+            Some(one) if one.count == 1 => format!("{} {unit}", format_number(one.max)),
             Some(all) => format!(
                 "p50 {}, {p95}p99 {}, max {} {unit} (n = {})",
-                number(all.p50),
-                number(all.p99),
-                number(all.max),
+                format_number(all.p50),
+                format_number(all.p99),
+                format_number(all.max),
                 all.count
             ),
         };
@@ -196,7 +196,7 @@ impl Measured {
 
     /// Adds the condition that all rules hold, and lists those that don't.
     #[must_use]
-    pub fn holding(mut self, checks: &[Checked]) -> Self {
+    pub fn with_checks(mut self, checks: &[RuleCheck]) -> Self {
         for broken in checks.iter().filter(|checked| !checked.holds()) {
             self.met = Some(false);
             self = self.with(&broken.rule, broken.summary());
@@ -206,9 +206,9 @@ impl Measured {
 
     /// Creates the result for rules that must hold.
     #[must_use]
-    pub fn rules(row: &str, checks: &[Checked]) -> Self {
+    pub fn rules(row: &str, checks: &[RuleCheck]) -> Self {
         let broken = checks.iter().filter(|checked| !checked.holds()).count();
-        let detail = |checked: &Checked| (checked.rule.clone(), checked.summary());
+        let detail = |checked: &RuleCheck| (checked.rule.clone(), checked.summary());
         Self {
             row: row.to_owned(),
             what: "rules that are broken".to_owned(),
@@ -249,7 +249,7 @@ pub fn percentile(samples: &Samples, percent: usize) -> f64 {
 
 /// Formats a value with about three digits. More would not be repeatable on a shared machine.
 #[must_use]
-pub fn number(value: f64) -> String {
+pub fn format_number(value: f64) -> String {
     if value.abs() >= 100.0 || value.fract() == 0.0 {
         format!("{value:.0}")
     } else if value.abs() >= 10.0 {
@@ -282,25 +282,25 @@ impl Report {
         for measured in results {
             crate::program::print(&measured.lines())?;
         }
-        self.keep(results)?;
+        self.store(results)?;
         self.write()?;
         Ok(results.iter().all(|measured| measured.met != Some(false)))
     }
     /// Keeps results. They replace all earlier ones of the same rows.
-    pub fn keep(&self, results: &[Measured]) -> Result<()> {
+    pub fn store(&self, results: &[Measured]) -> Result<()> {
         let mut all = self.load()?;
         let is_replaced =
-            |kept: &StoredResult| results.iter().any(|new| new.row == kept.measured.row);
-        let place = all.iter().position(is_replaced).unwrap_or(all.len());
-        all.retain(|kept| !is_replaced(kept));
+            |stored: &StoredResult| results.iter().any(|new| new.row == stored.measured.row);
+        let index = all.iter().position(is_replaced).unwrap_or(all.len());
+        all.retain(|stored| !is_replaced(stored));
         let new = results.iter().map(|measured| StoredResult {
             commit: machine::commit(),
             machine: [machine::processor(), machine::memory(), machine::kernel()].join(", "),
             measured: measured.clone(),
         });
-        all.splice(place..place, new);
+        all.splice(index..index, new);
         let text = serde_json::to_string_pretty(&all).attempt("write down the results")?;
-        put(&self.data, text + "\n")
+        write_file(&self.data, text + "\n")
     }
 
     /// Writes the page from the results that are kept.
@@ -309,27 +309,27 @@ impl Report {
         let mut text = format!(
             "{before}\n| | what | goal | measured | | commit |\n|---|---|---|---|---|---|\n"
         );
-        for kept in self.load()? {
+        for stored in self.load()? {
             let Measured {
                 row,
                 what,
                 bar,
                 result,
                 ..
-            } = kept.measured;
-            let verdict = match kept.measured.met {
+            } = stored.measured;
+            let verdict = match stored.measured.met {
                 Some(true) => "met",
                 Some(false) => "**missed**",
                 None => "",
             };
-            let commit = kept.commit;
+            let commit = stored.commit;
             let written = writeln!(
                 text,
                 "| {row} | {what} | {bar} | {result} | {verdict} | {commit} |"
             );
             debug_assert!(written.is_ok(), "writing into a String");
         }
-        put(&self.page, text + "\n" + after)
+        write_file(&self.page, text + "\n" + after)
     }
 
     fn load(&self) -> Result<Vec<StoredResult>> {
@@ -342,7 +342,7 @@ impl Report {
     }
 }
 
-fn put(path: &std::path::Path, text: String) -> Result<()> {
+fn write_file(path: &std::path::Path, text: String) -> Result<()> {
     let folder = path.parent().unwrap_or(path);
     let written = fs::create_dir_all(folder).and_then(|()| fs::write(path, text));
     written.attempt(format!("write {}", path.display()))
@@ -353,18 +353,18 @@ mod tests {
     use super::*;
 
     fn met(values: &[f64], bar: Bar) -> Option<bool> {
-        Measured::of("", "", "ms", &values.iter().copied().collect(), &bar).met
+        Measured::from_samples("", "", "ms", &values.iter().copied().collect(), &bar).met
     }
 
     #[test]
     fn few_values_can_miss_a_goal_and_not_meet_it() {
-        let bar = Bar::p99(20.0).and_p50(10.0).of(3);
+        let bar = Bar::p99(20.0).and_p50(10.0).with_min_count(3);
         assert_eq!(met(&[9.0, 10.0, 20.0], bar), Some(true));
         assert_eq!(met(&[9.0, 20.0], bar), None);
         assert_eq!(met(&[9.0, 21.0], bar), Some(false));
         assert_eq!(met(&[], bar), Some(false));
-        assert_eq!(met(&[3.0], Bar::least(3.0)), Some(true));
-        assert_eq!(met(&[3.0], Bar::most(2.0)), Some(false));
+        assert_eq!(met(&[3.0], Bar::min(3.0)), Some(true));
+        assert_eq!(met(&[3.0], Bar::max(2.0)), Some(false));
         assert_eq!(met(&[3.0], Bar::NONE), None);
         assert_eq!(bar.text("ms"), "p50 ≤ 10 ms, p99 ≤ 20 ms, n ≥ 3");
     }
@@ -379,13 +379,13 @@ mod tests {
         };
         let measured = |values: &[f64]| {
             let samples = values.iter().copied().collect();
-            Measured::of("kill", "wait", "ms", &samples, &Bar::most(250.0))
+            Measured::from_samples("kill", "wait", "ms", &samples, &Bar::max(250.0))
         };
-        let mut broken = Checked::new("nothing is lost");
+        let mut broken = RuleCheck::new("nothing is lost");
         broken.count_case(Some("event 7\nlog".to_owned()));
-        report.keep(&[measured(&[900.0])]).unwrap();
+        report.store(&[measured(&[900.0])]).unwrap();
         let rules = Measured::rules("kill", &[broken]);
-        report.keep(&[measured(&[100.0, 250.4]), rules]).unwrap();
+        report.store(&[measured(&[100.0, 250.4]), rules]).unwrap();
         report.write().unwrap();
         let page = fs::read_to_string(&report.page).unwrap();
         let table = page.lines().skip(4).take(2).collect::<Vec<_>>().join("\n");

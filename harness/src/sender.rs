@@ -21,14 +21,14 @@ use tokio::sync::Semaphore;
 use zen_fabric::{gateway::sign, ops::tasks::Tasks};
 
 use crate::{
-    clock::At,
+    clock::Moment,
     endpoints::SECRET,
     error::{Attempt as _, BoxError, Result},
-    ledger::{Id, Shared},
+    ledger::{DeliveryId, SharedLedger},
 };
 
 /// Longest wait for the answer to a request, the same as GitHub's for its webhooks.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Body of every event. Events differ only in their delivery ids.
 const BODY: &[u8] = br#"{"ref":"refs/heads/main","repository":{"full_name":"load/repository"},"sender":{"login":"load"}}"#;
@@ -42,9 +42,9 @@ const IN_FLIGHT: usize = 2_048;
 
 /// HTTP client that sends events as GitHub does, over connections that stay open.
 #[derive(Clone, Debug)]
-pub struct Post(Client<HttpConnector, Full<&'static [u8]>>);
+pub struct HttpClient(Client<HttpConnector, Full<&'static [u8]>>);
 
-impl Default for Post {
+impl Default for HttpClient {
     fn default() -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -52,18 +52,18 @@ impl Default for Post {
     }
 }
 
-impl Post {
+impl HttpClient {
     /// Sends the signed event with this number to a webhook URL. Returns why it was not accepted, or `None` if it
     /// was.
     pub async fn send(&self, url: &str, number: u64) -> Option<String> {
         let request = Request::post(url)
             .header(header::CONTENT_TYPE, "application/json")
             .header("x-github-event", "push")
-            .header("x-github-delivery", Id(number).to_string())
+            .header("x-github-delivery", DeliveryId(number).to_string())
             .header("x-hub-signature-256", sign::github(SECRET.as_bytes(), BODY))
             .body(Full::new(BODY));
-        let answer = async { Ok::<_, BoxError>(self.ask(request?).await?.0) };
-        match tokio::time::timeout(PATIENCE, answer).await {
+        let answer = async { Ok::<_, BoxError>(self.request(request?).await?.0) };
+        match tokio::time::timeout(TIMEOUT, answer).await {
             Ok(Ok(StatusCode::ACCEPTED)) => None,
             Ok(Ok(status)) => Some(status.to_string()),
             Ok(Err(error)) => Some(match error.source() {
@@ -78,10 +78,10 @@ impl Post {
     /// endpoint is served.
     pub async fn status_unsigned(&self, url: &str) -> Result<StatusCode> {
         let answer = async {
-            self.ask(Request::post(url).body(Full::new(&b"{}"[..]))?)
+            self.request(Request::post(url).body(Full::new(&b"{}"[..]))?)
                 .await
         };
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
+        let answer = tokio::time::timeout(TIMEOUT, answer).await;
         let answer = answer.attempt(format!("wait for an answer of {url}"))?;
         answer
             .attempt(format!("ask {url}"))
@@ -90,14 +90,14 @@ impl Post {
 
     /// Sends a GET request to a URL; returns the body of the answer.
     pub async fn get(&self, url: &str) -> Result<String> {
-        let answer = async { self.ask(Request::get(url).body(Full::default())?).await };
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
+        let answer = async { self.request(Request::get(url).body(Full::default())?).await };
+        let answer = tokio::time::timeout(TIMEOUT, answer).await;
         let answer = answer.attempt(format!("wait for an answer of {url}"))?;
         answer.attempt(format!("ask {url}")).map(|(_, text)| text)
     }
 
     /// Sends an HTTP request and reads the complete answer, because only then can the connection be used again.
-    async fn ask(
+    async fn request(
         &self,
         request: Request<Full<&'static [u8]>>,
     ) -> std::result::Result<(StatusCode, String), BoxError> {
@@ -118,76 +118,80 @@ pub struct Load {
 /// Client and endpoint with which a task sends one event.
 #[derive(Clone, Debug)]
 struct Sender {
-    post: Post,
+    post: HttpClient,
     hooks: Arc<[String]>,
-    ledger: Shared,
-    room: Arc<Semaphore>,
+    ledger: SharedLedger,
+    in_flight: Arc<Semaphore>,
 }
 
 impl Load {
     /// Starts to send `per_second` events a second. `hooks` are the URLs to which the name of an Ingestor is
     /// appended, one for each gateway: `http://127.0.0.1:8080/hooks/load/`.
-    pub fn start(hooks: Vec<String>, ledger: &Shared, per_second: u32) -> Self {
+    pub fn start(hooks: Vec<String>, ledger: &SharedLedger, per_second: u32) -> Self {
         let sender = Sender {
-            post: Post::default(),
+            post: HttpClient::default(),
             hooks: hooks.into(),
-            ledger: Shared::clone(ledger),
-            room: Arc::new(Semaphore::new(IN_FLIGHT)),
+            ledger: SharedLedger::clone(ledger),
+            in_flight: Arc::new(Semaphore::new(IN_FLIGHT)),
         };
         let tasks = Tasks::new();
         let per_second = Arc::new(AtomicU32::new(per_second));
         let (stop, group, rate) = (tasks.token(), tasks.clone(), Arc::clone(&per_second));
         tasks.spawn("load", async move {
-            stop.run_until_cancelled(sender.pace(&rate, &group)).await;
+            stop.run_until_cancelled(sender.send_at_rate(&rate, &group))
+                .await;
         });
         Self { per_second, tasks }
     }
 
     /// Changes the number of events that are sent per second; 0 pauses the sender.
-    pub fn rate(&self, per_second: u32) {
+    pub fn set_rate(&self, per_second: u32) {
         self.per_second.store(per_second, Ordering::Relaxed);
     }
 
     /// Stops to send events, and waits for the answers to those already sent.
     pub async fn stop(&self) {
         // An event that is not answered by then is not acknowledged, and the ledger says no more.
-        self.tasks.stop(2 * PATIENCE).await.ok();
+        self.tasks.stop(2 * TIMEOUT).await.ok();
     }
 }
 
 impl Sender {
-    async fn pace(&self, per_second: &AtomicU32, tasks: &Tasks) -> ! {
+    async fn send_at_rate(&self, per_second: &AtomicU32, tasks: &Tasks) -> ! {
         let mut ticks = tokio::time::interval(TICK);
-        let (mut rate, mut begun, mut sent) = (0, At::now(), 0);
+        let (mut rate, mut begun, mut sent) = (0, Moment::now(), 0);
         loop {
             ticks.tick().await;
             let wanted = per_second.load(Ordering::Relaxed);
             if wanted != rate {
-                (rate, begun, sent) = (wanted, At::now(), 0);
+                (rate, begun, sent) = (wanted, Moment::now(), 0);
             }
-            let due = begun.passed().as_micros() * u128::from(rate) / 1_000_000;
+            let due = begun.elapsed().as_micros() * u128::from(rate) / 1_000_000;
             while sent < due {
                 sent += 1;
-                self.one(tasks);
+                self.send_one(tasks);
             }
         }
     }
 
-    fn one(&self, tasks: &Tasks) {
-        let (number, key) = self.ledger.lock().send(At::now());
-        let Ok(room) = Arc::clone(&self.room).try_acquire_owned() else {
+    fn send_one(&self, tasks: &Tasks) {
+        let (number, key) = self.ledger.lock().send(Moment::now());
+        let Ok(permit) = Arc::clone(&self.in_flight).try_acquire_owned() else {
             let why = "not sent: too many in flight".to_owned();
-            self.ledger.lock().answer(number, At::now(), Some(why));
+            self.ledger.lock().answer(number, Moment::now(), Some(why));
             return;
         };
         let sender = self.clone();
         tasks.spawn_contained("event", async move {
-            let refused = match sender.hook(number) {
+            let rejection = match sender.hook(number) {
                 Some(hook) => sender.post.send(&format!("{hook}{key}"), number).await,
                 None => Some("there is no gateway".to_owned()),
             };
-            sender.ledger.lock().answer(number, At::now(), refused);
-            drop(room);
+            sender
+                .ledger
+                .lock()
+                .answer(number, Moment::now(), rejection);
+            drop(permit);
         });
     }
 

@@ -19,7 +19,7 @@ use rustix::{
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Interval between two checks whether the lab's process has exited.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Starts this program again in new Linux namespaces, after it has deleted all older files in `dir`. The new
 /// process runs the test of the Helm charts that has the name `trial` or, with `None`, a test cluster until a
@@ -105,7 +105,7 @@ async fn wait(child: &mut Child) -> Result<Option<ExitStatus>> {
                 kill_process(inner, Signal::TERM).attempt("end the lab")?;
             }
             _signal = interrupt.recv() => stopped = true,
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         if let Some(status) = child.try_wait().attempt("wait for the lab")? {
             return Ok((!stopped).then_some(status));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use harness::{
-    clock::wall,
+    clock::wall_clock,
     error::{Attempt as _, Error, Result},
     objects::{Answer, Objects},
 };
@@ -29,7 +29,7 @@ use zen_fabric::{
 use crate::{node, service, storage};
 
 /// IP address of the API server and of the node, in the lab's network namespace. RFC 2544 reserves it for measurements.
-pub(crate) const HOME: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+pub(crate) const NODE_IP: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
 
 /// Configuration of the test cluster.
 #[derive(Clone, Debug)]
@@ -64,13 +64,13 @@ impl Cluster {
     /// Starts the test cluster. `socket` listens on this machine's loopback interface, and users reach the API server
     /// through it.
     pub(crate) async fn start(plan: Plan, socket: TcpListener) -> Result<Self> {
-        connect().await?;
+        configure_network().await?;
         let options = Options {
             // As in production: an etcd that doesn't wait for its disk would make every figure better.
             etcd_sync: EtcdSync::On,
             controllers: true,
             apiserver_flags: vec![
-                format!("--advertise-address={HOME}"),
+                format!("--advertise-address={NODE_IP}"),
                 // The node has no name that could be looked up.
                 "--kubelet-preferred-address-types=InternalIP".to_owned(),
                 // Pods learn their zone, as from 1.35 on.
@@ -111,11 +111,11 @@ impl Cluster {
 
 impl Site {
     /// Writes a line into `lab.log`, for people who look for a reason.
-    pub(crate) fn note(&self, text: &str) {
+    pub(crate) fn log(&self, text: &str) {
         let path = self.dir.join("lab.log");
         let file = fs::OpenOptions::new().create(true).append(true).open(path);
         // Without the log the lab works all the same.
-        drop(file.and_then(|mut file| writeln!(file, "{} {text}", wall())));
+        drop(file.and_then(|mut file| writeln!(file, "{} {text}", wall_clock())));
     }
 
     /// Returns the address of the API server in the lab's network.
@@ -124,11 +124,11 @@ impl Site {
     }
 
     /// Lists the objects at an API path, in all namespaces.
-    pub(crate) async fn all(&self, path: &str) -> Result<Vec<Value>> {
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>> {
         // From the API server's cache: nothing is urgent.
         let path = format!("{path}?resourceVersion=0");
         let answer: Answer = self.objects.send(Method::GET, &path, None).await;
-        let mut list = answer.done(format!("list {path}"))?;
+        let mut list = answer.into_result(format!("list {path}"))?;
         match list.get_mut("items").map(Value::take) {
             Some(Value::Array(items)) => Ok(items),
             _ => Ok(Vec::new()),
@@ -162,12 +162,12 @@ impl Site {
 }
 
 /// Gives the lab's network namespace an address, and makes the addresses of Services its own.
-async fn connect() -> Result<()> {
+async fn configure_network() -> Result<()> {
     for command in [
         "link set lo up",
         // A bridge without ports, since some kernels lack the type `dummy`.
         "link add home type bridge",
-        &format!("addr add {HOME}/32 dev home"),
+        &format!("addr add {NODE_IP}/32 dev home"),
         "link set home up",
         "route add default dev home",
         &format!("route add local {} dev lo", service::RANGE),

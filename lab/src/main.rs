@@ -103,7 +103,7 @@ async fn run(cli: &Cli) -> Result<ExitCode> {
     }
     if let Some(Command::List) = cli.command {
         for (name, what) in trial::ALL {
-            say(&format!("{name:<8} {what}"));
+            print_line(&format!("{name:<8} {what}"));
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -154,7 +154,7 @@ async fn inside(cli: &Cli) -> Result<ExitCode> {
                 ExitCode::FAILURE
             });
         }
-        say(&welcome(&cluster));
+        print_line(&welcome(&cluster));
         std::future::pending().await
     };
     tokio::select! {
@@ -180,7 +180,7 @@ fn welcome(cluster: &Cluster) -> String {
 }
 
 /// Prints a line to standard output.
-fn say(text: &str) {
+fn print_line(text: &str) {
     // Nobody reads it any more.
     drop(writeln!(std::io::stdout(), "{text}"));
 }

@@ -66,7 +66,7 @@ pub(crate) async fn start(site: &Site, plan: &Plan) -> Result<Process> {
             .objects
             .send(Method::GET, "/api/v1/nodes/node-0", None)
             .await;
-        let Answer::Done(node) = answer else {
+        let Answer::Success(node) = answer else {
             return Ok(None);
         };
         let conditions = node.pointer("/status/conditions").and_then(Value::as_array);

@@ -23,7 +23,7 @@ use crate::cluster::Site;
 pub(crate) const RANGE: &str = "10.0.0.0/24";
 
 /// Interval between two reads of the Services and their endpoints.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Services and `EndpointSlices`, as the API server had them a moment ago.
 #[derive(Clone, Debug, Default)]
@@ -49,25 +49,27 @@ type Shared = Arc<Mutex<Directory>>;
 pub(crate) async fn start(site: &Arc<Site>) -> Result<()> {
     let directory = Shared::default();
     dns::start(site, Arc::clone(&directory)).await?;
-    let there = Arc::clone(site);
+    let shared_site = Arc::clone(site);
     site.tasks.spawn("services", async move {
         let mut open = BTreeMap::new();
         loop {
-            match look(&there).await {
+            match read_directory(&shared_site).await {
                 Ok(found) => *directory.lock() = found,
-                Err(error) => there.note(&error.chain()),
+                Err(error) => shared_site.log(&error.chain()),
             }
-            listen(&there, &directory, &mut open).await;
-            tokio::time::sleep(LOOK_EVERY).await;
+            listen(&shared_site, &directory, &mut open).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
     Ok(())
 }
 
-async fn look(site: &Site) -> Result<Directory> {
+async fn read_directory(site: &Site) -> Result<Directory> {
     Ok(Directory {
-        services: site.all("/api/v1/services").await?,
-        slices: site.all("/apis/discovery.k8s.io/v1/endpointslices").await?,
+        services: site.list("/api/v1/services").await?,
+        slices: site
+            .list("/apis/discovery.k8s.io/v1/endpointslices")
+            .await?,
     })
 }
 
@@ -81,18 +83,18 @@ async fn listen(site: &Arc<Site>, directory: &Shared, open: &mut BTreeMap<Socket
         }
         match TcpListener::bind(address).await {
             Ok(listener) => {
-                let (stop, own) = (CancellationToken::new(), Arc::clone(directory));
+                let (stop, shared) = (CancellationToken::new(), Arc::clone(directory));
                 let is_api = (namespace.as_str(), service.as_str()) == ("default", "kubernetes");
                 site.forward(listener, stop.clone(), move |site| {
                     if is_api {
                         return site.api_server();
                     }
-                    let endpoints = own.lock().endpoints(&namespace, &service, &port);
+                    let endpoints = shared.lock().endpoints(&namespace, &service, &port);
                     usable(&endpoints).choose(&mut rand::rng()).copied()
                 });
                 open.insert(address, stop.drop_guard());
             }
-            Err(error) => site.note(&format!("listen on {address}: {error}")),
+            Err(error) => site.log(&format!("listen on {address}: {error}")),
         }
     }
 }
@@ -135,21 +137,28 @@ impl Directory {
     fn resolve(&self, name: &str) -> Option<Vec<Ipv4Addr>> {
         let mut parts: Vec<&str> = name.strip_suffix(".svc")?.split('.').collect();
         let (namespace, service) = (parts.pop()?, parts.pop()?);
-        let found = self.services.iter().find(|one| {
-            text(one, "/metadata/name") == service && text(one, "/metadata/namespace") == namespace
+        let matching = self.services.iter().find(|candidate| {
+            text(candidate, "/metadata/name") == service
+                && text(candidate, "/metadata/namespace") == namespace
         })?;
-        if let Some(address) = cluster_ip(found) {
+        if let Some(address) = cluster_ip(matching) {
             return parts.is_empty().then(|| vec![address]);
         }
         // A headless Service has the addresses of its pods, and a name for each of them.
-        let all = found.pointer("/spec/publishNotReadyAddresses") == Some(&true.into());
-        let mut endpoints = self.endpoints(namespace, service, text(found, "/spec/ports/0/name"));
+        let publishes_unready =
+            matching.pointer("/spec/publishNotReadyAddresses") == Some(&true.into());
+        let mut endpoints =
+            self.endpoints(namespace, service, text(matching, "/spec/ports/0/name"));
         let host = parts.pop();
-        endpoints.retain(|one| (all || one.ready) && host.is_none_or(|host| one.host == host));
-        let addresses = endpoints.iter().filter_map(|one| match one.address.ip() {
-            IpAddr::V4(address) => Some(address),
-            IpAddr::V6(_) => None,
+        endpoints.retain(|candidate| {
+            (publishes_unready || candidate.ready) && host.is_none_or(|host| candidate.host == host)
         });
+        let addresses = endpoints
+            .iter()
+            .filter_map(|candidate| match candidate.address.ip() {
+                IpAddr::V4(address) => Some(address),
+                IpAddr::V6(_) => None,
+            });
         let addresses: Vec<_> = addresses.collect();
         (host.is_none() || !addresses.is_empty()).then_some(addresses)
     }
@@ -168,14 +177,15 @@ fn port_of(port: &Value) -> Option<u16> {
 fn endpoints(slice: &Value, port: &str) -> Vec<Endpoint> {
     let mut ports = slice["ports"].as_array().into_iter().flatten();
     let port = ports
-        .find(|one| text(one, "/name") == port)
+        .find(|entry| text(entry, "/name") == port)
         .and_then(port_of);
     let all = slice["endpoints"].as_array().into_iter().flatten();
-    let endpoint = |one: &Value| {
-        let holds = |what: &str| one.pointer(&format!("/conditions/{what}")) != Some(&false.into());
+    let endpoint = |entry: &Value| {
+        let holds =
+            |what: &str| entry.pointer(&format!("/conditions/{what}")) != Some(&false.into());
         Some(Endpoint {
-            address: SocketAddr::new(text(one, "/addresses/0").parse().ok()?, port?),
-            host: text(one, "/hostname").to_owned(),
+            address: SocketAddr::new(text(entry, "/addresses/0").parse().ok()?, port?),
+            host: text(entry, "/hostname").to_owned(),
             ready: holds("ready"),
             serving: holds("serving"),
         })

@@ -17,7 +17,7 @@ const VOLUMES: &str = "/api/v1/persistentvolumes";
 const CLASS: &str = "lab";
 
 /// Interval between two checks for new claims. Creating a volume takes at most this much longer.
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Creates the storage class, and starts to create volumes for claims and to delete released ones.
 pub(crate) async fn start(site: &Arc<Site>) -> Result<()> {
@@ -31,26 +31,26 @@ pub(crate) async fn start(site: &Arc<Site>) -> Result<()> {
     });
     let classes = "/apis/storage.k8s.io/v1/storageclasses";
     site.objects.ensure(classes, &class).await?;
-    let there = Arc::clone(site);
+    let shared_site = Arc::clone(site);
     site.tasks.spawn("storage", async move {
         loop {
-            if let Err(error) = look(&there).await {
-                there.note(&error.chain());
+            if let Err(error) = reconcile(&shared_site).await {
+                shared_site.log(&error.chain());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
     Ok(())
 }
 
-async fn look(site: &Site) -> Result<()> {
-    for claim in site.all("/api/v1/persistentvolumeclaims").await? {
+async fn reconcile(site: &Site) -> Result<()> {
+    for claim in site.list("/api/v1/persistentvolumeclaims").await? {
         let is_ours = text(&claim, "/spec/storageClassName") == CLASS;
         if is_ours && text(&claim, "/spec/volumeName").is_empty() {
-            make(site, &claim).await?;
+            create_volume(site, &claim).await?;
         }
     }
-    for volume in site.all(VOLUMES).await? {
+    for volume in site.list(VOLUMES).await? {
         if text(&volume, "/status/phase") != "Released" {
             continue;
         }
@@ -66,7 +66,7 @@ async fn look(site: &Site) -> Result<()> {
 }
 
 /// Creates the volume of a claim, unless it exists.
-async fn make(site: &Site, claim: &Value) -> Result<()> {
+async fn create_volume(site: &Site, claim: &Value) -> Result<()> {
     let name = format!("pvc-{}", text(claim, "/metadata/uid"));
     let folder = site.dir.join("volumes").join(&name);
     fs::create_dir_all(&folder).attempt(format!("make {}", folder.display()))?;

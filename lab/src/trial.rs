@@ -13,11 +13,11 @@ use std::{
 };
 
 use harness::{
-    clock::At,
-    endpoints::{LOAD, counted_of, make_ingestors, make_secret},
+    clock::Moment,
+    endpoints::{LOAD, count_observations_of, create_ingestors, create_secret},
     error::{Attempt as _, Error, Result},
-    judge::{Checked, judge},
-    ledger::{Ledger, Shared},
+    judge::{RuleCheck, judge},
+    ledger::{Ledger, SharedLedger},
     objects::{Kind, Objects, name_of, text},
     report::{Bar, Measured},
     sender::Load,
@@ -28,7 +28,7 @@ use zen_fabric::testing::{
     provided,
 };
 
-use crate::{cluster::Cluster, say};
+use crate::{cluster::Cluster, print_line};
 
 /// Names and descriptions of all trials.
 pub(crate) const ALL: [(&str, &str); 4] = [
@@ -76,7 +76,7 @@ pub(crate) struct Trial {
 pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
     let trial = Trial {
         name: name.to_owned(),
-        load: cluster.site.objects.within(LOAD),
+        load: cluster.site.objects.in_namespace(LOAD),
         cluster,
         helm: provided::find("helm").map_err(Error::new)?,
         kubectl: find_tool(Tool::Kubectl).attempt("find kubectl")?,
@@ -89,7 +89,7 @@ pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
         _ => Err(Error::new(format!("find the trial {name}"))),
     }?;
     for measured in &results {
-        say(&measured.lines());
+        print_line(&measured.lines());
     }
     Ok(results.iter().all(|measured| measured.met != Some(false)))
 }
@@ -98,12 +98,12 @@ impl Trial {
     /// Returns the result for a duration with its goal in seconds.
     fn time(&self, what: &str, took: Duration, bar: &Bar) -> Measured {
         let seconds = [took.as_secs_f64()].into_iter().collect();
-        Measured::of(&self.name, what, "s", &seconds, bar)
+        Measured::from_samples(&self.name, what, "s", &seconds, bar)
     }
 
     /// Installs or upgrades the chart with `helm upgrade --install … --wait` and these values; returns how long it took.
     async fn install_with(&self, values: &[&str]) -> Result<Duration> {
-        let begun = At::now();
+        let begun = Moment::now();
         let usual = "upgrade --install zen-fabric charts/zen-fabric --namespace zen-system \
                      --create-namespace --wait --timeout=10m";
         let words: Vec<&str> = usual
@@ -111,7 +111,7 @@ impl Trial {
             .chain(values.iter().copied())
             .collect();
         self.run(&self.helm, &words).await?;
-        Ok(begun.passed())
+        Ok(begun.elapsed())
     }
 
     async fn helm(&self, words: &str) -> Result<String> {
@@ -150,29 +150,29 @@ impl Trial {
     }
 
     /// Creates Ingestors with all that they need, waits until they receive events, and starts to send some.
-    async fn send(&self, ingestors: usize, per_second: u32) -> Result<(Load, Shared)> {
-        self.load.make_namespace().await?;
+    async fn send(&self, ingestors: usize, per_second: u32) -> Result<(Load, SharedLedger)> {
+        self.load.create_namespace().await?;
         self.kubectl(&format!(
             "apply --namespace {LOAD} --filename deploy/rbac/secrets.yaml"
         ))
         .await?;
-        make_secret(&self.load).await?;
-        let keys = make_ingestors(&self.load, ingestors, 0).await?;
+        create_secret(&self.load).await?;
+        let keys = create_ingestors(&self.load, ingestors, 0).await?;
         self.kubectl(&format!(
             "wait --namespace {LOAD} --for=condition=Ready --timeout=60s ingestors --all"
         ))
         .await?;
-        let services = self.load.within(NAMESPACE);
+        let services = self.load.in_namespace(NAMESPACE);
         let service = services.get(SERVICES, "zen-fabric-gateway").await?;
         let service = service.ok_or_else(|| Error::new("find the gateways' Service"))?;
         let hooks = format!("http://{}/hooks/{LOAD}/", text(&service, "/spec/clusterIP"));
-        let ledger = Shared::new(Ledger::new(keys).into());
+        let ledger = SharedLedger::new(Ledger::new(keys).into());
         Ok((Load::start(vec![hooks], &ledger, per_second), ledger))
     }
 
     /// Returns the names of the installation's Pods, by UID.
     async fn pods(&self) -> Result<BTreeMap<String, String>> {
-        let pods = self.load.within(NAMESPACE).list(PODS).await?;
+        let pods = self.load.in_namespace(NAMESPACE).list(PODS).await?;
         let named = pods.iter();
         let named = named.map(|pod| {
             (
@@ -185,24 +185,25 @@ impl Trial {
 
     /// Waits until every acknowledged event has its Observation; returns which rules are broken, and how many events
     /// were not acknowledged.
-    async fn compare(&self, ledger: &Shared) -> Result<[Measured; 2]> {
-        let (begun, keys) = (At::now(), ledger.lock().keys.clone());
+    async fn compare(&self, ledger: &SharedLedger) -> Result<[Measured; 2]> {
+        let (begun, keys) = (Moment::now(), ledger.lock().targets.clone());
         let checks = loop {
-            let counted = counted_of(&self.load, &keys).await?;
+            let counted = count_observations_of(&self.load, &keys).await?;
             let checks = judge(&ledger.lock(), &counted);
-            if checks.iter().all(Checked::holds) || begun.passed() > STORED_WITHIN {
+            if checks.iter().all(RuleCheck::holds) || begun.elapsed() > STORED_WITHIN {
                 break checks;
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         };
         let ledger = ledger.lock();
-        let refused: u64 = ledger.refused.values().sum();
+        let refused: u64 = ledger.rejections.values().sum();
         let refused = [f64::from(u32::try_from(refused).unwrap_or(u32::MAX))];
         let refused = refused.into_iter().collect();
-        let refused = Measured::of(&self.name, "events refused", "", &refused, &Bar::most(0.0));
+        let refused =
+            Measured::from_samples(&self.name, "events refused", "", &refused, &Bar::max(0.0));
         Ok([
             Measured::rules(&self.name, &checks).with("events acknowledged", ledger.acknowledged()),
-            refused.without_errors(&ledger.refused),
+            refused.without_errors(&ledger.rejections),
         ])
     }
 }

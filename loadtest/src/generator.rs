@@ -18,9 +18,9 @@ use std::{
 };
 
 use harness::{
-    clock::{At, millis},
+    clock::{Moment, millis},
     error::{Attempt as _, Result},
-    ledger::{Dedup, Key, Ledger},
+    ledger::{Dedup, Ledger, Target},
 };
 use rustix::{
     buffer::spare_capacity,
@@ -113,10 +113,10 @@ impl Sender {
         uid: &str,
         requests: Requests,
     ) -> Self {
-        let key = Key {
+        let key = Target {
             name: String::new(),
             uid: uid.to_owned(),
-            dedup: Dedup::Each,
+            dedup: Dedup::PerEvent,
         };
         Self {
             gateway,
@@ -146,7 +146,7 @@ impl Sender {
     fn run(&mut self, pace: Pace, window: Window, stop: &AtomicBool) -> io::Result<Outcome> {
         let first = self.ledger.sent();
         let mut run = Run::open(self)?;
-        run.go(pace, window, stop)?;
+        run.send_all(pace, window, stop)?;
         let start = run.start;
         let (from, seconds) = (start.after(window.warm_up), window.measure.as_secs_f64());
         let until = from.after(window.measure);
@@ -158,8 +158,8 @@ impl Sender {
         Ok(Outcome {
             per_second: f64::from(u32::try_from(latencies.len()).unwrap_or(u32::MAX)) / seconds,
             latencies,
-            errors: mem::take(&mut self.ledger.refused),
-            elapsed: start.passed(),
+            errors: mem::take(&mut self.ledger.rejections),
+            elapsed: start.elapsed(),
         })
     }
 }
@@ -180,7 +180,7 @@ struct Run<'a> {
     connections: Vec<Connection>,
     /// Indexes of the connections that wait for no answer.
     idle: Vec<usize>,
-    start: At,
+    start: Moment,
     sent: u64,
 }
 
@@ -190,38 +190,38 @@ impl<'a> Run<'a> {
         let places = 0..sender.connections;
         let connections = places
             .clone()
-            .map(|place| connect(&epoll, sender.gateway, place));
+            .map(|index| connect(&epoll, sender.gateway, index));
         Ok(Self {
             connections: connections.collect::<io::Result<_>>()?,
             idle: places.collect(),
             sender,
             epoll,
-            start: At::now(),
+            start: Moment::now(),
             sent: 0,
         })
     }
 
-    fn go(&mut self, pace: Pace, window: Window, stop: &AtomicBool) -> io::Result<()> {
+    fn send_all(&mut self, pace: Pace, window: Window, stop: &AtomicBool) -> io::Result<()> {
         let end = self.start.after(window.warm_up + window.measure);
         let mut events = Vec::with_capacity(self.connections.len().max(1));
         loop {
-            let now = At::now();
+            let now = Moment::now();
             let due = match pace {
                 _ if stop.load(Ordering::Relaxed) => self.sent,
                 Pace::Closed if now >= end => self.sent,
                 Pace::Closed => window.at_most,
                 // An event that is due exactly at the end is not part of the window.
-                Pace::Open(rate) => due_by(now.min(At(end.0 - 1)).since(self.start), rate),
+                Pace::Open(rate) => due_by(now.min(Moment(end.0 - 1)).since(self.start), rate),
             };
             let due = due.min(window.at_most);
             while self.sent < due
-                && let Some(place) = self.idle.pop()
+                && let Some(index) = self.idle.pop()
             {
                 let intended = match pace {
-                    Pace::Closed => At::now(),
+                    Pace::Closed => Moment::now(),
                     Pace::Open(rate) => self.start.after(due_at(self.sent, rate)),
                 };
-                self.send(place, intended)?;
+                self.send(index, intended)?;
             }
             let over = now >= end || self.sent >= window.at_most || stop.load(Ordering::Relaxed);
             let answered = self.sent >= due && self.idle.len() == self.connections.len();
@@ -232,7 +232,7 @@ impl<'a> Run<'a> {
             let wait = match pace {
                 Pace::Open(rate) if !self.idle.is_empty() && !over => {
                     let next = self.start.after(due_at(self.sent, rate));
-                    next.since(At::now()).min(TICK)
+                    next.since(Moment::now()).min(TICK)
                 }
                 Pace::Open(_) | Pace::Closed => TICK,
             };
@@ -240,14 +240,14 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn send(&mut self, place: usize, intended: At) -> io::Result<()> {
+    fn send(&mut self, index: usize, intended: Moment) -> io::Result<()> {
         let (number, _) = self.sender.ledger.send(intended);
         self.sent += 1;
-        if let Some(connection) = self.connections.get_mut(place) {
+        if let Some(connection) = self.connections.get_mut(index) {
             connection.waiting = Some(number);
             let request = self.sender.requests.write(number);
             if let Err(error) = connection.send(request) {
-                return self.broken(place, &error.kind().to_string());
+                return self.reconnect(index, &error.kind().to_string());
             }
         }
         Ok(())
@@ -265,8 +265,8 @@ impl<'a> Run<'a> {
             Err(error) => return Err(error.into()),
         }
         for event in &*events {
-            let place = usize::try_from(event.data.u64()).unwrap_or(usize::MAX);
-            let Some(connection) = self.connections.get_mut(place) else {
+            let index = usize::try_from(event.data.u64()).unwrap_or(usize::MAX);
+            let Some(connection) = self.connections.get_mut(index) else {
                 continue;
             };
             match connection.receive() {
@@ -274,28 +274,28 @@ impl<'a> Run<'a> {
                 Ok(Some((status, closes))) => {
                     if let Some(number) = connection.waiting.take() {
                         let refused = (status != 202).then(|| status.to_string());
-                        self.sender.ledger.answer(number, At::now(), refused);
-                        self.idle.push(place);
+                        self.sender.ledger.answer(number, Moment::now(), refused);
+                        self.idle.push(index);
                     }
                     if closes {
-                        *connection = connect(&self.epoll, self.sender.gateway, place)?;
+                        *connection = connect(&self.epoll, self.sender.gateway, index)?;
                     }
                 }
-                Err(error) => self.broken(place, &error.kind().to_string())?,
+                Err(error) => self.reconnect(index, &error.kind().to_string())?,
             }
         }
         Ok(())
     }
 
     /// Replaces a connection that can't be used any more. The event that waited for its answer is not acknowledged.
-    fn broken(&mut self, place: usize, why: &str) -> io::Result<()> {
-        if let Some(connection) = self.connections.get_mut(place) {
+    fn reconnect(&mut self, index: usize, why: &str) -> io::Result<()> {
+        if let Some(connection) = self.connections.get_mut(index) {
             if let Some(number) = connection.waiting.take() {
                 let ledger = &mut self.sender.ledger;
-                ledger.answer(number, At::now(), Some(why.to_owned()));
-                self.idle.push(place);
+                ledger.answer(number, Moment::now(), Some(why.to_owned()));
+                self.idle.push(index);
             }
-            *connection = connect(&self.epoll, self.sender.gateway, place)?;
+            *connection = connect(&self.epoll, self.sender.gateway, index)?;
         }
         Ok(())
     }
@@ -304,20 +304,20 @@ impl<'a> Run<'a> {
     fn give_up(&mut self, due: u64) {
         let ledger = &mut self.sender.ledger;
         for number in self.connections.iter().filter_map(|it| it.waiting) {
-            ledger.answer(number, At::now(), Some("no answer in time".to_owned()));
+            ledger.answer(number, Moment::now(), Some("no answer in time".to_owned()));
         }
         if let late @ 1.. = due.saturating_sub(self.sent) {
             *ledger
-                .refused
+                .rejections
                 .entry("not sent in time".to_owned())
                 .or_default() += late;
         }
     }
 }
 
-fn connect(epoll: &OwnedFd, gateway: SocketAddr, place: usize) -> io::Result<Connection> {
+fn connect(epoll: &OwnedFd, gateway: SocketAddr, index: usize) -> io::Result<Connection> {
     let connection = Connection::open(gateway)?;
-    let data = epoll::EventData::new_u64(u64::try_from(place).unwrap_or(u64::MAX));
+    let data = epoll::EventData::new_u64(u64::try_from(index).unwrap_or(u64::MAX));
     epoll::add(epoll, &connection.socket, data, epoll::EventFlags::IN)?;
     Ok(connection)
 }

@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use harness::{
-    clock::At,
-    endpoints::{LOAD, ingestor, make_secret},
+    clock::Moment,
+    endpoints::{LOAD, create_secret, ingestor},
     error::{Attempt as _, Error, Result},
     judge::tallies,
     ledger::Dedup,
     objects::{INGESTORS, Objects, eventually, text},
     process::{Node, flag},
-    sender::Post,
+    sender::HttpClient,
 };
 use http::StatusCode;
 use operate::process::Client;
@@ -25,10 +25,10 @@ use zen_fabric::{
 use crate::generator::{Requests, Sender};
 
 /// Longest wait for steps that are not measured, such as the last events' way to the API server.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(3);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Interval between two reads of the event counters.
-const ASK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Processes and clients that all benchmarks share.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ pub(crate) struct Rig {
     /// Kubernetes client for the namespace of the Ingestors.
     pub(crate) load: Objects,
     admin: Client,
-    post: Post,
+    post: HttpClient,
     _cluster: Option<RealCluster>,
     _dir: TempDir,
 }
@@ -101,17 +101,17 @@ impl Bench {
             args.push("--api-port=0".into());
         }
         let mut node = Node::new(cluster.as_ref(), &self.binary, dir.path(), "dev", args)?;
-        let begun = At::now();
-        node.begin()?;
+        let start = Moment::now();
+        node.start()?;
         node.ready().await?;
-        let started_in = begun.passed();
+        let started_in = start.elapsed();
         let client = from_kubeconfig(&node.kubeconfig()).await;
         let load = Objects::new(client.attempt("log in")?.0, LOAD);
-        load.make_namespace().await?;
-        make_secret(&load).await?;
+        load.create_namespace().await?;
+        create_secret(&load).await?;
         Ok(Rig {
             admin: Client::new(&data, None).attempt("find the process's admin port")?,
-            post: Post::default(),
+            post: HttpClient::default(),
             node,
             started_in,
             load,
@@ -123,12 +123,16 @@ impl Bench {
 
 impl Rig {
     /// Creates an Ingestor that [`webhook`] has made, and waits until it receives events; returns a signing sender.
-    pub(crate) async fn receive(&self, ingestor: &Value, connections: usize) -> Result<Sender> {
-        let made = self.load.create(INGESTORS, ingestor).await?;
+    pub(crate) async fn create_endpoint(
+        &self,
+        ingestor: &Value,
+        connections: usize,
+    ) -> Result<Sender> {
+        let created = self.load.create(INGESTORS, ingestor).await?;
         let path = path_of(text(ingestor, "/metadata/name"));
-        self.answers(&path, StatusCode::UNAUTHORIZED).await?;
+        self.until_status(&path, StatusCode::UNAUTHORIZED).await?;
         let gateway = self.node.address("gateway")?;
-        let uid = text(&made, "/metadata/uid");
+        let uid = text(&created, "/metadata/uid");
         Ok(Sender::new(
             gateway,
             connections,
@@ -138,9 +142,9 @@ impl Rig {
     }
 
     /// Waits until a path of the gateway answers an unsigned request with `status`.
-    pub(crate) async fn answers(&self, path: &str, status: StatusCode) -> Result<()> {
-        let url = format!("{}{path}", self.node.says("gateway")?);
-        eventually(&format!("{path} answers {status}"), PATIENCE, async || {
+    pub(crate) async fn until_status(&self, path: &str, status: StatusCode) -> Result<()> {
+        let url = format!("{}{path}", self.node.ready_field("gateway")?);
+        eventually(&format!("{path} answers {status}"), TIMEOUT, async || {
             Ok((self.post.status_unsigned(&url).await? == status).then_some(()))
         })
         .await
@@ -158,29 +162,39 @@ impl Rig {
 
     /// Returns how many events an Ingestor's counter adds a second. The first and the last tenth of `events` are left
     /// out, since the start and the last slow ones distort them.
-    pub(crate) async fn rate(&self, uid: &str, events: u64, of: fn(&Tally) -> u64) -> Result<f64> {
-        let (begun, mut from) = (At::now(), None);
+    pub(crate) async fn rate(
+        &self,
+        uid: &str,
+        events: u64,
+        counter: fn(&Tally) -> u64,
+    ) -> Result<f64> {
+        let (start, mut from) = (Moment::now(), None);
         loop {
-            let count = self.tallies().await?.get(uid).map(of).unwrap_or_default();
+            let count = self
+                .tallies()
+                .await?
+                .get(uid)
+                .map(counter)
+                .unwrap_or_default();
             if from.is_none() && count >= events / 10 {
-                from = Some((count, At::now()));
+                from = Some((count, Moment::now()));
             }
             if let Some((first, since)) = from
                 && count >= events - events / 10
             {
-                return Ok(float(count - first) / since.passed().as_secs_f64());
+                return Ok(float(count - first) / since.elapsed().as_secs_f64());
             }
-            if begun.passed() > PATIENCE {
-                let text = format!("count {events} events: {count} came within {PATIENCE:?}");
+            if start.elapsed() > TIMEOUT {
+                let text = format!("count {events} events: {count} came within {TIMEOUT:?}");
                 return Err(Error::new(text));
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until every accepted event has an end.
-    pub(crate) async fn drained(&self) -> Result<()> {
-        eventually("every event has an end", PATIENCE, async || {
+    pub(crate) async fn until_drained(&self) -> Result<()> {
+        eventually("every event has an end", TIMEOUT, async || {
             let tallies = self.tallies().await?;
             Ok(tallies
                 .values()
@@ -211,7 +225,7 @@ pub(crate) fn path_of(ingestor: &str) -> String {
 /// Returns an Ingestor that makes an Observation of each event. With `max_per_minute`, few are made, so that the way to
 /// the journal is measured.
 pub(crate) fn webhook(name: &str, max_per_minute: Option<u32>) -> Value {
-    let mut object = ingestor(name, Dedup::Each);
+    let mut object = ingestor(name, Dedup::PerEvent);
     object["spec"]["output"] = json!({ "observation": { "maxPerMinute": max_per_minute } });
     object
 }

@@ -33,7 +33,7 @@ impl Fleet {
             binary,
         };
         let mut gateway = fleet.gateway(bed).await?;
-        gateway.begin()?;
+        gateway.start()?;
         gateway.ready().await?;
         fleet.gateways.push(gateway);
         for _ in 0..cores {
@@ -46,7 +46,7 @@ impl Fleet {
     }
 
     async fn gateway(&self, bed: &Bed) -> Result<Node> {
-        let identity = Identity::make(bed, "zen-fabric-gateway", "gateway-0").await?;
+        let identity = Identity::create(bed, "zen-fabric-gateway", "gateway-0").await?;
         let mut args = self.args(bed, Role::Gateway, &identity)?;
         // The same ports after a restart, as a Service gives them.
         args.push(format!("--gateway-port={}", free_port()?).into());
@@ -63,9 +63,9 @@ impl Fleet {
     /// Adds a core and starts it. Does not wait until it is ready.
     pub async fn add(&mut self, bed: &Bed) -> Result<()> {
         let number = self.cores.len();
-        let identity = Identity::make(bed, "zen-fabric-core", &format!("core-{number}")).await?;
+        let identity = Identity::create(bed, "zen-fabric-core", &format!("core-{number}")).await?;
         let journals = self.gateways.iter();
-        let journals = journals.map(|it| Ok(it.address("journal")?.to_string()));
+        let journals = journals.map(|gateway| Ok(gateway.address("journal")?.to_string()));
         let journals: Vec<String> = journals.collect::<Result<_>>()?;
         let mut args = self.args(bed, Role::Core, &identity)?;
         args.extend([
@@ -83,7 +83,7 @@ impl Fleet {
             &identity.pod,
             args,
         )?;
-        core.begin()?;
+        core.start()?;
         self.cores.push(core);
         Ok(())
     }
@@ -118,9 +118,9 @@ impl Fleet {
     }
 
     /// Returns the number of the core that runs under this Pod name.
-    pub fn place(&self, pod: &str) -> Result<usize> {
-        let place = self.cores.iter().position(|core| core.name() == pod);
-        place.ok_or_else(|| Error::new(format!("find {pod} among the cores")))
+    pub fn index_of(&self, pod: &str) -> Result<usize> {
+        let index = self.cores.iter().position(|core| core.name() == pod);
+        index.ok_or_else(|| Error::new(format!("find {pod} among the cores")))
     }
 
     /// Returns the URLs to which senders append the name of an Ingestor, one for each gateway.
@@ -133,12 +133,12 @@ impl Fleet {
     }
 
     /// Restarts the processes that exited by themselves since the last call, as a kubelet would; returns how each ended.
-    pub fn revive(&mut self) -> Result<Vec<String>> {
+    pub fn restart_exited(&mut self) -> Result<Vec<String>> {
         let mut ends = Vec::new();
         for node in self.cores.iter_mut().chain(&mut self.gateways) {
-            if let Some(why) = node.died() {
+            if let Some(why) = node.unexpected_exit() {
                 ends.push(why);
-                node.begin()?;
+                node.start()?;
             }
         }
         Ok(ends)

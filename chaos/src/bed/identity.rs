@@ -28,7 +28,7 @@ pub struct Identity {
 
 impl Identity {
     /// Creates a Pod and a kubeconfig with the Pod's service account token.
-    pub async fn make(bed: &Bed, account: &str, pod: &str) -> Result<Self> {
+    pub async fn create(bed: &Bed, account: &str, pod: &str) -> Result<Self> {
         let object = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
@@ -58,7 +58,7 @@ impl Identity {
         let path = format!("/api/v1/namespaces/{SYSTEM}/serviceaccounts/{account}/token");
         let request = Some(("application/json", &request));
         let answer = bed.system.send(Method::POST, &path, request).await;
-        let answer = answer.done(format!("fetch a token for the pod {pod}"))?;
+        let answer = answer.into_result(format!("fetch a token for the pod {pod}"))?;
         let kubeconfig = bed.dir.join(format!("{pod}.kubeconfig"));
         let identity = Self {
             pod: pod.to_owned(),

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
 use harness::{
-    clock::At,
-    endpoints::number_of,
+    clock::Moment,
+    endpoints::event_number,
     objects::{INGESTORS, Kind, LEASES, OBSERVATIONS, SHARDMAPS, name_of, text},
 };
 use kube::{
@@ -67,9 +67,9 @@ pub fn watch_all(
         (OBSERVATIONS, load),
     ] {
         let api = Api::namespaced_with(client.clone(), namespace, &resource(kind));
-        let (history, place, stop) = (Shared::clone(history), system.clone(), tasks.token());
+        let (history, fleet, stop) = (Shared::clone(history), system.clone(), tasks.token());
         tasks.spawn("watch", async move {
-            stop.run_until_cancelled(watch(api, kind, &place, &history))
+            stop.run_until_cancelled(watch(api, kind, &fleet, &history))
                 .await;
         });
     }
@@ -87,22 +87,22 @@ fn resource((version, plural): Kind) -> ApiResource {
     }
 }
 
-async fn watch(api: Api<DynamicObject>, kind: Kind, place: &FleetNames, history: &Mutex<History>) {
+async fn watch(api: Api<DynamicObject>, kind: Kind, fleet: &FleetNames, history: &Mutex<History>) {
     let events = watcher(api, watcher::Config::default()).backoff(RetryDelay);
     let mut events = std::pin::pin!(events);
     // The objects that exist, and those of a list that is being read.
     let (mut known, mut listed) = (BTreeMap::new(), None);
-    let record = |object: &Value, gone| {
+    let record = |object: &Value, is_deleted| {
         if kind == OBSERVATIONS {
             // Deletions are not noted: the run lists at its end what is stored.
-            let (name, number) = (name_of(object), number_of(object));
+            let (name, number) = (name_of(object), event_number(object));
             let (uid, source) = (text(object, "/metadata/uid"), text(object, "/spec/source"));
             let mut history = history.lock();
-            return history.observe(name, uid, source, number, At::now());
+            return history.observe(name, uid, source, number, Moment::now());
         }
-        if let Some(state) = read(object, kind, gone, place) {
+        if let Some(state) = to_state(object, kind, is_deleted, fleet) {
             history.lock().add(ObjectChange {
-                at: At::now(),
+                at: Moment::now(),
                 version: version(object),
                 state,
             });
@@ -123,11 +123,11 @@ async fn watch(api: Api<DynamicObject>, kind: Kind, place: &FleetNames, history:
             }
             Ok(Event::InitDone) => {
                 let present = listed.take().unwrap_or_default();
-                for (_, gone) in known
+                for (_, is_deleted) in known
                     .iter()
                     .filter(|(name, _)| !present.contains_key(*name))
                 {
-                    record(gone, true);
+                    record(is_deleted, true);
                 }
                 known = present;
             }
@@ -153,9 +153,9 @@ pub fn version(object: &Value) -> u64 {
 }
 
 /// Reduces an object to what the checks need; returns `None` if they need nothing of it.
-fn read(object: &Value, kind: Kind, gone: bool, place: &FleetNames) -> Option<State> {
+fn to_state(object: &Value, kind: Kind, is_deleted: bool, fleet: &FleetNames) -> Option<State> {
     if kind == SHARDMAPS {
-        if gone {
+        if is_deleted {
             return Some(State::MapGone);
         }
         return Some(match text::read(object.get("spec")?) {
@@ -164,13 +164,13 @@ fn read(object: &Value, kind: Kind, gone: bool, place: &FleetNames) -> Option<St
         });
     }
     if kind == INGESTORS {
-        let owner = object.pointer("/status/owner").filter(|_| !gone)?;
+        let owner = object.pointer("/status/owner").filter(|_| !is_deleted)?;
         let epoch = Epoch(owner.get("epoch")?.as_u64()?);
         let (uid, holder) = (text(object, "/metadata/uid"), text(owner, "/holder"));
         return Some(State::Owner(uid.to_owned(), holder.parse().ok()?, epoch));
     }
-    let lease = place.lease(name_of(object))?;
-    if gone {
+    let lease = fleet.lease(name_of(object))?;
+    if is_deleted {
         return Some(match lease {
             Object::Leader => State::LeaderGone,
             Object::Member(_) | Object::Map => State::MemberGone,

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use harness::{
-    clock::At,
-    endpoints::counted_of,
+    clock::Moment,
+    endpoints::count_observations_of,
     error::{Attempt as _, Result},
     judge::{judge, tallies},
     objects::{INGESTORS, name_of, text},
@@ -25,7 +25,7 @@ const DRAINED_WITHIN: Duration = Duration::from_mins(5);
 const COUNTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Interval between two reads of the event counters of the gateways' journals.
-const ASK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Event counters of each Ingestor, summed over the journals of all gateways, by the Ingestor's UID.
 type Tallies = BTreeMap<String, Tally>;
@@ -37,8 +37,8 @@ impl Run {
         self.load.stop().await;
         self.figures.note("the load has stopped");
         let counters = self.until_drained().await?;
-        self.statuses(&counters).await?;
-        let counted = counted_of(&self.bed.load, &self.keys).await?;
+        self.check_statuses(&counters).await?;
+        let counted = count_observations_of(&self.bed.load, &self.targets).await?;
         self.restart_exited()?;
         self.tasks.stop(Duration::from_secs(5)).await.ok();
         self.figures.check("no process ended by itself", None);
@@ -51,7 +51,7 @@ impl Run {
         checks.push(tallies(&ledger, &counters));
         checks.extend(check::coordination(&history));
         let (sent, acknowledged) = (ledger.sent(), ledger.acknowledged());
-        let refused = ledger.refused.clone();
+        let refused = ledger.rejections.clone();
         drop((ledger, history));
         self.figures
             .note(format!("{acknowledged} of {sent} events acknowledged"));
@@ -64,7 +64,7 @@ impl Run {
 
     /// Waits until the cores have processed all events or the time is over; returns the event counters.
     async fn until_drained(&mut self) -> Result<Tallies> {
-        let begun = At::now();
+        let start = Moment::now();
         loop {
             self.restart_exited()?;
             let mut sums = Tallies::new();
@@ -77,20 +77,20 @@ impl Run {
                 }
             }
             let backlog: u64 = sums.values().map(|tally| tally.backlog).sum();
-            if backlog == 0 || begun.passed() > DRAINED_WITHIN {
+            if backlog == 0 || start.elapsed() > DRAINED_WITHIN {
                 let wrong = (backlog > 0).then(|| format!("{backlog} have none"));
                 self.figures
                     .check("every accepted event has an end soon after the load", wrong);
                 return Ok(sums);
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Checks that the event counters in each Ingestor's status become equal to those of the gateways' journals. A
     /// status may be seconds old.
-    async fn statuses(&mut self, tallies: &Tallies) -> Result<()> {
-        let begun = At::now();
+    async fn check_statuses(&mut self, tallies: &Tallies) -> Result<()> {
+        let start = Moment::now();
         loop {
             let ingestors = self.bed.load.list(INGESTORS).await?;
             let differences = ingestors.iter().filter_map(|ingestor| {
@@ -98,13 +98,13 @@ impl Run {
                 counter_mismatch(ingestor, &tally.unwrap_or_default())
             });
             let wrong: Vec<String> = differences.collect();
-            if wrong.is_empty() || begun.passed() > COUNTED_WITHIN {
+            if wrong.is_empty() || start.elapsed() > COUNTED_WITHIN {
                 let wrong = (!wrong.is_empty()).then(|| wrong.join("; "));
                 self.figures
                     .check("the counters of each status are the journals'", wrong);
                 return Ok(());
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

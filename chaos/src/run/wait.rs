@@ -7,7 +7,7 @@ use std::{
 };
 
 use harness::{
-    clock::At,
+    clock::Moment,
     error::{Error, Result},
     ledger::Dedup,
     process::Node,
@@ -28,7 +28,7 @@ const CALM: Duration = Duration::from_secs(65);
 const CALM_WITHIN: Duration = Duration::from_mins(5);
 
 /// Interval between two checks whether the cores work on every Ingestor.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time without a new Observation after which an Ingestor counts as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(2);
@@ -38,45 +38,45 @@ const RESTART_AFTER: Duration = Duration::from_secs(2);
 
 /// Pause between two faults of a scenario. In it, renewals of Leases and other consequences of the last fault
 /// finish.
-const BREATH: Duration = Duration::from_secs(1);
+const PAUSE_BETWEEN_FAULTS: Duration = Duration::from_secs(1);
 
 impl Run {
     /// Waits until the ShardMap lists every running core as Active, these cores own all buckets, no bucket moves,
     /// and every Ingestor gets new Observations.
     pub async fn until_settled(&mut self) -> Result<()> {
-        let begun = At::now();
+        let start = Moment::now();
         loop {
             self.restart_exited()?;
             let Some(why) = self.why_unsettled() else {
-                return self.pass(BREATH).await;
+                return self.sleep(PAUSE_BETWEEN_FAULTS).await;
             };
-            if begun.passed() > SETTLED_WITHIN {
+            if start.elapsed() > SETTLED_WITHIN {
                 return Err(Error::new(format!(
                     "wait until the fleet works: not within {SETTLED_WITHIN:?}, {why}"
                 )));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Restarts a core after the delay of a kubelet, and waits until the cores work on every Ingestor.
-    pub async fn restart(&mut self, place: usize) -> Result<()> {
-        self.pass(RESTART_AFTER).await?;
-        self.fleet.core(place)?.begin()?;
+    pub async fn restart(&mut self, index: usize) -> Result<()> {
+        self.sleep(RESTART_AFTER).await?;
+        self.fleet.core(index)?.start()?;
         self.until_settled().await
     }
 
     /// Waits until the ShardMap has not changed for a little over a minute (`CALM`). The leader then sees no reason
     /// to move buckets for a better balance of load, so if buckets move later, the scenario's faults are the cause.
     pub async fn until_calm(&mut self) -> Result<()> {
-        let begun = At::now();
+        let start = Moment::now();
         loop {
-            self.pass(Duration::from_secs(1)).await?;
+            self.sleep(Duration::from_secs(1)).await?;
             let newest = self.history.lock().maps().map(|(at, _)| at).max();
-            if newest.is_some_and(|newest| newest.passed() > CALM) {
+            if newest.is_some_and(|newest| newest.elapsed() > CALM) {
                 return Ok(());
             }
-            if begun.passed() > CALM_WITHIN {
+            if start.elapsed() > CALM_WITHIN {
                 return Err(Error::new(format!(
                     "wait until nothing moves for {CALM:?}: not within {CALM_WITHIN:?}"
                 )));
@@ -91,7 +91,7 @@ impl Run {
             return Some("there is no ShardMap".to_owned());
         };
         let cores = self.fleet.cores.iter();
-        let running = cores.filter(|core| core.is_wanted());
+        let running = cores.filter(|core| core.should_run());
         let running: BTreeSet<&str> = running.map(Node::name).collect();
         let active = map.members.iter();
         let active = active.filter(|(_, member)| member.state == MemberState::Active);
@@ -106,9 +106,10 @@ impl Run {
         if placed.count() != usize::from(BUCKETS) || !map.moves.is_empty() {
             return Some(format!("{} buckets move", map.moves.len()));
         }
-        let idle = self.keys.iter().find(|key| {
+        let idle = self.targets.iter().find(|key| {
             let newest = history.newest(&key.name);
-            key.dedup == Dedup::Each && newest.is_none_or(|newest| newest.passed() > IDLE_AFTER)
+            key.dedup == Dedup::PerEvent
+                && newest.is_none_or(|newest| newest.elapsed() > IDLE_AFTER)
         });
         idle.map(|key| format!("{} is not worked on", key.name))
     }

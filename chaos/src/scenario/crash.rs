@@ -13,18 +13,18 @@ use crate::{
 pub(super) async fn crash(options: &Options) -> Result<Figures> {
     let setup = Setup {
         cores: 1,
-        each: 4,
-        sums: 4,
+        per_event: 4,
+        aggregates: 4,
         per_second: options.pick(250, 25),
     };
     let mut run = Run::start(options, "crash", setup).await?;
     for round in 0..options.pick(50, 5) {
         let acknowledged = run.ledger.lock().acknowledged();
-        run.pass(Duration::from_millis(rand::random_range(300..2_000)))
+        run.sleep(Duration::from_millis(rand::random_range(300..2_000)))
             .await?;
         for gateway in &mut run.fleet.gateways {
             gateway.kill()?;
-            gateway.begin()?;
+            gateway.start()?;
             gateway.ready().await?;
         }
         let more = run.ledger.lock().acknowledged() - acknowledged;

@@ -24,13 +24,13 @@ pub(super) async fn efficiency(options: &Options) -> Result<Figures> {
             (3, _) => {
                 let what = "CPU of 3 cores against one";
                 run.figures.add(what, [100.0 * cost / alone[1]]);
-                run.figures.goal(what, "%", Bar::most(110.0));
+                run.figures.goal(what, "%", Bar::max(110.0));
             }
             _ => {
                 for (what, one) in ["five times the work", "the same work"].iter().zip(alone) {
                     let what = format!("work per CPU of 5 cores against one, {what}");
                     run.figures.add(&what, [100.0 * one / cost]);
-                    run.figures.goal(&what, "%", Bar::least(90.0));
+                    run.figures.goal(&what, "%", Bar::min(90.0));
                 }
             }
         }
@@ -46,15 +46,15 @@ pub(super) async fn efficiency(options: &Options) -> Result<Figures> {
 async fn work(options: &Options, cores: usize, keys: usize) -> Result<(f64, Run)> {
     let setup = Setup {
         cores,
-        each: keys,
-        sums: 0,
+        per_event: keys,
+        aggregates: 0,
         per_second: 10,
     };
     let mut run = Run::start(options, "efficiency", setup).await?;
     // The start of a fleet is no part of its work.
-    run.pass(Duration::from_secs(5)).await?;
+    run.sleep(Duration::from_secs(5)).await?;
     let (cpu, before) = (run.fleet.cpu(), run.ledger.lock().acknowledged());
-    run.pass(Duration::from_secs(options.pick(90, 15))).await?;
+    run.sleep(Duration::from_secs(options.pick(90, 15))).await?;
     let events = run.ledger.lock().acknowledged() - before;
     let cost = 1e6 * (run.fleet.cpu() - cpu) / float(events.max(1));
     run.figures

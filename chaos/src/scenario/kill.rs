@@ -6,7 +6,7 @@ use harness::{error::Result, report::Bar};
 
 use super::Options;
 use crate::{
-    check::moved,
+    check::moved_buckets,
     figures::{Figures, float},
     run::{Run, Setup, TAKEOVER},
 };
@@ -17,9 +17,12 @@ const MOVEMENT: &str = "buckets that moved, against those of the dead one";
 pub(super) async fn one_at_a_time(options: &Options) -> Result<Figures> {
     let mut run = Run::start(options, "kill", Setup::default()).await?;
     kills(&mut run, options.pick(100, 6)).await?;
-    run.figures
-        .goal(TAKEOVER, "ms", Bar::p99(1000.0).and_p50(300.0).of(100));
-    run.figures.goal(MOVEMENT, "×", Bar::most(1.05));
+    run.figures.goal(
+        TAKEOVER,
+        "ms",
+        Bar::p99(1000.0).and_p50(300.0).with_min_count(100),
+    );
+    run.figures.goal(MOVEMENT, "×", Bar::max(1.05));
     run.finish().await
 }
 
@@ -38,14 +41,14 @@ pub(super) async fn both(options: &Options) -> Result<Figures> {
     let mut run = Run::start(options, "kill-both", Setup::default()).await?;
     for round in 0..options.pick(20, 3) {
         let (leader, owner) = (run.leader()?, run.owner()?);
-        let before = run.now()?;
+        let before = run.mark()?;
         run.fleet.core(leader)?.kill()?;
         run.fleet.core(owner)?.kill()?;
         run.figures.note(format!(
             "{round}: killed core-{leader}, which leads, and core-{owner}"
         ));
-        run.taken_over(&before, &[leader, owner]).await;
-        run.fleet.core(leader)?.begin()?;
+        run.measure_takeover(&before, &[leader, owner]).await;
+        run.fleet.core(leader)?.start()?;
         run.restart(owner).await?;
     }
     run.figures.goal(TAKEOVER, "ms", Bar::p99(2500.0));
@@ -55,18 +58,18 @@ pub(super) async fn both(options: &Options) -> Result<Figures> {
 /// Kills a core that owns Ingestors and the core that leads, in turn.
 async fn kills(run: &mut Run, kills: usize) -> Result<()> {
     for round in 0..kills {
-        let place = run.owner_or_leader(round)?;
-        let before = run.now()?;
-        run.fleet.core(place)?.kill()?;
-        run.figures.note(format!("{round}: killed core-{place}"));
-        run.taken_over(&before, &[place]).await;
-        run.pass(Duration::from_secs(1)).await?;
+        let core = run.owner_or_leader(round)?;
+        let before = run.mark()?;
+        run.fleet.core(core)?.kill()?;
+        run.figures.note(format!("{round}: killed core-{core}"));
+        run.measure_takeover(&before, &[core]).await;
+        run.sleep(Duration::from_secs(1)).await?;
 
-        let moves = moved(&run.history.lock(), before.at);
-        let owned = before.owned_by(&format!("core-{place}"));
+        let moves = moved_buckets(&run.history.lock(), before.at);
+        let owned = before.owned_by(&format!("core-{core}"));
         run.figures
             .add(MOVEMENT, [float(moves) / float(owned.max(1))]);
-        run.restart(place).await?;
+        run.restart(core).await?;
     }
     Ok(())
 }

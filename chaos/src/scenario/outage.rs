@@ -39,19 +39,20 @@ async fn outage(options: &Options, name: &str, [begin, end]: [Action; 2]) -> Res
     if !options.short {
         run.until_calm().await?;
     }
-    let before = run.now()?;
+    let before = run.mark()?;
     begin(&run.bed.cluster).attempt("begin the outage")?;
     run.figures.note("the outage begins");
-    run.pass(Duration::from_secs(options.pick(300, 20))).await?;
+    run.sleep(Duration::from_secs(options.pick(300, 20)))
+        .await?;
     end(&run.bed.cluster).attempt("end the outage")?;
     let ready = run.bed.cluster.wait_ready().await;
     ready.attempt("wait for the API server")?;
     run.figures.note("the API server is ready");
-    let back = run.now()?.at;
-    run.all_worked_on(RESUMES, &before, back).await;
+    let back = run.mark()?.at;
+    run.measure_resumption(RESUMES, &before, back).await;
     run.until_settled().await?;
-    run.pass(Duration::from_secs(10)).await?;
-    run.nobody_died(&before);
-    run.figures.goal(RESUMES, "ms", Bar::most(2000.0));
+    run.sleep(Duration::from_secs(10)).await?;
+    run.check_nobody_died(&before);
+    run.figures.goal(RESUMES, "ms", Bar::max(2000.0));
     run.finish().await
 }

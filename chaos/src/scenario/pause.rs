@@ -19,21 +19,21 @@ pub(super) async fn pause(options: &Options) -> Result<Figures> {
     for round in 0..options.pick(16, 2) {
         // Longer than every Lease, or just so long that others take over.
         let seconds = if round < 2 { options.pick(60, 20) } else { 12 };
-        let place = run.owner_or_leader(round)?;
-        let before = run.now()?;
-        run.fleet.core(place)?.pause()?;
+        let core = run.owner_or_leader(round)?;
+        let before = run.mark()?;
+        run.fleet.core(core)?.pause()?;
         run.figures
-            .note(format!("{round}: core-{place} stopped for {seconds} s"));
-        run.taken_over(&before, &[place]).await;
-        let left = Duration::from_secs(seconds).saturating_sub(before.at.passed());
-        run.pass(left).await?;
-        run.fleet.core(place)?.resume()?;
+            .note(format!("{round}: core-{core} stopped for {seconds} s"));
+        run.measure_takeover(&before, &[core]).await;
+        let left = Duration::from_secs(seconds).saturating_sub(before.at.elapsed());
+        run.sleep(left).await?;
+        run.fleet.core(core)?.resume()?;
         run.until_settled().await?;
     }
     let stale = stale_writes(&run.history.lock());
     run.figures.add_count(STALE, stale);
     run.figures
         .goal(TAKEOVER, "ms", Bar::p99(7000.0).and_p50(5000.0));
-    run.figures.goal(STALE, "", Bar::most(0.0));
+    run.figures.goal(STALE, "", Bar::max(0.0));
     run.finish().await
 }

@@ -9,7 +9,7 @@ use harness::{
 
 use super::Options;
 use crate::{
-    check::moved,
+    check::moved_buckets,
     figures::Figures,
     run::{Run, Setup},
 };
@@ -34,15 +34,16 @@ pub(super) async fn quiet(options: &Options) -> Result<Figures> {
         Ok(process)
     });
     let busy: Vec<_> = busy.collect::<Result<_>>()?;
-    let before = run.now()?;
+    let before = run.mark()?;
     run.figures.note("the machine is busy from here");
-    run.pass(Duration::from_secs(options.pick(600, 60))).await?;
+    run.sleep(Duration::from_secs(options.pick(600, 60)))
+        .await?;
     drop(busy);
-    let moves = moved(&run.history.lock(), before.at);
+    let moves = moved_buckets(&run.history.lock(), before.at);
     run.figures.add_count(MOVES, moves);
     run.add_waits(WAIT, &before);
-    run.nobody_died(&before);
-    run.figures.goal(MOVES, "", Bar::most(0.0));
+    run.check_nobody_died(&before);
+    run.figures.goal(MOVES, "", Bar::max(0.0));
     run.figures.goal(WAIT, "ms", Bar::NONE);
     run.finish().await
 }

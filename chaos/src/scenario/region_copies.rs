@@ -7,13 +7,13 @@ use super::Options;
 use crate::{
     figures::Figures,
     proxy::Mode,
-    regions::{CALM, FAULT, HOME, Regions},
+    regions::{FAULT, HOME, RECOVERY_TIME, Regions},
 };
 
 pub(super) async fn wipe_home(options: &Options) -> Result<Figures> {
     let mut regions = Regions::start(options, "regions-copies", 2).await?;
     let load = regions.send(HOME, options.pick(500, 50))?;
-    sleep(CALM).await;
+    sleep(RECOVERY_TIME).await;
 
     let fault = "the home is cut off, killed, and its disk deleted";
     regions.figures.note(fault);

@@ -7,7 +7,7 @@ use super::Options;
 use crate::{
     figures::{Figures, float},
     proxy::Mode,
-    regions::{CALM, FAR, FAULT, HOME, OTHER, Regions},
+    regions::{FAULT, HOME, INTERCONTINENTAL, OTHER, RECOVERY_TIME, Regions},
 };
 
 const USUAL_ANSWERS: &str = "answers when the home is 80 ms away and back";
@@ -17,14 +17,18 @@ const ANSWERS_IN_A_FAULT: &str = "answers when the home is lost";
 const FAULTS: [(&str, f64, Mode); 3] = [
     ("the home is killed", 10.0, Mode::Reject),
     ("the link is cut", 10.0, Mode::Drop),
-    ("only the home's answers are lost", 120.0, Mode::OnlyThere),
+    (
+        "only the home's answers are lost",
+        120.0,
+        Mode::RequestsOnly,
+    ),
 ];
 
 pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
     let mut regions = Regions::start(options, "regions", 1).await?;
-    regions.set_links(FAR);
+    regions.set_links(INTERCONTINENTAL);
     let load = regions.send(OTHER, options.pick(60, 10))?;
-    sleep(CALM).await;
+    sleep(RECOVERY_TIME).await;
     regions.add_answers(USUAL_ANSWERS, 0);
 
     let mut faults = Vec::new();
@@ -45,10 +49,10 @@ pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
         let twice = copies.filter(|(_, count)| **count > 1).count();
         let what = format!("events stored twice when {what}");
         figures.add(&what, [float(twice)]);
-        figures.goal(&what, "events", Bar::most(most));
+        figures.goal(&what, "events", Bar::max(most));
     }
     figures.goal(USUAL_ANSWERS, "ms", Bar::NONE);
-    figures.goal(ANSWERS_IN_A_FAULT, "ms", Bar::most(2_500.0));
+    figures.goal(ANSWERS_IN_A_FAULT, "ms", Bar::max(2_500.0));
     Ok(figures.clone())
 }
 
@@ -58,10 +62,10 @@ async fn lose_and_recover(regions: &mut Regions, mode: Mode) -> Result<()> {
         regions.kill(HOME)?;
     }
     sleep(FAULT).await;
-    regions.set_links(FAR);
+    regions.set_links(INTERCONTINENTAL);
     if mode == Mode::Reject {
-        regions.begin(HOME).await?;
+        regions.start_region(HOME).await?;
     }
-    sleep(CALM).await;
+    sleep(RECOVERY_TIME).await;
     regions.until_connected().await
 }

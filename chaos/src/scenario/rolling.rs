@@ -15,21 +15,21 @@ const DRAIN: &str = "SIGTERM until the process has ended";
 pub(super) async fn rolling(options: &Options) -> Result<Figures> {
     // Few keys, each touched often: an event finds a gap wherever it is.
     let setup = Setup {
-        each: 4,
-        sums: 1,
+        per_event: 4,
+        aggregates: 1,
         per_second: 25,
         ..Setup::default()
     };
     let mut run = Run::start(options, "rolling", setup).await?;
     for round in 0..options.pick(30, 1) {
-        for place in 0..run.fleet.cores.len() {
-            let before = run.now()?;
+        for core in 0..run.fleet.cores.len() {
+            let before = run.mark()?;
             run.figures
-                .note(format!("{round}: core-{place} is asked to end"));
-            let took = run.fleet.core(place)?.drain(DRAINED_WITHIN).await?;
+                .note(format!("{round}: core-{core} is asked to end"));
+            let took = run.fleet.core(core)?.drain(DRAINED_WITHIN).await?;
             run.figures.add_time(DRAIN, took);
-            run.restart(place).await?;
-            run.caught_up().await;
+            run.restart(core).await?;
+            run.until_caught_up().await;
             run.add_gaps(GAP, &before);
         }
     }

@@ -19,32 +19,32 @@ pub(super) async fn scale(options: &Options) -> Result<Figures> {
     };
     let mut run = Run::start(options, "scale", setup).await?;
     for round in 0..options.pick(4, 1) {
-        let before = run.now()?;
+        let before = run.mark()?;
         run.figures.note(format!("{round}: three cores more"));
-        for place in [2, 3, 4] {
-            if place < run.fleet.cores.len() {
-                run.fleet.core(place)?.begin()?;
+        for core in [2, 3, 4] {
+            if core < run.fleet.cores.len() {
+                run.fleet.core(core)?.start()?;
             } else {
                 run.fleet.add(&run.bed).await?;
             }
         }
         run.until_settled().await?;
-        run.figures.add_time(UP, before.at.passed());
+        run.figures.add_time(UP, before.at.elapsed());
 
-        let middle = run.now()?;
+        let middle = run.mark()?;
         run.figures.note(format!("{round}: three cores fewer"));
         // All at once, as a Deployment does.
-        for place in [2, 3, 4] {
-            run.fleet.core(place)?.ask()?;
+        for core in [2, 3, 4] {
+            run.fleet.core(core)?.terminate()?;
         }
-        for place in [2, 3, 4] {
+        for core in [2, 3, 4] {
             run.fleet
-                .core(place)?
-                .end(middle.at, DRAINED_WITHIN)
+                .core(core)?
+                .wait_for_exit(middle.at, DRAINED_WITHIN)
                 .await?;
         }
         run.until_settled().await?;
-        run.figures.add_time(DOWN, middle.at.passed());
+        run.figures.add_time(DOWN, middle.at.elapsed());
         run.add_waits(WAIT, &before);
     }
     for what in [UP, DOWN, WAIT] {

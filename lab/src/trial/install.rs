@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use harness::{
-    clock::At,
-    endpoints::counted_of,
+    clock::Moment,
+    endpoints::count_observations_of,
     error::Result,
     objects::eventually,
     report::{Bar, Measured},
@@ -42,12 +42,8 @@ impl Trial {
                 .to_owned()
         };
         Ok(vec![
-            self.time(
-                "from the command until all is Ready",
-                took,
-                &Bar::most(60.0),
-            ),
-            self.time("from there to the first Observation", seen, &Bar::most(5.0)),
+            self.time("from the command until all is Ready", took, &Bar::max(60.0)),
+            self.time("from there to the first Observation", seen, &Bar::max(5.0)),
             rules
                 .with("helm test", last(&tested))
                 .with("zen-fabric check", last(&healthy)),
@@ -57,16 +53,16 @@ impl Trial {
 
     /// Sends events to a new Ingestor. Returns the time until the first Observation, and whether all have come.
     pub(super) async fn first_observation(&self) -> Result<(Duration, [Measured; 2])> {
-        let ready = At::now();
+        let ready = Moment::now();
         // What the documentation tells to do next, one after another.
         let (load, ledger) = self.send(1, 10).await?;
-        let keys = ledger.lock().keys.clone();
+        let keys = ledger.lock().targets.clone();
         eventually("an event is an Observation", PATIENCE, async || {
-            let counted = counted_of(&self.load, &keys).await?;
+            let counted = count_observations_of(&self.load, &keys).await?;
             Ok((!counted.by_number.is_empty()).then_some(()))
         })
         .await?;
-        let seen = ready.passed();
+        let seen = ready.elapsed();
         load.stop().await;
         Ok((seen, self.compare(&ledger).await?))
     }

@@ -13,33 +13,33 @@ use tokio::time::sleep;
 use super::{INGESTORS, NAMESPACE, RATE, Trial};
 
 /// Time for which events are sent with each release, and for which they wait in the journals without cores.
-const WHILE: Duration = Duration::from_secs(10);
+const PHASE: Duration = Duration::from_secs(10);
 
-const TWO: [&str; 1] = ["--set=gateway.replicas=2"];
+const TWO_GATEWAYS: [&str; 1] = ["--set=gateway.replicas=2"];
 
 impl Trial {
     pub(super) async fn release(&self) -> Result<Vec<Measured>> {
-        self.install_with(&TWO).await?;
-        self.change("core").await?;
-        self.change("gateway").await?;
+        self.install_with(&TWO_GATEWAYS).await?;
+        self.use_other_release("core").await?;
+        self.use_other_release("gateway").await?;
         // The other release begins its own journals: the volumes that this one has begun go.
         for pod in ["zen-fabric-gateway-0", "zen-fabric-gateway-1"] {
-            self.system(&format!("delete pvc data-{pod} --wait=false"))
+            self.kubectl_in_system(&format!("delete pvc data-{pod} --wait=false"))
                 .await?;
-            self.system(&format!("delete pod {pod}")).await?;
+            self.kubectl_in_system(&format!("delete pod {pod}")).await?;
         }
-        self.system("rollout status statefulset/zen-fabric-gateway --timeout=5m")
+        self.kubectl_in_system("rollout status statefulset/zen-fabric-gateway --timeout=5m")
             .await?;
         let (load, ledger) = self.send(INGESTORS, RATE).await?;
-        sleep(WHILE).await;
+        sleep(PHASE).await;
         self.without_cores().await?;
-        let took = self.install_with(&TWO).await?;
-        sleep(WHILE).await;
+        let took = self.install_with(&TWO_GATEWAYS).await?;
+        sleep(PHASE).await;
         self.without_cores().await?;
         // Back as the documentation has it: gateways first.
-        self.change("gateway").await?;
-        self.change("core").await?;
-        sleep(WHILE).await;
+        self.use_other_release("gateway").await?;
+        self.use_other_release("core").await?;
+        sleep(PHASE).await;
         load.stop().await;
         let [rules, mut refused] = self.compare(&ledger).await?;
         // Senders send these again; none counts as lost.
@@ -51,14 +51,14 @@ impl Trial {
         ])
     }
 
-    async fn system(&self, words: &str) -> Result<String> {
+    async fn kubectl_in_system(&self, words: &str) -> Result<String> {
         self.kubectl(&format!("--namespace {NAMESPACE} {words}"))
             .await
     }
 
     /// Stops all cores for a while, so that events wait in the gateways' journals.
     async fn without_cores(&self) -> Result<()> {
-        self.system("scale deployment/zen-fabric-core --replicas=0")
+        self.kubectl_in_system("scale deployment/zen-fabric-core --replicas=0")
             .await?;
         eventually("no core runs", Duration::from_mins(2), async || {
             let pods = self.pods().await?;
@@ -68,17 +68,17 @@ impl Trial {
                 .then_some(()))
         })
         .await?;
-        sleep(WHILE).await;
+        sleep(PHASE).await;
         Ok(())
     }
 
     /// Changes the image of the gateways or cores to the other release, without flags that it doesn't have. The sidecar
     /// for certificates keeps its image, because the other release may lack its command `certify`.
-    async fn change(&self, role: &str) -> Result<()> {
+    async fn use_other_release(&self, role: &str) -> Result<()> {
         let other = self.cluster.plan.others.first();
         let (tag, binary) = other
             .ok_or_else(|| Error::new("try another release: name one with --image=TAG=BINARY"))?;
-        let known = self.run(binary, &[role, "--help"]).await?;
+        let help = self.run(binary, &[role, "--help"]).await?;
         let kind: Kind = (
             "apps/v1",
             if role == "core" {
@@ -87,7 +87,10 @@ impl Trial {
                 "statefulsets"
             },
         );
-        let (objects, name) = (self.load.within(NAMESPACE), format!("zen-fabric-{role}"));
+        let (objects, name) = (
+            self.load.in_namespace(NAMESPACE),
+            format!("zen-fabric-{role}"),
+        );
         let mut template =
             objects.get(kind, &name).await?.unwrap_or_default()["spec"]["template"].take();
         let containers = template
@@ -97,7 +100,7 @@ impl Trial {
             if let Some(args) = container["args"].as_array_mut() {
                 args.retain(|arg| {
                     arg.as_str()
-                        .is_none_or(|arg| known.contains(arg.split('=').next().unwrap_or(arg)))
+                        .is_none_or(|arg| help.contains(arg.split('=').next().unwrap_or(arg)))
                 });
             }
             container["image"] = json!(format!("zen-fabric:{tag}"));
@@ -105,10 +108,10 @@ impl Trial {
         objects
             .merge(kind, &name, &json!({ "spec": { "template": template } }))
             .await?;
-        self.system("scale deployment/zen-fabric-core --replicas=3")
+        self.kubectl_in_system("scale deployment/zen-fabric-core --replicas=3")
             .await?;
         let kind = kind.1.trim_end_matches('s');
-        self.system(&format!("rollout status {kind}/{name} --timeout=5m"))
+        self.kubectl_in_system(&format!("rollout status {kind}/{name} --timeout=5m"))
             .await
             .map(drop)
     }

@@ -14,22 +14,22 @@ impl Trial {
         self.install_with(&["--values=charts/zen-fabric/values-small.yaml"])
             .await?;
         let (seen, [rules, refused]) = self.first_observation().await?;
-        let pods = self.load.within(NAMESPACE).list(PODS).await?;
+        let pods = self.load.in_namespace(NAMESPACE).list(PODS).await?;
         let sum = |resource: &str, unit: &str, most: f64| {
             let sum = [requested(&pods, resource, unit)?].into_iter().collect();
             let what = format!("{resource} that {} Pods request", pods.len());
-            Result::Ok(Measured::of(
+            Result::Ok(Measured::from_samples(
                 &self.name,
                 &what,
                 unit,
                 &sum,
-                &Bar::most(most),
+                &Bar::max(most),
             ))
         };
         Ok(vec![
             sum("cpu", "m", 100.0)?,
             sum("memory", "Mi", 160.0)?,
-            self.time("from Ready to the first Observation", seen, &Bar::most(5.0)),
+            self.time("from Ready to the first Observation", seen, &Bar::max(5.0)),
             rules,
             refused,
         ])

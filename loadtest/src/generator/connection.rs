@@ -33,11 +33,11 @@ impl Connection {
     /// Reads what has come; returns the answer's HTTP status once it is whole, and whether the server then closes the
     /// connection.
     pub(super) fn receive(&mut self) -> io::Result<Option<(u16, bool)>> {
-        let mut piece = [0; 4096];
+        let mut chunk = [0; 4096];
         loop {
-            match self.socket.read(&mut piece) {
+            match self.socket.read(&mut chunk) {
                 Ok(0) => return Err(io::ErrorKind::ConnectionAborted.into()),
-                Ok(count) => self.inbox.extend(piece.iter().take(count)),
+                Ok(count) => self.inbox.extend(chunk.iter().take(count)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 Err(error) => return Err(error),
             }

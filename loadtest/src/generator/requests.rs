@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use harness::{endpoints::SECRET, ledger::Id};
+use harness::{endpoints::SECRET, ledger::DeliveryId};
 use zen_fabric::gateway::sign;
 
 /// Number of different bodies. Each names another repository.
@@ -37,7 +37,7 @@ impl Requests {
             let rest = format!(
                 "{}\r\nHost: localhost\r\nContent-Type: application/json\r\nX-GitHub-Event: push\r\n{}\
                  Content-Length: {}\r\n\r\n{body}",
-                Id(0),
+                DeliveryId(0),
                 sign(body.as_bytes()),
                 body.len()
             );
@@ -49,12 +49,12 @@ impl Requests {
 
     /// Returns the request for the event with this number.
     pub(super) fn write(&mut self, number: u64) -> &[u8] {
-        let place = usize::try_from(number).unwrap_or_default() % BODIES;
-        let Some(request) = self.prepared.get_mut(place) else {
+        let index = usize::try_from(number).unwrap_or_default() % BODIES;
+        let Some(request) = self.prepared.get_mut(index) else {
             return &[];
         };
-        if let Some(mut id) = request.get_mut(self.id_at..self.id_at + Id::LENGTH) {
-            let written = write!(id, "{}", Id(number));
+        if let Some(mut id) = request.get_mut(self.id_at..self.id_at + DeliveryId::LENGTH) {
+            let written = write!(id, "{}", DeliveryId(number));
             debug_assert!(written.is_ok(), "every id has the same length");
         }
         request

@@ -2,7 +2,7 @@
 
 use harness::{
     error::Result,
-    report::{Bar, Measured, number, percentile},
+    report::{Bar, Measured, format_number, percentile},
 };
 
 use crate::{
@@ -14,14 +14,16 @@ const CONNECTIONS: usize = 256;
 
 pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     Ok(vec![
-        one(bench, Pace::Closed, Window::seconds(5, 30)).await?,
-        one(bench, Pace::Open(15_000), Window::seconds(5, 60)).await?,
+        measure_at(bench, Pace::Closed, Window::seconds(5, 30)).await?,
+        measure_at(bench, Pace::Open(15_000), Window::seconds(5, 60)).await?,
     ])
 }
 
-async fn one(bench: &Bench, pace: Pace, window: Window) -> Result<Measured> {
+async fn measure_at(bench: &Bench, pace: Pace, window: Window) -> Result<Measured> {
     let rig = bench.start(Api::Embedded, 1).await?;
-    let mut sender = rig.receive(&webhook("load", PACED), CONNECTIONS).await?;
+    let mut sender = rig
+        .create_endpoint(&webhook("load", PACED), CONNECTIONS)
+        .await?;
     let cpu = rig.node.cpu();
     let outcome = sender.send(pace, window)?;
     let cpu = 1e6 * (rig.node.cpu() - cpu) / float(sender.ledger.sent().max(1));
@@ -37,15 +39,15 @@ async fn one(bench: &Bench, pace: Pace, window: Window) -> Result<Measured> {
             result: format!(
                 "{:.0}/s; mean {} ms, p99 {} ms",
                 outcome.per_second,
-                number(mean),
-                number(p99)
+                format_number(mean),
+                format_number(p99)
             ),
             met: Some(outcome.per_second >= 30_000.0 && p99 <= 2.0 * mean),
             details: Vec::new(),
         }
     } else {
         let what = "accepted, open loop, 15,000/s for 60 s";
-        Measured::of("open", what, "ms", latencies, &Bar::p99(5.0))
+        Measured::from_samples("open", what, "ms", latencies, &Bar::p99(5.0))
     };
     Ok(measured
         .without_errors(&outcome.errors)

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{Json, Router, routing::post};
 use harness::{
-    clock::{At, millis},
+    clock::{Moment, millis},
     error::{Attempt as _, Result},
     objects::{DESTINATIONS, INGESTORS},
     report::{Bar, Measured, percentile},
@@ -38,7 +38,7 @@ async fn latency(bench: &Bench) -> Result<Measured> {
     let (visible, tasks) = (Arrivals::default(), Tasks::new());
     let receivers = start_receivers(&rig, &tasks).await?;
     watch(&rig.load, &visible, &tasks);
-    let mut sender = rig.receive(&webhook("load", None), 16).await?;
+    let mut sender = rig.create_endpoint(&webhook("load", None), 16).await?;
     let outcome = sender.send(Pace::Open(200), Window::seconds(5, 30))?;
     for arrivals in receivers.iter().chain([&visible]) {
         all_seen(arrivals, sender.ledger.acknowledged()).await?;
@@ -51,7 +51,7 @@ async fn latency(bench: &Bench) -> Result<Measured> {
     }
     let what = "visible Observation to the receivers of ten Destinations at 200/s";
     let waits = waits.into_iter().collect();
-    let measured = Measured::of("sent", what, "ms", &waits, &Bar::p95(50.0));
+    let measured = Measured::from_samples("sent", what, "ms", &waits, &Bar::p95(50.0));
     Ok(measured.without_errors(&outcome.errors))
 }
 
@@ -88,13 +88,13 @@ async fn write_rate(bench: &Bench) -> Result<Measured> {
 
 /// Lets events wait in a new, paused Ingestor, and returns how many Observations a second are then written.
 async fn write_backlog(rig: &Rig, name: &str) -> Result<f64> {
-    let mut sender = rig.receive(&webhook(name, Some(0)), 64).await?;
+    let mut sender = rig.create_endpoint(&webhook(name, Some(0)), 64).await?;
     sender.send(Pace::Closed, Window::events(EVENTS))?;
     let resume = json!({ "spec": { "output": { "observation": { "maxPerMinute": null } } } });
     rig.load.merge(INGESTORS, name, &resume).await?;
-    let uid = &sender.ledger.keys[0].uid;
+    let uid = &sender.ledger.targets[0].uid;
     let rate = rig.rate(uid, EVENTS, |tally| tally.observed).await?;
-    rig.drained().await?;
+    rig.until_drained().await?;
     Ok(rate)
 }
 
@@ -108,7 +108,7 @@ async fn start_receivers(rig: &Rig, tasks: &Tasks) -> Result<Vec<Arrivals>> {
         let arrivals = Arrivals::default();
         receivers.push(Arc::clone(&arrivals));
         let receive = async move |Json(events): Json<Vec<CloudEvent>>| {
-            let (now, mut arrivals) = (At::now(), arrivals.lock());
+            let (now, mut arrivals) = (Moment::now(), arrivals.lock());
             for event in events {
                 let id = event.data.metadata.annotations.event_id;
                 arrivals.entry(id).or_insert(now);

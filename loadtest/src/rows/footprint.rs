@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use harness::{
-    clock::{At, millis},
+    clock::{Moment, millis},
     error::Result,
     objects::INGESTORS,
     process::memory_of,
@@ -26,32 +26,32 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     for name in &names {
         rig.load.create(INGESTORS, &webhook(name, None)).await?;
     }
-    let begun = At::now();
+    let begun = Moment::now();
     for name in &names {
-        rig.answers(&path_of(name), StatusCode::UNAUTHORIZED)
+        rig.until_status(&path_of(name), StatusCode::UNAUTHORIZED)
             .await?;
     }
-    let served = millis(begun.passed());
+    let served = millis(begun.elapsed());
     let what = "memory of `dev` with 1,000 Ingestors";
     results.push(memory(&rig, "memory-ingestors", what, 120.0).await);
     let what = "1,000 Ingestors applied: all serving after the last apply";
     let served = [served].into_iter().collect();
-    results.push(Measured::of(
+    results.push(Measured::from_samples(
         "routes",
         what,
         "ms",
         &served,
-        &Bar::most(2_000.0),
+        &Bar::max(2_000.0),
     ));
     Ok(results)
 }
 
 async fn memory(rig: &Rig, row: &str, what: &str, most: f64) -> Measured {
     tokio::time::sleep(REST).await;
-    let bytes = rig.node.pid().map_or(0, |pid| memory_of(pid).now);
+    let bytes = rig.node.pid().map_or(0, |pid| memory_of(pid).current);
     let mebibytes = [float(bytes) / 1_048_576.0].into_iter().collect();
     let started = format!("{} ms", rig.started_in.as_millis());
-    let measured = Measured::of(row, what, "MiB", &mebibytes, &Bar::most(most));
+    let measured = Measured::from_samples(row, what, "MiB", &mebibytes, &Bar::max(most));
     measured.with(
         "from the process's start until events are accepted",
         started,

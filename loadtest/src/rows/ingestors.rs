@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use harness::{
-    clock::At,
+    clock::Moment,
     error::{Error, Result},
     objects::{INGESTORS, eventually},
     process::cpu_of,
@@ -12,7 +12,7 @@ use harness::{
 };
 use serde_json::Value;
 
-use crate::rig::{Api, Bench, PATIENCE, Rig, float, webhook};
+use crate::rig::{Api, Bench, Rig, TIMEOUT, float, webhook};
 
 const FEW: u64 = 300;
 const MANY: u64 = 3_000;
@@ -45,32 +45,32 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
 }
 
 /// Adds Ingestors until there are `among`, then [`MORE`]; returns the CPU time in milliseconds that one of these costs.
-/// `made` exist already.
-async fn cost(rig: &Rig, made: u64, among: u64) -> Result<f64> {
-    let all = futures::stream::iter(made..among).map(|number| make(rig, number));
+/// `existing` exist already.
+async fn cost(rig: &Rig, existing: u64, among: u64) -> Result<f64> {
+    let all = futures::stream::iter(existing..among).map(|number| create(rig, number));
     all.buffer_unordered(8).try_collect::<()>().await?;
     until_ready(rig, among).await?;
     let cpu = || cpu_seconds(rig);
     let first = cpu();
     tokio::time::sleep(WINDOW).await;
     let second = cpu();
-    let (begun, mut ticks) = (At::now(), tokio::time::interval(EVERY));
+    let (begun, mut ticks) = (Moment::now(), tokio::time::interval(EVERY));
     for number in among..among + MORE {
         ticks.tick().await;
-        make(rig, number).await?;
+        create(rig, number).await?;
     }
-    let left = WINDOW.saturating_sub(begun.passed());
+    let left = WINDOW.saturating_sub(begun.elapsed());
     if left.is_zero() {
         let text = format!("make {MORE} Ingestors: it took longer than {WINDOW:?}");
         return Err(Error::new(text));
     }
     tokio::time::sleep(left).await;
-    let (still, busy) = (second - first, cpu() - second);
+    let (idle, busy) = (second - first, cpu() - second);
     until_ready(rig, among + MORE).await?;
-    Ok(1_000.0 * (busy - still) / float(MORE))
+    Ok(1_000.0 * (busy - idle) / float(MORE))
 }
 
-async fn make(rig: &Rig, number: u64) -> Result<()> {
+async fn create(rig: &Rig, number: u64) -> Result<()> {
     let ingestor = webhook(&format!("load-{number:05}"), None);
     rig.load.create(INGESTORS, &ingestor).await.map(drop)
 }
@@ -89,7 +89,7 @@ async fn until_ready(rig: &Rig, count: u64) -> Result<()> {
         let mut conditions = conditions.into_iter().flatten();
         conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
     };
-    eventually("all Ingestors are Ready", PATIENCE, async || {
+    eventually("all Ingestors are Ready", TIMEOUT, async || {
         let all = rig.load.list(INGESTORS).await?;
         let ready = all.iter().filter(|one| is_ready(one)).count();
         Ok((harness::ledger::count(ready) >= count).then_some(()))

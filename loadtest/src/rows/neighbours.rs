@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use harness::{
-    endpoints::make_secret,
+    endpoints::create_secret,
     error::Result,
     objects::{INGESTORS, text},
     process::memory_of,
@@ -52,10 +52,10 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
 
 async fn unsigned(bench: &Bench) -> Result<Measured> {
     let rig = bench.start(Api::Embedded, 1).await?;
-    let sender = rig.receive(&webhook("load", PACED), 16).await?;
+    let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
     let requests = Requests::new(&path_of("load"), "Idempotency-Key", |_| String::new());
     let strangers = Sender::new(rig.node.address("gateway")?, 400, "", requests);
-    let memory = || rig.node.pid().map_or(0, |pid| memory_of(pid).now);
+    let memory = || rig.node.pid().map_or(0, |pid| memory_of(pid).current);
     let before = memory();
     let (ratio, errors, others) = turns(sender, strangers, Pace::Open(FLOOD), "401").await?;
     let more = memory().saturating_sub(before) >> 20;
@@ -77,8 +77,8 @@ async fn unsigned(bench: &Bench) -> Result<Measured> {
 
 async fn tenants(bench: &Bench) -> Result<Measured> {
     let rig = bench.start(Api::Embedded, 1).await?;
-    let sender = rig.receive(&webhook("load", PACED), 16).await?;
-    let loud = loud(&rig).await?;
+    let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
+    let loud = noisy_tenant(&rig).await?;
     let (ratio, errors, refused) = turns(sender, loud, Pace::Closed, "429").await?;
     Ok(Measured {
         row: "tenants".to_owned(),
@@ -95,20 +95,20 @@ async fn tenants(bench: &Bench) -> Result<Measured> {
 }
 
 /// Creates another tenant with a limit of 1,000 events a second; returns its sender.
-async fn loud(rig: &Rig) -> Result<Sender> {
-    let objects = rig.load.within("loud");
-    objects.make_namespace().await?;
+async fn noisy_tenant(rig: &Rig) -> Result<Sender> {
+    let objects = rig.load.in_namespace("loud");
+    objects.create_namespace().await?;
     let limits =
         json!({ "metadata": { "annotations": { tenant::RATE: "1000", tenant::BURST: "2000" } } });
     let merge = Some(("application/merge-patch+json", &limits));
     let answer = objects
         .send(Method::PATCH, "/api/v1/namespaces/loud", merge)
         .await;
-    answer.done("limit the other tenant")?;
-    make_secret(&objects).await?;
+    answer.into_result("limit the other tenant")?;
+    create_secret(&objects).await?;
     let made = objects.create(INGESTORS, &webhook("load", PACED)).await?;
     let path = "/hooks/loud/load";
-    rig.answers(path, StatusCode::UNAUTHORIZED).await?;
+    rig.until_status(path, StatusCode::UNAUTHORIZED).await?;
     let requests = Requests::github(path);
     Ok(Sender::new(
         rig.node.address("gateway")?,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use harness::{
-    clock::At,
-    endpoints::counted_of,
+    clock::Moment,
+    endpoints::count_observations_of,
     error::{Error, Result},
     judge::judge,
     objects::{INGESTORS, OBSERVATIONS, Objects},
@@ -25,27 +25,27 @@ const IN_FLIGHT: usize = 64;
 
 pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let rig = bench.start(Api::Real, 1).await?;
-    let mut sender = rig.receive(&webhook("load", None), 256).await?;
+    let mut sender = rig.create_endpoint(&webhook("load", None), 256).await?;
     // One event makes the object that the bare client then copies.
     sender.send(Pace::Closed, Window::events(1))?;
-    rig.drained().await?;
+    rig.until_drained().await?;
     let sample = rig.load.list(OBSERVATIONS).await?.pop();
     let sample = sample.ok_or_else(|| Error::new("find the Observation of the first event"))?;
-    let other = rig.load.within("bare");
-    other.make_namespace().await?;
+    let other = rig.load.in_namespace("bare");
+    other.create_namespace().await?;
     let before = baseline(&other, &sample, "before").await?;
 
     let pace = |max: Option<u32>| json!({ "spec": { "output": { "observation": { "maxPerMinute": max } } } });
     rig.load.merge(INGESTORS, "load", &pace(Some(0))).await?;
     sender.send(Pace::Closed, Window::events(EVENTS))?;
     rig.load.merge(INGESTORS, "load", &pace(None)).await?;
-    let uid = sender.ledger.keys.first().map(|key| key.uid.clone());
+    let uid = sender.ledger.targets.first().map(|key| key.uid.clone());
     let uid = uid.unwrap_or_default();
     let ours = rig.rate(&uid, EVENTS, |tally| tally.observed).await?;
-    rig.drained().await?;
+    rig.until_drained().await?;
     let after = baseline(&other, &sample, "after").await?;
 
-    let counted = counted_of(&rig.load, &sender.ledger.keys).await?;
+    let counted = count_observations_of(&rig.load, &sender.ledger.targets).await?;
     let bare = f64::midpoint(before, after);
     let share = 100.0 * ours / bare;
     let measured = Measured {
@@ -62,13 +62,13 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
                 "bare client before and after",
                 format!("{before:.0}/s, {after:.0}/s"),
             )
-            .holding(&judge(&sender.ledger, &counted)),
+            .with_checks(&judge(&sender.ledger, &counted)),
     ])
 }
 
 /// Returns how many copies of an Observation a Kubernetes client creates a second, without zen-fabric.
 async fn baseline(objects: &Objects, sample: &Value, prefix: &str) -> Result<f64> {
-    let (begun, seconds) = (At::now(), Duration::from_secs(10));
+    let (begun, seconds) = (Moment::now(), Duration::from_secs(10));
     let copy = |number: u64| {
         json!({
             "apiVersion": sample["apiVersion"], "kind": sample["kind"], "spec": sample["spec"],
@@ -79,7 +79,7 @@ async fn baseline(objects: &Objects, sample: &Value, prefix: &str) -> Result<f64
         })
     };
     let writes = futures::stream::iter(0..)
-        .take_while(|_| std::future::ready(begun.passed() < seconds))
+        .take_while(|_| std::future::ready(begun.elapsed() < seconds))
         .map(async |number| objects.create(OBSERVATIONS, &copy(number)).await)
         .buffer_unordered(IN_FLIGHT);
     let mut writes = std::pin::pin!(writes);
@@ -88,5 +88,5 @@ async fn baseline(objects: &Objects, sample: &Value, prefix: &str) -> Result<f64
         write?;
         count += 1;
     }
-    Ok(float(count) / begun.passed().as_secs_f64())
+    Ok(float(count) / begun.elapsed().as_secs_f64())
 }

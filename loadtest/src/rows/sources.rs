@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use harness::{
-    clock::{At, millis},
+    clock::{Moment, millis},
     error::Result,
     objects::{INGESTORS, Kind, eventually, text},
     process::memory_of,
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use zen_fabric::ops::{samples::Samples, tasks::Tasks};
 
 use super::visible::{Arrivals, all_seen, watch};
-use crate::rig::{Api, Bench, PATIENCE, Rig, float};
+use crate::rig::{Api, Bench, Rig, TIMEOUT, float};
 
 const CONFIGMAPS: Kind = ("v1", "configmaps");
 
@@ -35,7 +35,7 @@ async fn list(bench: &Bench) -> Result<Measured> {
     let memory = cores.iter().map(|core| {
         // The kernel forgets the peak of the start.
         drop(std::fs::write(format!("/proc/{core}/clear_refs"), "5"));
-        memory_of(*core).now
+        memory_of(*core).current
     });
     let memory: Vec<u64> = memory.collect();
     // No Observation is written, so that the way to the journal is measured.
@@ -60,9 +60,9 @@ async fn list(bench: &Bench) -> Result<Measured> {
 
 /// Returns how many objects a second a Kubernetes client lists without zen-fabric.
 async fn baseline(rig: &Rig) -> Result<f64> {
-    let begun = At::now();
+    let begun = Moment::now();
     let objects = rig.load.list(CONFIGMAPS).await?;
-    Ok(float(harness::ledger::count(objects.len())) / begun.passed().as_secs_f64())
+    Ok(float(harness::ledger::count(objects.len())) / begun.elapsed().as_secs_f64())
 }
 
 async fn changes(bench: &Bench) -> Result<Measured> {
@@ -74,10 +74,10 @@ async fn changes(bench: &Bench) -> Result<Measured> {
     follow(&rig, json!({}), None).await?;
     let (seen, tasks) = (Arrivals::default(), Tasks::new());
     watch(&rig.load, &seen, &tasks);
-    let begun = At::now();
+    let begun = Moment::now();
     let changes = futures::stream::iter(0..PER_SECOND * SECONDS).map(async |number| {
         let due = begun.after(Duration::from_secs_f64(float(number) / float(PER_SECOND)));
-        tokio::time::sleep(due.since(At::now())).await;
+        tokio::time::sleep(due.since(Moment::now())).await;
         let change = json!({ "data": { "value": number.to_string() } });
         let name = format!("object-{:06}", number % OBJECTS);
         let object = rig.load.merge(CONFIGMAPS, &name, &change).await?;
@@ -87,7 +87,7 @@ async fn changes(bench: &Bench) -> Result<Measured> {
         );
         Ok((format!("object/{uid}/{version}"), due))
     });
-    let changes: Vec<(String, At)> = changes.buffered(AT_ONCE).try_collect().await?;
+    let changes: Vec<(String, Moment)> = changes.buffered(AT_ONCE).try_collect().await?;
     all_seen(&seen, changes.len()).await?;
     tasks.stop(Duration::from_secs(1)).await.ok();
     let seen = seen.lock();
@@ -96,7 +96,8 @@ async fn changes(bench: &Bench) -> Result<Measured> {
         .filter_map(|(id, due)| Some(millis(seen.get(id)?.since(*due))));
     let waits: Samples = waits.collect();
     let what = format!("change of an object to visible Observation at {PER_SECOND}/s");
-    let mut measured = Measured::of("followed-changes", &what, "ms", &waits, &Bar::p95(250.0));
+    let mut measured =
+        Measured::from_samples("followed-changes", &what, "ms", &waits, &Bar::p95(250.0));
     measured.met = measured.met.map(|met| met && waits.len() == changes.len());
     Ok(measured)
 }
@@ -135,7 +136,7 @@ async fn follow(rig: &Rig, source: Value, max_per_minute: Option<u32>) -> Result
         },
     });
     let made = rig.load.create(INGESTORS, &ingestor).await?;
-    eventually("the source begins", PATIENCE, async || {
+    eventually("the source begins", TIMEOUT, async || {
         let ingestor = rig
             .load
             .get(INGESTORS, "followed")

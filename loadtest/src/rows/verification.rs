@@ -54,7 +54,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
         } else {
             StatusCode::UNAUTHORIZED
         };
-        rig.answers(&path, served).await?;
+        rig.until_status(&path, served).await?;
         // One header names the delivery in all three cases.
         let requests = Requests::new(&path, "Idempotency-Key", |body| match name {
             "hmac" => format!(

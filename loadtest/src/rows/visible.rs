@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
 use harness::{
-    clock::{At, millis},
-    endpoints::{LOAD, counted_of},
+    clock::{Moment, millis},
+    endpoints::{LOAD, count_observations_of},
     error::Result,
     judge::judge,
-    ledger::Id,
+    ledger::DeliveryId,
     objects::{Objects, eventually},
     report::{Bar, Measured},
 };
@@ -21,7 +21,7 @@ use zen_fabric::{
 
 use crate::{
     generator::{Pace, Window},
-    rig::{self, Bench, PATIENCE, webhook},
+    rig::{self, Bench, TIMEOUT, webhook},
 };
 
 const PER_SECOND: u32 = 200;
@@ -31,28 +31,30 @@ const WINDOW: Window = Window::seconds(5, 30);
 const CONNECTIONS: usize = 16;
 
 /// Time at which each event was first seen somewhere, by its event id.
-pub(super) type Arrivals = Arc<Mutex<BTreeMap<String, At>>>;
+pub(super) type Arrivals = Arc<Mutex<BTreeMap<String, Moment>>>;
 
 pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let rig = bench.start(rig::Api::Real, 1).await?;
     let (seen, tasks) = (Arrivals::default(), Tasks::new());
     watch(&rig.load, &seen, &tasks);
-    let mut sender = rig.receive(&webhook("load", None), CONNECTIONS).await?;
+    let mut sender = rig
+        .create_endpoint(&webhook("load", None), CONNECTIONS)
+        .await?;
     let outcome = sender.send(Pace::Open(PER_SECOND), WINDOW)?;
     all_seen(&seen, sender.ledger.acknowledged()).await?;
-    rig.drained().await?;
+    rig.until_drained().await?;
     tasks.stop(Duration::from_secs(1)).await.ok();
     // The list finds what a watch can't show: events with several Observations, and Observations that are gone.
-    let counted = counted_of(&rig.load, &sender.ledger.keys).await?;
+    let counted = count_observations_of(&rig.load, &sender.ledger.targets).await?;
     let seen = numbers(&seen);
     let waits = sender.ledger.since(0).filter_map(|(number, event)| {
         event.acknowledged?;
         Some(millis(seen.get(&number)?.since(event.sent)))
     });
     let what = "POST to visible Observation at 200/s, real kube-apiserver";
-    let measured = Measured::of("visible", what, "ms", &waits.collect(), &Bar::p95(50.0));
+    let measured = Measured::from_samples("visible", what, "ms", &waits.collect(), &Bar::p95(50.0));
     let measured = measured.without_errors(&outcome.errors);
-    Ok(vec![measured.holding(&judge(&sender.ledger, &counted))])
+    Ok(vec![measured.with_checks(&judge(&sender.ledger, &counted))])
 }
 
 /// Starts to record when the Observations of events appear in a watch.
@@ -69,7 +71,7 @@ pub(super) fn watch(load: &Objects, seen: &Arrivals, tasks: &Tasks) {
                 continue;
             };
             if let Some(id) = observation.annotations().get(annotations::EVENT_ID) {
-                seen.lock().entry(id.clone()).or_insert_with(At::now);
+                seen.lock().entry(id.clone()).or_insert_with(Moment::now);
             }
         }
     });
@@ -77,15 +79,15 @@ pub(super) fn watch(load: &Objects, seen: &Arrivals, tasks: &Tasks) {
 
 /// Waits until so many events were seen.
 pub(super) async fn all_seen(seen: &Arrivals, count: usize) -> Result<()> {
-    eventually("all events are seen", PATIENCE, async || {
+    eventually("all events are seen", TIMEOUT, async || {
         Ok((seen.lock().len() >= count).then_some(()))
     })
     .await
 }
 
-fn numbers(seen: &Arrivals) -> BTreeMap<u64, At> {
+fn numbers(seen: &Arrivals) -> BTreeMap<u64, Moment> {
     let seen = seen.lock();
     let all = seen.iter();
-    all.filter_map(|(id, at)| Some((Id::number_of(id)?, *at)))
+    all.filter_map(|(id, at)| Some((DeliveryId::number_of(id)?, *at)))
         .collect()
 }
