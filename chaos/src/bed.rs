@@ -107,7 +107,7 @@ impl Bed {
         eventually("the admission policy holds", SERVED_WITHIN, async || {
             let merge = Some(("application/merge-patch+json", &body));
             let answer = self.load.send(Method::PATCH, &path, merge).await;
-            Ok(matches!(answer, Answer::Rejected(403, _)).then_some(()))
+            Ok(matches!(answer, Answer::Rejected(403, _)))
         })
         .await?;
         self.load.delete(INGESTORS, "probe").await
@@ -119,7 +119,7 @@ async fn until_served(objects: &Objects, kind: Kind) -> Result<()> {
     let what = format!("{} are served", kind.1);
     eventually(&what, SERVED_WITHIN, async || {
         let answer = objects.send(Method::GET, &objects.path(kind), None).await;
-        Ok(matches!(answer, Answer::Success(_)).then_some(()))
+        Ok(matches!(answer, Answer::Success(_)))
     })
     .await
 }

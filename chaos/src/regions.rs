@@ -13,7 +13,7 @@ use harness::{
     error::{Attempt as _, Error, Result},
     judge::ObservationCounts,
     ledger::{Dedup, Ledger, SharedLedger, Target},
-    objects::{INGESTORS, Objects, eventually},
+    objects::{INGESTORS, Objects, eventually, is_ready},
     process::{Node, flag},
     sender::{HttpClient, Load},
 };
@@ -162,12 +162,7 @@ impl Regions {
         eventually("a region serves its Ingestor", SERVED_WITHIN, async || {
             // A failed read says nothing about the Ingestor.
             let ingestor = objects.get(INGESTORS, "key-0").await.ok().flatten();
-            let conditions = ingestor
-                .as_ref()
-                .and_then(|it| it.pointer("/status/conditions"));
-            let mut conditions = conditions.and_then(Value::as_array).into_iter().flatten();
-            let ready = conditions.any(|one| one["type"] == "Ready" && one["status"] == "True");
-            Ok(ready.then_some(()))
+            Ok(ingestor.as_ref().is_some_and(is_ready))
         })
         .await
     }
@@ -187,10 +182,7 @@ impl Regions {
             eventually(what, SERVED_WITHIN, async || {
                 let text = HttpClient::default().get(&url).await?;
                 let known: Vec<Value> = serde_json::from_str(&text).attempt("read the regions")?;
-                Ok(known
-                    .iter()
-                    .all(|region| region["takes"] == true)
-                    .then_some(()))
+                Ok(known.iter().all(|region| region["takes"] == true))
             })
             .await?;
         }
@@ -200,8 +192,8 @@ impl Regions {
     /// Starts to send events to a region.
     pub fn send(&mut self, index: usize, per_second: u32) -> Result<Load> {
         let gateway = self.region(index)?.node.ready_field("gateway")?.to_owned();
-        let hooks = vec![format!("{gateway}/hooks/{LOAD}/")];
-        Ok(Load::start(hooks, &self.ledger, per_second))
+        let hooks = format!("{gateway}/hooks/{LOAD}/");
+        Ok(Load::start(&hooks, &self.ledger, per_second))
     }
 
     /// Runs an operator's command for a region, such as `zen-fabric region drain`.

@@ -95,7 +95,7 @@ impl Run {
         let per_key = options.pick(setup.per_second, setup.per_second.min(4));
         let rate = per_key * u32::try_from(keys.len()).unwrap_or_default();
         let mut run = Self {
-            load: Load::start(fleet.hooks()?, &ledger, rate),
+            load: Load::start(&fleet.hooks()?, &ledger, rate),
             bed,
             fleet,
             ledger,

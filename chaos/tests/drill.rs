@@ -189,7 +189,7 @@ async fn check_interruption(bed: &Bed, account: &Identity) -> Result<()> {
     let mut holding = holding.expect("the drill runs");
     let sends = eventually("the drill sends events", PATIENCE, async || {
         let seen = bed.system.list(OBSERVATIONS).await?;
-        Ok((seen.len() > 3).then_some(()))
+        Ok(seen.len() > 3)
     });
     if let Err(error) = sends.await {
         drop(holding.start_kill());

@@ -86,10 +86,6 @@ impl Objects {
         Self::new(self.client.clone(), namespace)
     }
 
-    pub fn namespace(&self) -> &str {
-        &self.namespace
-    }
-
     pub const fn client(&self) -> &Client {
         &self.client
     }
@@ -128,11 +124,6 @@ impl Objects {
 
     /// Lists all objects of a kind in this client's namespace, page by page.
     pub async fn list(&self, kind: Kind) -> Result<Vec<Value>> {
-        self.list_at(kind).await.map(|(objects, _)| objects)
-    }
-
-    /// Lists all objects of a kind; returns them with the resource version from which to watch for changes.
-    pub async fn list_at(&self, kind: Kind) -> Result<(Vec<Value>, String)> {
         let path = self.path(kind);
         let (mut query, mut objects) = ("?limit=500".to_owned(), Vec::new());
         loop {
@@ -143,7 +134,7 @@ impl Objects {
                 objects.append(items);
             }
             match text(&page, "/metadata/continue") {
-                "" => return Ok((objects, text(&page, "/metadata/resourceVersion").to_owned())),
+                "" => return Ok(objects),
                 next => query = format!("?limit=500&continue={next}"),
             }
         }
@@ -241,17 +232,22 @@ fn plural(kind: &str) -> String {
     }
 }
 
-/// Calls `condition` repeatedly until it returns a value. Fails after the time `timeout`.
-pub async fn eventually<T, F: Future<Output = Result<Option<T>>>>(
+/// Returns whether an object has the condition `Ready`.
+#[must_use]
+pub fn is_ready(object: &Value) -> bool {
+    let conditions = object.pointer("/status/conditions");
+    let mut conditions = conditions.and_then(Value::as_array).into_iter().flatten();
+    conditions.any(|it| text(it, "/type") == "Ready" && text(it, "/status") == "True")
+}
+
+/// Waits until `condition` holds. Fails after `timeout`.
+pub async fn eventually<F: Future<Output = Result<bool>>>(
     what: &str,
     timeout: std::time::Duration,
     mut condition: impl FnMut() -> F,
-) -> Result<T> {
+) -> Result<()> {
     let start = Moment::now();
-    loop {
-        if let Some(found) = condition().await? {
-            return Ok(found);
-        }
+    while !condition().await? {
         if start.elapsed() > timeout {
             return Err(Error::new(format!(
                 "wait until {what}: not within {timeout:?}"
@@ -259,6 +255,7 @@ pub async fn eventually<T, F: Future<Output = Result<Option<T>>>>(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    Ok(())
 }
 
 /// Interval at which [`eventually`] checks a condition again. Measured times do not depend on it.

@@ -169,6 +169,12 @@ impl Measured {
         }
     }
 
+    /// Creates the result for one measured value with a goal.
+    #[must_use]
+    pub fn from_value(row: &str, what: &str, unit: &str, value: f64, bar: &Bar) -> Self {
+        Self::from_samples(row, what, unit, &[value].into_iter().collect(), bar)
+    }
+
     /// Adds a figure that explains the result.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl ToString) -> Self {

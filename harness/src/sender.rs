@@ -1,15 +1,9 @@
 //! Sends signed events at a steady rate, and notes in the ledger each event and its answer.
 //!
-//! Event n is due at start + n / rate, whatever became of those before it. Each goes to the gateways in turn. One
+//! Event n is due at start + n / rate, whatever became of those before it. One
 //! that is not acknowledged is not sent again, so that the ledger says exactly what a sender was told.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
@@ -111,7 +105,6 @@ impl HttpClient {
 /// Load generator that sends events until [`Load::stop`].
 #[derive(Debug)]
 pub struct Load {
-    per_second: Arc<AtomicU32>,
     tasks: Tasks,
 }
 
@@ -119,15 +112,15 @@ pub struct Load {
 #[derive(Clone, Debug)]
 struct Sender {
     post: HttpClient,
-    hooks: Arc<[String]>,
+    hooks: Arc<str>,
     ledger: SharedLedger,
     in_flight: Arc<Semaphore>,
 }
 
 impl Load {
-    /// Starts to send `per_second` events a second. `hooks` are the URLs to which the name of an Ingestor is
-    /// appended, one for each gateway: `http://127.0.0.1:8080/hooks/load/`.
-    pub fn start(hooks: Vec<String>, ledger: &SharedLedger, per_second: u32) -> Self {
+    /// Starts to send `per_second` events a second. `hooks` is the URL to which the name of an Ingestor is
+    /// appended: `http://127.0.0.1:8080/hooks/load/`.
+    pub fn start(hooks: &str, ledger: &SharedLedger, per_second: u32) -> Self {
         let sender = Sender {
             post: HttpClient::default(),
             hooks: hooks.into(),
@@ -135,18 +128,12 @@ impl Load {
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT)),
         };
         let tasks = Tasks::new();
-        let per_second = Arc::new(AtomicU32::new(per_second));
-        let (stop, group, rate) = (tasks.token(), tasks.clone(), Arc::clone(&per_second));
+        let (stop, group) = (tasks.token(), tasks.clone());
         tasks.spawn("load", async move {
-            stop.run_until_cancelled(sender.send_at_rate(&rate, &group))
+            stop.run_until_cancelled(sender.send_at_rate(per_second, &group))
                 .await;
         });
-        Self { per_second, tasks }
-    }
-
-    /// Changes the number of events that are sent per second; 0 pauses the sender.
-    pub fn set_rate(&self, per_second: u32) {
-        self.per_second.store(per_second, Ordering::Relaxed);
+        Self { tasks }
     }
 
     /// Stops to send events, and waits for the answers to those already sent.
@@ -157,16 +144,12 @@ impl Load {
 }
 
 impl Sender {
-    async fn send_at_rate(&self, per_second: &AtomicU32, tasks: &Tasks) -> ! {
+    async fn send_at_rate(&self, per_second: u32, tasks: &Tasks) -> ! {
         let mut ticks = tokio::time::interval(TICK);
-        let (mut rate, mut begun, mut sent) = (0, Moment::now(), 0);
+        let (start, mut sent) = (Moment::now(), 0);
         loop {
             ticks.tick().await;
-            let wanted = per_second.load(Ordering::Relaxed);
-            if wanted != rate {
-                (rate, begun, sent) = (wanted, Moment::now(), 0);
-            }
-            let due = begun.elapsed().as_micros() * u128::from(rate) / 1_000_000;
+            let due = start.elapsed().as_micros() * u128::from(per_second) / 1_000_000;
             while sent < due {
                 sent += 1;
                 self.send_one(tasks);
@@ -183,21 +166,13 @@ impl Sender {
         };
         let sender = self.clone();
         tasks.spawn_contained("event", async move {
-            let rejection = match sender.hook(number) {
-                Some(hook) => sender.post.send(&format!("{hook}{key}"), number).await,
-                None => Some("there is no gateway".to_owned()),
-            };
+            let url = format!("{}{key}", sender.hooks);
+            let rejection = sender.post.send(&url, number).await;
             sender
                 .ledger
                 .lock()
                 .answer(number, Moment::now(), rejection);
             drop(permit);
         });
-    }
-
-    fn hook(&self, number: u64) -> Option<&String> {
-        let hooks = u64::try_from(self.hooks.len()).ok()?;
-        let which = number.checked_rem(hooks)?;
-        self.hooks.get(usize::try_from(which).ok()?)
     }
 }

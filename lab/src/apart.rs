@@ -21,6 +21,10 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Interval between two checks whether the lab's process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Command line that starts a program in new Linux namespaces. The kernel ends them when this process dies.
+const IN_NEW_NAMESPACES: &str =
+    "setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child --";
+
 /// Starts this program again in new Linux namespaces, after it has deleted all older files in `dir`. The new
 /// process runs the test of the Helm charts that has the name `trial` or, with `None`, a test cluster until a
 /// signal arrives. Returns its exit code, or `None` if a signal stopped it.
@@ -38,7 +42,7 @@ pub(crate) async fn run(dir: &Path, trial: Option<&str>) -> Result<Option<ExitCo
     // What the lab serves on this machine is a socket that was opened here.
     let socket = TcpListener::bind("127.0.0.1:0").attempt("open a port on loopback")?;
     let program = std::env::current_exe().attempt("find this program")?;
-    let mut words = before().split(' ');
+    let mut words = IN_NEW_NAMESPACES.split(' ');
     let mut child = Command::new(words.next().unwrap_or_default())
         .args(words)
         .arg(program)
@@ -61,12 +65,6 @@ pub(crate) fn socket() -> Result<tokio::net::TcpListener> {
     let ready = listener.set_nonblocking(true);
     ready.attempt("use the port on loopback")?;
     tokio::net::TcpListener::from_std(listener).attempt("use the port on loopback")
-}
-
-/// Returns the beginning of a command line that starts a program in new Linux namespaces. If this process dies, the
-/// kernel ends that program with all its child processes.
-fn before() -> &'static str {
-    "setpriv --pdeathsig KILL unshare --net --mount --pid --mount-proc --fork --kill-child --"
 }
 
 /// Deletes the files that an earlier lab has left in `dir`, except its lock file.

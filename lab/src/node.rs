@@ -10,10 +10,9 @@ use std::{
 
 use harness::{
     error::{Attempt as _, Error, Result},
-    objects::{Answer, eventually},
+    objects::{Answer, eventually, is_ready},
 };
 use http::Method;
-use serde_json::Value;
 use tokio::process::{Child, Command};
 use zen_fabric::testing::{
     cluster::{Process, User},
@@ -66,13 +65,7 @@ pub(crate) async fn start(site: &Site, plan: &Plan) -> Result<Process> {
             .objects
             .send(Method::GET, "/api/v1/nodes/node-0", None)
             .await;
-        let Answer::Success(node) = answer else {
-            return Ok(None);
-        };
-        let conditions = node.pointer("/status/conditions").and_then(Value::as_array);
-        let mut conditions = conditions.into_iter().flatten();
-        let ready = conditions.any(|one| one["type"] == "Ready" && one["status"] == "True");
-        Ok(ready.then_some(()))
+        Ok(matches!(answer, Answer::Success(node) if is_ready(&node)))
     })
     .await?;
     Ok(node)

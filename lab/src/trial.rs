@@ -97,8 +97,7 @@ pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
 impl Trial {
     /// Returns the result for a duration with its goal in seconds.
     fn time(&self, what: &str, took: Duration, bar: &Bar) -> Measured {
-        let seconds = [took.as_secs_f64()].into_iter().collect();
-        Measured::from_samples(&self.name, what, "s", &seconds, bar)
+        Measured::from_value(&self.name, what, "s", took.as_secs_f64(), bar)
     }
 
     /// Installs or upgrades the chart with `helm upgrade --install … --wait` and these values; returns how long it took.
@@ -167,7 +166,7 @@ impl Trial {
         let service = service.ok_or_else(|| Error::new("find the gateways' Service"))?;
         let hooks = format!("http://{}/hooks/{LOAD}/", text(&service, "/spec/clusterIP"));
         let ledger = SharedLedger::new(Ledger::new(keys).into());
-        Ok((Load::start(vec![hooks], &ledger, per_second), ledger))
+        Ok((Load::start(&hooks, &ledger, per_second), ledger))
     }
 
     /// Returns the names of the installation's Pods, by UID.
@@ -197,10 +196,8 @@ impl Trial {
         };
         let ledger = ledger.lock();
         let refused: u64 = ledger.rejections.values().sum();
-        let refused = [f64::from(u32::try_from(refused).unwrap_or(u32::MAX))];
-        let refused = refused.into_iter().collect();
-        let refused =
-            Measured::from_samples(&self.name, "events refused", "", &refused, &Bar::max(0.0));
+        let count = f64::from(u32::try_from(refused).unwrap_or(u32::MAX));
+        let refused = Measured::from_value(&self.name, "events refused", "", count, &Bar::max(0.0));
         Ok([
             Measured::rules(&self.name, &checks).with("events acknowledged", ledger.acknowledged()),
             refused.without_errors(&ledger.rejections),

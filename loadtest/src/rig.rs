@@ -145,7 +145,7 @@ impl Rig {
     pub(crate) async fn until_status(&self, path: &str, status: StatusCode) -> Result<()> {
         let url = format!("{}{path}", self.node.ready_field("gateway")?);
         eventually(&format!("{path} answers {status}"), TIMEOUT, async || {
-            Ok((self.post.status_unsigned(&url).await? == status).then_some(()))
+            Ok(self.post.status_unsigned(&url).await? == status)
         })
         .await
     }
@@ -196,10 +196,7 @@ impl Rig {
     pub(crate) async fn until_drained(&self) -> Result<()> {
         eventually("every event has an end", TIMEOUT, async || {
             let tallies = self.tallies().await?;
-            Ok(tallies
-                .values()
-                .all(|tally| tally.backlog == 0)
-                .then_some(()))
+            Ok(tallies.values().all(|tally| tally.backlog == 0))
         })
         .await
     }

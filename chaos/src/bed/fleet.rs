@@ -11,10 +11,10 @@ use zen_fabric::peer::{PeerIdentity, Role, ca::Dev};
 
 use super::{Bed, FLEET, SYSTEM, identity::Identity};
 
-/// Gateways and cores of one chaos test. They end when the test cluster ([`Bed`]) is dropped.
+/// Gateway and cores of one chaos test. They end when the test cluster ([`Bed`]) is dropped.
 #[derive(Debug)]
 pub struct Fleet {
-    pub gateways: Vec<Node>,
+    pub gateway: Node,
     /// All cores, also those that are stopped.
     pub cores: Vec<Node>,
     authority: Dev,
@@ -26,16 +26,21 @@ impl Fleet {
     /// Starts a gateway and so many cores, and waits until each reports that it is ready.
     pub async fn start(bed: &Bed, binary: PathBuf, cores: usize) -> Result<Self> {
         let authority = Dev::create(&bed.dir.join("pki"));
-        let mut fleet = Self {
-            gateways: Vec::new(),
-            cores: Vec::new(),
-            authority: authority.attempt("make an authority for the fleet's certificates")?,
-            binary,
-        };
-        let mut gateway = fleet.gateway(bed).await?;
+        let authority = authority.attempt("make an authority for the fleet's certificates")?;
+        let identity = Identity::create(bed, "zen-fabric-gateway", "gateway-0").await?;
+        let mut args = common_args(bed, &authority, Role::Gateway, &identity)?;
+        // The same ports after a restart, as a Service gives them.
+        args.push(format!("--gateway-port={}", free_port()?).into());
+        args.push(format!("--journal-port={}", free_port()?).into());
+        let mut gateway = Node::new(Some(&bed.cluster), &binary, &bed.dir, &identity.pod, args)?;
         gateway.start()?;
         gateway.ready().await?;
-        fleet.gateways.push(gateway);
+        let mut fleet = Self {
+            gateway,
+            cores: Vec::new(),
+            authority,
+            binary,
+        };
         for _ in 0..cores {
             fleet.add(bed).await?;
         }
@@ -45,36 +50,18 @@ impl Fleet {
         Ok(fleet)
     }
 
-    async fn gateway(&self, bed: &Bed) -> Result<Node> {
-        let identity = Identity::create(bed, "zen-fabric-gateway", "gateway-0").await?;
-        let mut args = self.args(bed, Role::Gateway, &identity)?;
-        // The same ports after a restart, as a Service gives them.
-        args.push(format!("--gateway-port={}", free_port()?).into());
-        args.push(format!("--journal-port={}", free_port()?).into());
-        Node::new(
-            Some(&bed.cluster),
-            &self.binary,
-            &bed.dir,
-            &identity.pod,
-            args,
-        )
-    }
-
     /// Adds a core and starts it. Does not wait until it is ready.
     pub async fn add(&mut self, bed: &Bed) -> Result<()> {
         let number = self.cores.len();
         let identity = Identity::create(bed, "zen-fabric-core", &format!("core-{number}")).await?;
-        let journals = self.gateways.iter();
-        let journals = journals.map(|gateway| Ok(gateway.address("journal")?.to_string()));
-        let journals: Vec<String> = journals.collect::<Result<_>>()?;
-        let mut args = self.args(bed, Role::Core, &identity)?;
+        let mut args = common_args(bed, &self.authority, Role::Core, &identity)?;
         args.extend([
             format!("--pod-name={}", identity.pod).into(),
             format!("--pod-uid={}", identity.uid).into(),
             "--region=here".into(),
             format!("--zone=zone-{}", number % ZONES).into(),
             "--peer-port=0".into(),
-            format!("--gateways={}", journals.join(",")).into(),
+            format!("--gateways={}", self.gateway.address("journal")?).into(),
         ]);
         let mut core = Node::new(
             Some(&bed.cluster),
@@ -88,30 +75,6 @@ impl Fleet {
         Ok(())
     }
 
-    /// Returns the arguments that gateways and cores share.
-    fn args(&self, bed: &Bed, role: Role, identity: &Identity) -> Result<Vec<OsString>> {
-        let pod = &identity.pod;
-        let peer = PeerIdentity::new(FLEET, role, Some(pod)).attempt("name a peer")?;
-        let files = self.authority.issue(&peer);
-        let files = files.attempt(format!("make a certificate for {pod}"))?;
-        let command = if role == Role::Core {
-            "core"
-        } else {
-            "gateway"
-        };
-        Ok(vec![
-            command.into(),
-            flag("kubeconfig", &identity.kubeconfig),
-            flag("data-dir", &bed.dir.join(pod)),
-            format!("--fleet={FLEET}").into(),
-            format!("--namespace={SYSTEM}").into(),
-            "--admin-port=0".into(),
-            flag("peer-ca", &files.ca),
-            flag("peer-cert", &files.certificate),
-            flag("peer-key", &files.key),
-        ])
-    }
-
     pub fn core(&mut self, number: usize) -> Result<&mut Node> {
         let missing = || Error::new(format!("find core-{number}"));
         self.cores.get_mut(number).ok_or_else(missing)
@@ -123,19 +86,16 @@ impl Fleet {
         index.ok_or_else(|| Error::new(format!("find {pod} among the cores")))
     }
 
-    /// Returns the URLs to which senders append the name of an Ingestor, one for each gateway.
-    pub fn hooks(&self) -> Result<Vec<String>> {
-        let address = |gateway: &Node| gateway.address("gateway");
-        let addresses = self.gateways.iter().map(address);
-        addresses
-            .map(|address| Ok(format!("http://{}/hooks/{LOAD}/", address?)))
-            .collect()
+    /// Returns the URL to which senders append the name of an Ingestor.
+    pub fn hooks(&self) -> Result<String> {
+        let address = self.gateway.address("gateway")?;
+        Ok(format!("http://{address}/hooks/{LOAD}/"))
     }
 
     /// Restarts the processes that exited by themselves since the last call, as a kubelet would; returns how each ended.
     pub fn restart_exited(&mut self) -> Result<Vec<String>> {
         let mut ends = Vec::new();
-        for node in self.cores.iter_mut().chain(&mut self.gateways) {
+        for node in self.cores.iter_mut().chain([&mut self.gateway]) {
             if let Some(why) = node.unexpected_exit() {
                 ends.push(why);
                 node.start()?;
@@ -148,6 +108,35 @@ impl Fleet {
     pub fn cpu(&self) -> f64 {
         self.cores.iter().map(Node::cpu).sum()
     }
+}
+
+/// Returns the arguments that gateways and cores share.
+fn common_args(
+    bed: &Bed,
+    authority: &Dev,
+    role: Role,
+    identity: &Identity,
+) -> Result<Vec<OsString>> {
+    let pod = &identity.pod;
+    let peer = PeerIdentity::new(FLEET, role, Some(pod)).attempt("name a peer")?;
+    let files = authority.issue(&peer);
+    let files = files.attempt(format!("make a certificate for {pod}"))?;
+    let command = if role == Role::Core {
+        "core"
+    } else {
+        "gateway"
+    };
+    Ok(vec![
+        command.into(),
+        flag("kubeconfig", &identity.kubeconfig),
+        flag("data-dir", &bed.dir.join(pod)),
+        format!("--fleet={FLEET}").into(),
+        format!("--namespace={SYSTEM}").into(),
+        "--admin-port=0".into(),
+        flag("peer-ca", &files.ca),
+        flag("peer-cert", &files.certificate),
+        flag("peer-key", &files.key),
+    ])
 }
 
 /// Number of availability zones over which the cores of a chaos test are spread.

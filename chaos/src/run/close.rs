@@ -27,7 +27,7 @@ const COUNTED_WITHIN: Duration = Duration::from_secs(30);
 /// Interval between two reads of the event counters of the gateways' journals.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Event counters of each Ingestor, summed over the journals of all gateways, by the Ingestor's UID.
+/// Event counters of each Ingestor in the gateway's journal, by the Ingestor's UID.
 type Tallies = BTreeMap<String, Tally>;
 
 impl Run {
@@ -67,21 +67,18 @@ impl Run {
         let start = Moment::now();
         loop {
             self.restart_exited()?;
-            let mut sums = Tallies::new();
-            for gateway in &self.fleet.gateways {
-                // A gateway that has started again has another port.
-                let admin = Client::new(&self.bed.dir.join(gateway.name()), None);
-                let admin = admin.attempt("find a gateway's admin port")?;
-                for item in admin.tallies().await.attempt("ask a gateway")?.items {
-                    add(sums.entry(item.ingestor.uid).or_default(), &item.tally);
-                }
-            }
-            let backlog: u64 = sums.values().map(|tally| tally.backlog).sum();
+            // A gateway that has started again has another port.
+            let admin = Client::new(&self.bed.dir.join(self.fleet.gateway.name()), None);
+            let admin = admin.attempt("find the gateway's admin port")?;
+            let items = admin.tallies().await.attempt("ask the gateway")?.items;
+            let tallies = items.into_iter().map(|it| (it.ingestor.uid, it.tally));
+            let tallies: Tallies = tallies.collect();
+            let backlog: u64 = tallies.values().map(|tally| tally.backlog).sum();
             if backlog == 0 || start.elapsed() > DRAINED_WITHIN {
                 let wrong = (backlog > 0).then(|| format!("{backlog} have none"));
                 self.figures
                     .check("every accepted event has an end soon after the load", wrong);
-                return Ok(sums);
+                return Ok(tallies);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -125,15 +122,4 @@ fn counter_mismatch(ingestor: &Value, tally: &Tally) -> Option<String> {
         (found != count).then(|| format!("{} {what} {found} for {count}", name_of(ingestor)))
     });
     wrong.next()
-}
-
-fn add(sum: &mut Tally, tally: &Tally) {
-    sum.requests += tally.requests;
-    sum.replays += tally.replays;
-    sum.observed += tally.observed;
-    sum.filtered += tally.filtered;
-    sum.deduplicated += tally.deduplicated;
-    sum.dead_lettered += tally.dead_lettered;
-    sum.damaged += tally.damaged;
-    sum.backlog += tally.backlog;
 }

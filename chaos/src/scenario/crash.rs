@@ -22,11 +22,9 @@ pub(super) async fn crash(options: &Options) -> Result<Figures> {
         let acknowledged = run.ledger.lock().acknowledged();
         run.sleep(Duration::from_millis(rand::random_range(300..2_000)))
             .await?;
-        for gateway in &mut run.fleet.gateways {
-            gateway.kill()?;
-            gateway.start()?;
-            gateway.ready().await?;
-        }
+        run.fleet.gateway.kill()?;
+        run.fleet.gateway.start()?;
+        run.fleet.gateway.ready().await?;
         let more = run.ledger.lock().acknowledged() - acknowledged;
         run.figures
             .note(format!("{round}: killed the gateway after {more} events"));

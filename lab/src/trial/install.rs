@@ -28,10 +28,7 @@ impl Trial {
             .await?;
         eventually("no pod is left", PATIENCE, async || {
             let pods = self.pods().await?;
-            Ok(pods
-                .values()
-                .all(|pod| pod.ends_with("-check"))
-                .then_some(()))
+            Ok(pods.values().all(|pod| pod.ends_with("-check")))
         })
         .await?;
         let last = |text: &str| {
@@ -59,7 +56,7 @@ impl Trial {
         let keys = ledger.lock().targets.clone();
         eventually("an event is an Observation", PATIENCE, async || {
             let counted = count_observations_of(&self.load, &keys).await?;
-            Ok((!counted.by_number.is_empty()).then_some(()))
+            Ok(!counted.by_number.is_empty())
         })
         .await?;
         let seen = ready.elapsed();

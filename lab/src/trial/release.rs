@@ -62,10 +62,7 @@ impl Trial {
             .await?;
         eventually("no core runs", Duration::from_mins(2), async || {
             let pods = self.pods().await?;
-            Ok(pods
-                .values()
-                .all(|pod| !pod.contains("-core-"))
-                .then_some(()))
+            Ok(pods.values().all(|pod| !pod.contains("-core-")))
         })
         .await?;
         sleep(PHASE).await;

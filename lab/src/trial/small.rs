@@ -16,15 +16,9 @@ impl Trial {
         let (seen, [rules, refused]) = self.first_observation().await?;
         let pods = self.load.in_namespace(NAMESPACE).list(PODS).await?;
         let sum = |resource: &str, unit: &str, most: f64| {
-            let sum = [requested(&pods, resource, unit)?].into_iter().collect();
             let what = format!("{resource} that {} Pods request", pods.len());
-            Result::Ok(Measured::from_samples(
-                &self.name,
-                &what,
-                unit,
-                &sum,
-                &Bar::max(most),
-            ))
+            let sum = requested(&pods, resource, unit);
+            sum.map(|sum| Measured::from_value(&self.name, &what, unit, sum, &Bar::max(most)))
         };
         Ok(vec![
             sum("cpu", "m", 100.0)?,

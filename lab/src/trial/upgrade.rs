@@ -36,10 +36,7 @@ impl Trial {
             Duration::from_mins(3),
             async || {
                 let now = self.pods().await?;
-                Ok(before
-                    .keys()
-                    .all(|old| !now.contains_key(old))
-                    .then_some(()))
+                Ok(before.keys().all(|old| !now.contains_key(old)))
             },
         )
         .await?;

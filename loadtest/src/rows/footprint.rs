@@ -35,23 +35,17 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let what = "memory of `dev` with 1,000 Ingestors";
     results.push(memory(&rig, "memory-ingestors", what, 120.0).await);
     let what = "1,000 Ingestors applied: all serving after the last apply";
-    let served = [served].into_iter().collect();
-    results.push(Measured::from_samples(
-        "routes",
-        what,
-        "ms",
-        &served,
-        &Bar::max(2_000.0),
-    ));
+    let bar = Bar::max(2_000.0);
+    results.push(Measured::from_value("routes", what, "ms", served, &bar));
     Ok(results)
 }
 
 async fn memory(rig: &Rig, row: &str, what: &str, most: f64) -> Measured {
     tokio::time::sleep(REST).await;
     let bytes = rig.node.pid().map_or(0, |pid| memory_of(pid).current);
-    let mebibytes = [float(bytes) / 1_048_576.0].into_iter().collect();
+    let mebibytes = float(bytes) / 1_048_576.0;
     let started = format!("{} ms", rig.started_in.as_millis());
-    let measured = Measured::from_samples(row, what, "MiB", &mebibytes, &Bar::max(most));
+    let measured = Measured::from_value(row, what, "MiB", mebibytes, &Bar::max(most));
     measured.with(
         "from the process's start until events are accepted",
         started,

@@ -6,11 +6,10 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use harness::{
     clock::Moment,
     error::{Error, Result},
-    objects::{INGESTORS, eventually},
+    objects::{INGESTORS, eventually, is_ready},
     process::cpu_of,
     report::Measured,
 };
-use serde_json::Value;
 
 use crate::rig::{Api, Bench, Rig, TIMEOUT, float, webhook};
 
@@ -82,17 +81,10 @@ fn cpu_seconds(rig: &Rig) -> f64 {
 
 /// Waits until so many Ingestors have the condition Ready.
 async fn until_ready(rig: &Rig, count: u64) -> Result<()> {
-    let is_ready = |ingestor: &Value| {
-        let conditions = ingestor
-            .pointer("/status/conditions")
-            .and_then(Value::as_array);
-        let mut conditions = conditions.into_iter().flatten();
-        conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
-    };
     eventually("all Ingestors are Ready", TIMEOUT, async || {
         let all = rig.load.list(INGESTORS).await?;
         let ready = all.iter().filter(|one| is_ready(one)).count();
-        Ok((harness::ledger::count(ready) >= count).then_some(()))
+        Ok(harness::ledger::count(ready) >= count)
     })
     .await
 }

@@ -144,7 +144,7 @@ async fn follow(rig: &Rig, source: Value, max_per_minute: Option<u32>) -> Result
             .unwrap_or_default();
         let source = ingestor.pointer("/status/source");
         let begun = source.is_some_and(|it| !it["version"].is_null() || !it["list"].is_null());
-        Ok(begun.then_some(()))
+        Ok(begun)
     })
     .await?;
     Ok(text(&made, "/metadata/uid").to_owned())

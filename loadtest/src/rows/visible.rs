@@ -80,7 +80,7 @@ pub(super) fn watch(load: &Objects, seen: &Arrivals, tasks: &Tasks) {
 /// Waits until so many events were seen.
 pub(super) async fn all_seen(seen: &Arrivals, count: usize) -> Result<()> {
     eventually("all events are seen", TIMEOUT, async || {
-        Ok((seen.lock().len() >= count).then_some(()))
+        Ok(seen.lock().len() >= count)
     })
     .await
 }
