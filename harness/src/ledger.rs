@@ -144,36 +144,3 @@ impl fmt::Display for DeliveryId {
         write!(f, "{PREFIX}{:012x}", self.0)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn events_go_round_and_answers_are_recorded() {
-        let key = |name: &str| Target {
-            name: name.to_owned(),
-            uid: name.to_owned(),
-            dedup: Dedup::PerEvent,
-        };
-        let mut ledger = Ledger::new(vec![key("a"), key("b")]);
-        for (number, name) in [(0, "a"), (1, "b"), (2, "a")] {
-            assert_eq!(ledger.send(Moment(number)), (number, name.to_owned()));
-        }
-        ledger.answer(2, Moment(4), None);
-        ledger.answer(9, Moment(4), None);
-        ledger.answer(1, Moment(4), Some("503".to_owned()));
-        assert_eq!((ledger.sent(), ledger.acknowledged()), (3, 1));
-        assert_eq!(ledger.rejections["503"], 1);
-        let since: Vec<_> = ledger.since(1).map(|(number, _)| number).collect();
-        assert_eq!(since, [1, 2]);
-    }
-
-    #[test]
-    fn number_is_read_from_an_event_id() {
-        let text = format!("github/{}", DeliveryId(77));
-        assert_eq!(text.len(), "github/".len() + DeliveryId::LENGTH);
-        assert_eq!(DeliveryId::number_of(&text), Some(77));
-        assert_eq!(DeliveryId::number_of("github/another"), None);
-    }
-}

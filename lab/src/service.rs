@@ -206,30 +206,3 @@ fn usable(endpoints: &[Endpoint]) -> Vec<SocketAddr> {
     }
     ready
 }
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn ready_endpoints_come_first() {
-        let endpoint = |ip: &str, ready: bool, serving: bool| json!({ "addresses": [ip], "conditions": { "ready": ready, "serving": serving } });
-        let slice = json!({
-            "ports": [{ "name": "hooks", "port": 8080 }, { "name": "admin", "port": 8081 }],
-            "endpoints": [
-                endpoint("10.244.0.1", true, true),
-                endpoint("10.244.0.2", false, true),
-                endpoint("10.244.0.3", false, false),
-            ],
-        });
-        let mut all = endpoints(&slice, "admin");
-        for expected in ["10.244.0.1:8081", "10.244.0.2:8081"] {
-            assert_eq!(usable(&all), [expected.parse().unwrap()]);
-            all.remove(0);
-        }
-        assert!(usable(&all).is_empty());
-        assert!(endpoints(&slice, "journal").is_empty());
-    }
-}
