@@ -28,9 +28,9 @@ pub fn unmapped(network: IpNet) -> IpNet {
     };
     let prefix = mapped.prefix_len().checked_sub(96);
     let address = mapped.addr().to_ipv4_mapped();
-    let found = address.zip(prefix);
-    let plain = found.and_then(|(address, prefix)| Ipv4Net::new(address, prefix).ok());
-    plain.map_or(network, IpNet::V4)
+    let address_and_prefix = address.zip(prefix);
+    let ipv4 = address_and_prefix.and_then(|(address, prefix)| Ipv4Net::new(address, prefix).ok());
+    ipv4.map_or(network, IpNet::V4)
 }
 
 /// Returns the address of the client that has sent a request: `peer`, the other end of the connection, unless that
@@ -63,13 +63,13 @@ pub fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet]) -> IpAddr {
 
 /// Parses an entry of `X-Forwarded-For`: an IP address with or without a port, IPv6 with or without brackets.
 fn parse(entry: &str) -> Option<IpAddr> {
-    let bare = entry
+    let unbracketed = entry
         .strip_prefix('[')
         .and_then(|rest| rest.split_once(']'))
-        .map_or(entry, |(inside, _)| inside);
-    let address: Option<IpAddr> = bare.parse().ok();
+        .map_or(entry, |(address_text, _)| address_text);
+    let address: Option<IpAddr> = unbracketed.parse().ok();
     address
-        .or_else(|| bare.rsplit_once(':')?.0.parse().ok())
+        .or_else(|| unbracketed.rsplit_once(':')?.0.parse().ok())
         .map(|address| address.to_canonical())
 }
 

@@ -12,11 +12,11 @@ use super::problem::{Kind, Problem};
 pub const ACCEPTED: &str = "gzip, zstd, deflate";
 
 /// Number of bytes that are unpacked of a compressed body before the limits for its size are checked again.
-const STEP: usize = 64 * 1_024;
+const CHUNK_BYTES: usize = 64 * 1_024;
 
 /// Maximum window, in bytes, of a request's body that is compressed with zstd, as RFC 9659 sets it. The header of a
 /// zstd frame may ask for gigabytes.
-const WINDOW: u64 = 8 * 1_024 * 1_024;
+const MAX_ZSTD_WINDOW: u64 = 8 * 1_024 * 1_024;
 
 /// Compression of a request's body, as `Content-Encoding` names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub enum Coding {
 /// # Errors
 /// The header names an unsupported compression, or several compressions (415).
 pub fn declared(headers: &HeaderMap) -> Result<Option<Coding>, Problem> {
-    let mut found = None;
+    let mut declared_coding = None;
     let values = headers.get_all(CONTENT_ENCODING).iter();
     for name in values.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')) {
         let coding = match name.trim_ascii().to_ascii_lowercase().as_slice() {
@@ -41,16 +41,16 @@ pub fn declared(headers: &HeaderMap) -> Result<Option<Coding>, Problem> {
             b"gzip" | b"x-gzip" => Coding::Gzip,
             b"zstd" => Coding::Zstd,
             b"deflate" => Coding::Deflate,
-            _ => return Err(unsupported()),
+            _ => return Err(unsupported_problem()),
         };
-        if found.replace(coding).is_some() {
-            return Err(unsupported());
+        if declared_coding.replace(coding).is_some() {
+            return Err(unsupported_problem());
         }
     }
-    Ok(found)
+    Ok(declared_coding)
 }
 
-fn unsupported() -> Problem {
+fn unsupported_problem() -> Problem {
     Kind::UnsupportedEncoding.because(format!(
         "Content-Encoding may be one of {ACCEPTED}, or absent"
     ))
@@ -74,31 +74,33 @@ impl Coding {
         }
     }
 
-    /// Unpacks a compressed body to at most `max` bytes. `room` is called with the size that the unpacked body may
+    /// Unpacks a compressed body to at most `max` bytes. `reserve` is called with the size that the unpacked body may
     /// reach, before memory is used for it.
     ///
     /// # Errors
-    /// The unpacked body would have more than `max` bytes (413), the body can't be unpacked (400), or `room`
+    /// The unpacked body would have more than `max` bytes (413), the body can't be unpacked (400), or `reserve`
     /// refuses the memory.
     pub fn unpack(
         self,
         body: &[u8],
         max: usize,
-        room: impl FnMut(usize) -> Result<(), Problem>,
+        reserve: impl FnMut(usize) -> Result<(), Problem>,
     ) -> Result<Vec<u8>, Problem> {
         match self {
-            Self::Gzip => read_bounded(MultiGzDecoder::new(body), max, room),
+            Self::Gzip => read_bounded(MultiGzDecoder::new(body), max, reserve),
             // The name stands for zlib's format; some send the bare one.
-            Self::Deflate if is_zlib(body) => read_bounded(ZlibDecoder::new(body), max, room),
-            Self::Deflate => read_bounded(DeflateDecoder::new(body), max, room),
+            Self::Deflate if is_zlib(body) => read_bounded(ZlibDecoder::new(body), max, reserve),
+            Self::Deflate => read_bounded(DeflateDecoder::new(body), max, reserve),
             Self::Zstd => {
-                if zstd_window_size(body).is_none_or(|window| window > WINDOW.max(as_u64(max))) {
-                    return Err(unreadable(
+                if zstd_window_size(body)
+                    .is_none_or(|window| window > MAX_ZSTD_WINDOW.max(as_u64(max)))
+                {
+                    return Err(unpack_problem(
                         "its window is larger than 8 MiB, or it is damaged",
                     ));
                 }
-                let frame = StreamingDecoder::new(body).map_err(unreadable)?;
-                read_bounded(frame, max, room)
+                let frame = StreamingDecoder::new(body).map_err(unpack_problem)?;
+                read_bounded(frame, max, reserve)
             }
         }
     }
@@ -108,32 +110,32 @@ fn as_u64(size: usize) -> u64 {
     u64::try_from(size).unwrap_or(u64::MAX)
 }
 
-fn unreadable(why: impl std::fmt::Display) -> Problem {
+fn unpack_problem(why: impl std::fmt::Display) -> Problem {
     Kind::InvalidBody.because(format!(
         "the body can't be unpacked as its Content-Encoding says: {why}"
     ))
 }
 
 fn read_bounded(
-    mut from: impl Read,
+    mut decoder: impl Read,
     max: usize,
-    mut room: impl FnMut(usize) -> Result<(), Problem>,
+    mut reserve: impl FnMut(usize) -> Result<(), Problem>,
 ) -> Result<Vec<u8>, Problem> {
     let mut unpacked = Vec::new();
     loop {
-        let before = unpacked.len();
-        let step = as_u64(STEP.min(max + 1 - before));
-        room(before + STEP)?;
-        (&mut from)
-            .take(step)
+        let old_len = unpacked.len();
+        let chunk_len = as_u64(CHUNK_BYTES.min(max + 1 - old_len));
+        reserve(old_len + CHUNK_BYTES)?;
+        (&mut decoder)
+            .take(chunk_len)
             .read_to_end(&mut unpacked)
-            .map_err(unreadable)?;
+            .map_err(unpack_problem)?;
         if unpacked.len() > max {
             return Err(Kind::TooLarge.because(format!(
                 "the body has more than {max} bytes when it is unpacked"
             )));
         }
-        if unpacked.len() == before {
+        if unpacked.len() == old_len {
             return Ok(unpacked);
         }
     }

@@ -42,11 +42,11 @@ impl Greeting {
 
     /// Creates the response that allows a `CloudEvents` sender to send events, and says how many per minute.
     fn cloudevents_permission(origin: &str, rate: RateLimit) -> Self {
-        let a_minute = u64::from(rate.requests_per_second) * 60;
+        let per_minute = u64::from(rate.requests_per_second) * 60;
         let headers = [
             ("allow", "POST".to_owned()),
             ("webhook-allowed-origin", origin.to_owned()),
-            ("webhook-allowed-rate", a_minute.to_string()),
+            ("webhook-allowed-rate", per_minute.to_string()),
         ];
         let headers = headers.map(|(name, value)| (HeaderName::from_static(name), value));
         Self {
@@ -74,12 +74,15 @@ pub struct Habits {
     pub names_in_body: bool,
 }
 
-pub const fn provider_habits(of: Handshake) -> Habits {
+pub const fn provider_habits(provider: Handshake) -> Habits {
     Habits {
-        wants_200: matches!(of, Handshake::Meta | Handshake::Okta | Handshake::Zoom),
+        wants_200: matches!(
+            provider,
+            Handshake::Meta | Handshake::Okta | Handshake::Zoom
+        ),
         // Two changes of one object may look the same to Microsoft Graph.
         names_in_body: matches!(
-            of,
+            provider,
             Handshake::Meta | Handshake::Okta | Handshake::Trello | Handshake::Zoom
         ),
     }
@@ -96,7 +99,7 @@ pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
 /// which the answer may name.
 pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
     let query = || body::pairs(head.uri.query().unwrap_or_default()).unwrap_or_default();
-    let asked = |name: &str| {
+    let parameter = |name: &str| {
         let found = query().into_iter().find(|(known, _)| known == name);
         found
             .map(|(_, value)| value)
@@ -105,28 +108,28 @@ pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> O
     match handshake {
         // The verify token is not compared: what it would prove, each event's signature proves.
         Handshake::Meta if head.method == Method::GET => {
-            let subscribes = asked("hub.mode").as_deref() == Some("subscribe");
-            asked("hub.challenge")
-                .filter(|_| subscribes)
+            let is_subscribe = parameter("hub.mode").as_deref() == Some("subscribe");
+            parameter("hub.challenge")
+                .filter(|_| is_subscribe)
                 .map(|challenge| Greeting::text(&challenge))
         }
         Handshake::MicrosoftGraph if head.method == Method::POST => {
-            asked("validationToken").map(|token| Greeting::text(&token))
+            parameter("validationToken").map(|token| Greeting::text(&token))
         }
         Handshake::Okta if head.method == Method::GET => {
-            let challenge = text(&head.headers, "x-okta-verification-challenge")?;
+            let challenge = header_text(&head.headers, "x-okta-verification-challenge")?;
             is_safe_challenge(challenge)
                 .then(|| Greeting::json(&json!({ "verification": challenge })))
         }
         Handshake::Trello if head.method == Method::HEAD => Some(Greeting::text("")),
         Handshake::Bitbucket => {
-            let event = text(&head.headers, "x-event-key")?;
-            let tests = head.method == Method::POST && event == "diagnostics:ping";
-            tests.then(|| Greeting::text(""))
+            let event = header_text(&head.headers, "x-event-key")?;
+            let is_ping = head.method == Method::POST && event == "diagnostics:ping";
+            is_ping.then(|| Greeting::text(""))
         }
         // <https://github.com/cloudevents/spec/blob/main/cloudevents/http-webhook.md#4-abuse-protection>
         Handshake::CloudEvents | Handshake::EventGrid if head.method == Method::OPTIONS => {
-            let origin = text(&head.headers, "webhook-request-origin")?;
+            let origin = header_text(&head.headers, "webhook-request-origin")?;
             is_safe_challenge(origin).then(|| Greeting::cloudevents_permission(origin, rate))
         }
         Handshake::Meta
@@ -145,7 +148,7 @@ pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> O
 /// Azure documents the credentials of its events, but none for this request.
 pub fn is_unsigned_validation(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
     handshake == Some(Handshake::EventGrid)
-        && text(headers, "aeg-event-type") == Some("SubscriptionValidation")
+        && header_text(headers, "aeg-event-type") == Some("SubscriptionValidation")
 }
 
 /// A provider's validation request that comes in a body, before the provider sends events.
@@ -165,22 +168,24 @@ pub enum Question {
 pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
     match handshake {
         Handshake::Slack => {
-            let asked: SlackQuestion = serde_json::from_slice(if_small(body)?).ok()?;
-            let asks = asked.r#type == "url_verification" && is_safe_challenge(&asked.challenge);
-            asks.then_some(Question::Slack(asked.challenge))
+            let message: SlackQuestion = serde_json::from_slice(if_small(body)?).ok()?;
+            let is_challenge =
+                message.r#type == "url_verification" && is_safe_challenge(&message.challenge);
+            is_challenge.then_some(Question::Slack(message.challenge))
         }
         Handshake::Zoom => {
-            let asked: ZoomQuestion = serde_json::from_slice(if_small(body)?).ok()?;
-            let token = asked.payload.plain_token;
-            let asks = asked.event == "endpoint.url_validation" && is_safe_challenge(&token);
-            asks.then_some(Question::Zoom(token))
+            let message: ZoomQuestion = serde_json::from_slice(if_small(body)?).ok()?;
+            let token = message.payload.plain_token;
+            let is_challenge =
+                message.event == "endpoint.url_validation" && is_safe_challenge(&token);
+            is_challenge.then_some(Question::Zoom(token))
         }
         Handshake::Github => {
-            (text(headers, "x-github-event") == Some("ping")).then_some(Question::Ping)
+            (header_text(headers, "x-github-event") == Some("ping")).then_some(Question::Ping)
         }
         Handshake::EventGrid if is_unsigned_validation(Some(handshake), headers) => {
-            let [asked]: [GridQuestion; 1] = serde_json::from_slice(if_small(body)?).ok()?;
-            let code = asked.data.validation_code;
+            let [message]: [GridQuestion; 1] = serde_json::from_slice(if_small(body)?).ok()?;
+            let code = message.data.validation_code;
             is_safe_challenge(&code).then_some(Question::EventGrid(code))
         }
         Handshake::Meta
@@ -255,7 +260,7 @@ fn if_small(body: &[u8]) -> Option<&[u8]> {
     (body.len() <= 4 * MAX_CHALLENGE).then_some(body)
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 

@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
     /// Time between two requests that come exactly at the allowed average rate, in nanoseconds.
-    cost: u64,
+    interval_nanos: u64,
     /// Time after which a spent burst is available again, in nanoseconds.
-    depth: u64,
+    burst_nanos: u64,
 }
 
 impl Quota {
@@ -29,32 +29,32 @@ impl Quota {
     pub fn new(per_second: u32, burst: u32) -> Self {
         let cost = 1_000_000_000 / u64::from(per_second.max(1));
         Self {
-            cost: cost.max(1),
-            depth: cost.max(1).saturating_mul(u64::from(burst.max(1))),
+            interval_nanos: cost.max(1),
+            burst_nanos: cost.max(1).saturating_mul(u64::from(burst.max(1))),
         }
     }
 
-    /// Checks whether the rate limit allows a request at `now`. `arrival` is the time at which the whole burst is
+    /// Checks whether the rate limit allows a request at `now`. `full_at` is the time at which the whole burst is
     /// available again. Returns its new value, or else how long to wait. All times are in nanoseconds.
-    fn admit(self, arrival: u64, now: u64) -> Result<u64, Duration> {
-        let next = arrival.max(now).saturating_add(self.cost);
-        let owed = next.saturating_sub(now);
-        if owed > self.depth {
-            Err(Duration::from_nanos(owed - self.depth))
+    fn admit(self, full_at: u64, now: u64) -> Result<u64, Duration> {
+        let next = full_at.max(now).saturating_add(self.interval_nanos);
+        let debt = next.saturating_sub(now);
+        if debt > self.burst_nanos {
+            Err(Duration::from_nanos(debt - self.burst_nanos))
         } else {
             Ok(next)
         }
     }
 
-    /// Takes back one counted request. Returns the new `arrival`: when the whole burst will be available again.
-    const fn refund(self, arrival: u64) -> u64 {
-        arrival.saturating_sub(self.cost)
+    /// Takes back one counted request. Returns the new `full_at`: when the whole burst will be available again.
+    const fn refund(self, full_at: u64) -> u64 {
+        full_at.saturating_sub(self.interval_nanos)
     }
 
     /// Returns the time until the whole burst is available again after it was spent.
     #[must_use]
     pub const fn window(self) -> Duration {
-        Duration::from_nanos(self.depth)
+        Duration::from_nanos(self.burst_nanos)
     }
 }
 
@@ -62,7 +62,7 @@ impl Quota {
 #[derive(Debug)]
 pub struct TokenBucket {
     quota: Quota,
-    arrival: AtomicU64,
+    full_at: AtomicU64,
 }
 
 /// Name of [`TokenBucket`] in earlier releases.
@@ -74,7 +74,7 @@ impl TokenBucket {
     pub const fn new(quota: Quota) -> Self {
         Self {
             quota,
-            arrival: AtomicU64::new(0),
+            full_at: AtomicU64::new(0),
         }
     }
 
@@ -89,17 +89,17 @@ impl TokenBucket {
     /// The token bucket is empty. The error says how long to wait, and no token was taken.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
         let now = nanos(now);
-        let mut seen = self.arrival.load(Ordering::Relaxed);
+        let mut old_full_at = self.full_at.load(Ordering::Relaxed);
         loop {
-            let next = self.quota.admit(seen, now)?;
-            match self.arrival.compare_exchange_weak(
-                seen,
+            let next = self.quota.admit(old_full_at, now)?;
+            match self.full_at.compare_exchange_weak(
+                old_full_at,
                 next,
                 Ordering::Relaxed,
                 Ordering::Relaxed,
             ) {
                 Ok(_) => return Ok(()),
-                Err(current) => seen = current,
+                Err(current) => old_full_at = current,
             }
         }
     }
@@ -109,25 +109,25 @@ impl TokenBucket {
     /// # Errors
     /// The token bucket is empty. The error says how long to wait.
     pub fn check(&self, now: Duration) -> Result<(), Duration> {
-        let arrival = self.arrival.load(Ordering::Relaxed);
-        self.quota.admit(arrival, nanos(now)).map(|_| ())
+        let full_at = self.full_at.load(Ordering::Relaxed);
+        self.quota.admit(full_at, nanos(now)).map(|_| ())
     }
 
     /// Takes tokens for events that have already come, even if the bucket has too few. The next requests then wait
     /// until the missing tokens are made up for.
     pub fn owe(&self, tokens: u64, now: Duration) {
-        let (now, cost) = (nanos(now), self.quota.cost.saturating_mul(tokens));
-        self.arrival
-            .update(Ordering::Relaxed, Ordering::Relaxed, |seen| {
-                seen.max(now).saturating_add(cost)
+        let (now, cost) = (nanos(now), self.quota.interval_nanos.saturating_mul(tokens));
+        self.full_at
+            .update(Ordering::Relaxed, Ordering::Relaxed, |old_full_at| {
+                old_full_at.max(now).saturating_add(cost)
             });
     }
 
     /// Gives back the token that [`TokenBucket::take`] took for a request, if another limit refuses the request.
     pub fn give_back(&self) {
-        self.arrival
-            .update(Ordering::Relaxed, Ordering::Relaxed, |seen| {
-                self.quota.refund(seen)
+        self.full_at
+            .update(Ordering::Relaxed, Ordering::Relaxed, |old_full_at| {
+                self.quota.refund(old_full_at)
             });
     }
 }
@@ -143,16 +143,16 @@ const SHARDS: usize = 16;
 /// Maximum number of entries per shard in the table of client addresses with failed requests. All 65,536 take about
 /// 2 MiB. If a shard is full, the address that would be forgotten first is removed, because forgetting it changes
 /// least.
-const PER_SHARD: usize = 4_096;
+const MAX_PER_SHARD: usize = 4_096;
 
 /// Number of client addresses that are compared to find one to remove from a full table, so that a full table costs
 /// the same as an empty one.
-const LOOKED_AT: usize = 16;
+const EVICTION_SAMPLE: usize = 16;
 
 /// Longest time for which a client address can be made to wait because of failed requests. Thousands of requests
 /// may fail at the same moment, and each of them counts. But many clients may share the address, and must not be
 /// refused for long because of one of them.
-const LONGEST_DEBT: Duration = Duration::from_mins(1);
+const MAX_DEBT: Duration = Duration::from_mins(1);
 
 /// Rate limits for failed requests, by client address. Only requests that failed a check count, because providers
 /// send all of their traffic from few addresses.
@@ -166,11 +166,11 @@ pub struct Addresses {
     hasher: RandomState,
     /// State of each rate limit, by the hash of client address and tenant, which are not kept themselves.
     shards: [Mutex<HashMap<u64, u64>>; SHARDS],
-    entries: AtomicUsize,
+    len: AtomicUsize,
 }
 
 /// Tenant name for requests that failed before their tenant was known.
-const NOBODY: &str = "";
+const NO_TENANT: &str = "";
 
 impl Addresses {
     #[must_use]
@@ -179,14 +179,14 @@ impl Addresses {
             quota,
             hasher: RandomState::new(),
             shards: std::array::from_fn(|_| Mutex::default()),
-            entries: AtomicUsize::new(0),
+            len: AtomicUsize::new(0),
         }
     }
 
     /// Returns the number of entries. Each is for one client address with failed requests to one tenant.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.entries.load(Ordering::Relaxed)
+        self.len.load(Ordering::Relaxed)
     }
 
     #[must_use]
@@ -200,7 +200,7 @@ impl Addresses {
     /// # Errors
     /// Too many requests of the address have failed. The error says how long to wait.
     pub fn check(&self, address: IpAddr, now: Duration) -> Result<(), Duration> {
-        self.admit(address, NOBODY, now)
+        self.admit(address, NO_TENANT, now)
     }
 
     /// Checks whether an address has had so many failed requests that the endpoints of `tenant` must refuse it.
@@ -218,14 +218,14 @@ impl Addresses {
             return Ok(());
         }
         let key = self.key(address, tenant);
-        let arrival = self.shard(key).get(&key).copied().unwrap_or_default();
-        self.quota.admit(arrival, nanos(now)).map(|_| ())
+        let full_at = self.shard(key).get(&key).copied().unwrap_or_default();
+        self.quota.admit(full_at, nanos(now)).map(|_| ())
     }
 
     /// Counts a failed request of a client address towards its limit at all endpoints, whatever their tenant. It
     /// counts even if the limit is already reached, because the request has been made.
     pub fn charge(&self, address: IpAddr, now: Duration) {
-        self.charge_at(NOBODY, address, now);
+        self.charge_at(NO_TENANT, address, now);
     }
 
     /// Counts a refused request of a client address towards its limit at the endpoints of `tenant` (namespace).
@@ -234,25 +234,27 @@ impl Addresses {
         let now = nanos(now);
         let mut shard = self.shard(key);
         if !shard.contains_key(&key) {
-            if shard.len() >= PER_SHARD {
+            if shard.len() >= MAX_PER_SHARD {
                 let leaves = shard
                     .iter()
-                    .take(LOOKED_AT)
-                    .min_by_key(|(_, arrival)| **arrival)
+                    .take(EVICTION_SAMPLE)
+                    .min_by_key(|(_, full_at)| **full_at)
                     .map(|(key, _)| *key);
                 if let Some(leaves) = leaves {
                     shard.remove(&leaves);
-                    self.entries.fetch_sub(1, Ordering::Relaxed);
+                    self.len.fetch_sub(1, Ordering::Relaxed);
                 }
             }
-            self.entries.fetch_add(1, Ordering::Relaxed);
+            self.len.fetch_add(1, Ordering::Relaxed);
         }
-        let arrival = shard.entry(key).or_default();
-        let most = now
-            .saturating_add(self.quota.depth)
-            .saturating_add(nanos(LONGEST_DEBT));
-        let next = (*arrival).max(now).saturating_add(self.quota.cost);
-        *arrival = next.min(most);
+        let full_at = shard.entry(key).or_default();
+        let latest = now
+            .saturating_add(self.quota.burst_nanos)
+            .saturating_add(nanos(MAX_DEBT));
+        let next = (*full_at)
+            .max(now)
+            .saturating_add(self.quota.interval_nanos);
+        *full_at = next.min(latest);
     }
 
     /// Forgets an address's failed requests, except those that count only at the endpoints of one tenant.
@@ -260,9 +262,9 @@ impl Addresses {
         if self.is_empty() {
             return;
         }
-        let key = self.key(address, NOBODY);
+        let key = self.key(address, NO_TENANT);
         if self.shard(key).remove(&key).is_some() {
-            self.entries.fetch_sub(1, Ordering::Relaxed);
+            self.len.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
@@ -271,10 +273,9 @@ impl Addresses {
         let now = nanos(now);
         for shard in &self.shards {
             let mut shard = shard.lock();
-            let before = shard.len();
-            shard.retain(|_, arrival| *arrival > now);
-            self.entries
-                .fetch_sub(before - shard.len(), Ordering::Relaxed);
+            let old_len = shard.len();
+            shard.retain(|_, full_at| *full_at > now);
+            self.len.fetch_sub(old_len - shard.len(), Ordering::Relaxed);
         }
     }
 
@@ -356,7 +357,7 @@ mod tests {
             addresses.charge(address, T0);
         }
         let wait = addresses.check(address, T0).unwrap_err();
-        assert_eq!(wait, LONGEST_DEBT + Duration::from_millis(500));
+        assert_eq!(wait, MAX_DEBT + Duration::from_millis(500));
         assert!(addresses.check(address, T0 + wait).is_ok());
     }
 
@@ -417,7 +418,7 @@ mod tests {
         for bits in 0..100_000_u32 {
             addresses.charge(IpAddr::from(bits.to_be_bytes()), T0);
         }
-        assert!(addresses.len() <= SHARDS * PER_SHARD);
+        assert!(addresses.len() <= SHARDS * MAX_PER_SHARD);
     }
 
     proptest! {

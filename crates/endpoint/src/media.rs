@@ -15,7 +15,7 @@ use super::{
 const JSON: &str = "application/json";
 
 /// Maximum number of characters of a sender's `Content-Type` that are shown to the operator of the endpoint.
-const QUOTED: usize = 60;
+const MAX_QUOTED_CHARS: usize = 60;
 
 /// Checks that the endpoint accepts the request's media type.
 pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
@@ -25,10 +25,10 @@ pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
     let accepted = endpoint.content_types.join(", ");
     let problem =
         Kind::UnsupportedMediaType.because(format!("Content-Type must be one of: {accepted}"));
-    let given: Vec<_> = headers.get_all(CONTENT_TYPE).iter().map(quoted).collect();
+    let sent_types: Vec<_> = headers.get_all(CONTENT_TYPE).iter().map(quoted).collect();
     Err(problem.inside(format!(
         "Content-Type is {}, and the endpoint's contentTypes are {accepted}",
-        given.join(" and ")
+        sent_types.join(" and ")
     )))
 }
 
@@ -66,6 +66,6 @@ fn is_unspecified(value: &HeaderValue) -> bool {
 /// Returns a sender's text shortened, in quotes and with escapes, so that it can't confuse a terminal or a log.
 fn quoted(value: &HeaderValue) -> String {
     let text = String::from_utf8_lossy(value.as_bytes());
-    let short: String = text.chars().take(QUOTED).collect();
+    let short: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     format!("{short:?}")
 }

@@ -389,8 +389,8 @@ impl Problem {
     /// Creates the refusal of a request that no entry of `auth` accepts. The sender learns the reason only if its
     /// header `X-Zen-Contract-Version` or `X-Request-Id` is wrong, or if a valid signature is for another tenant.
     #[must_use]
-    pub fn unverified(refused: Rejection) -> Self {
-        let mut problem = match refused.why {
+    pub fn unverified(rejection: Rejection) -> Self {
+        let mut problem = match rejection.why {
             Rejected::UnsupportedVersion => {
                 Kind::Malformed.because("X-Zen-Contract-Version must be v1alpha1")
             }
@@ -405,8 +405,8 @@ impl Problem {
             | Rejected::Stale => Kind::Unauthorized.because("the request was not verified"),
         };
         problem.inside = Some(Box::new(Inside {
-            reason: refused.why.label(),
-            detail: refused.detail,
+            reason: rejection.why.label(),
+            detail: rejection.detail,
         }));
         problem
     }
@@ -414,8 +414,8 @@ impl Problem {
     /// Changes a response status of 408 or 429 to 503, for a sender that repeats a request only after a 5xx.
     #[must_use]
     pub fn in_5xx(mut self) -> Self {
-        let passes = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
-        if passes.contains(&self.status) {
+        let retryable = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
+        if retryable.contains(&self.status) {
             self.status = StatusCode::SERVICE_UNAVAILABLE;
         }
         self

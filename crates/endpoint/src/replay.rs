@@ -20,7 +20,7 @@ pub const MAX_KEY: usize = 255;
 /// Prefix of an event's id if the sender gives it in an unsigned header, and signs another id for each delivery.
 /// Only the signed id tells whether a delivery is repeated. Otherwise, somebody could send a captured request again
 /// as a new event, with another value in the unsigned header.
-const EVENT: &str = "event";
+const EVENT_ORIGIN: &str = "event";
 
 /// How an endpoint recognizes repeated deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct Delivery {
 }
 
 /// Returns the event's id for a verified request, and the key by which a repeated delivery is recognized. A request
-/// that names no id gets the id `made`.
+/// that names no id gets the id `generated_id`.
 ///
 /// # Errors
 /// The header that names the delivery came twice, or is not 1 to 255 visible ASCII characters.
@@ -53,7 +53,7 @@ pub fn delivery(
     accepted: &Accepted<'_>,
     headers: &HeaderMap,
     payload: &PayloadDigest,
-    made: Uuid,
+    generated_id: Uuid,
 ) -> Result<Delivery, Problem> {
     let (origin, id) = if let Some(signed) = &accepted.signed_id {
         (accepted.scheme, signed.clone().into_owned())
@@ -61,23 +61,25 @@ pub fn delivery(
         // Both are signed, so that no header gets around it.
         let [time, payload] = [time.as_bytes(), &payload.0];
         (accepted.scheme, hex(&names::digest(&[time, payload])))
-    } else if let Some(key) = header(headers, &policy.header)? {
+    } else if let Some(key) = id_header(headers, &policy.header)? {
         ("header", key.to_owned())
-    } else if let Some(id) = unsigned(headers, accepted)? {
+    } else if let Some(id) = unsigned_id(headers, accepted)? {
         (accepted.scheme, id.to_owned())
     } else if policy.by_content {
         ("content", hex(&payload.0))
     } else {
         let mut text = Uuid::encode_buffer();
         return Ok(Delivery {
-            event_id: Arc::from(&*made.hyphenated().encode_lower(&mut text)),
+            event_id: Arc::from(&*generated_id.hyphenated().encode_lower(&mut text)),
             key: None,
         });
     };
-    let key = key_of(ingestor, origin, &id);
+    let key = key_for_id(ingestor, origin, &id);
     let name = accepted.event_name.map(HeaderName::from_static);
-    let name = name.map(|name| header(headers, &name)).transpose()?;
-    let (origin, id) = name.flatten().map_or((origin, &*id), |name| (EVENT, name));
+    let name = name.map(|name| id_header(headers, &name)).transpose()?;
+    let (origin, id) = name
+        .flatten()
+        .map_or((origin, &*id), |name| (EVENT_ORIGIN, name));
     let mut event_id = String::with_capacity(origin.len() + 1 + id.len());
     event_id.push_str(origin);
     event_id.push('/');
@@ -93,14 +95,18 @@ pub fn delivery(
 /// Ingestor.
 #[must_use]
 pub fn recognised(ingestor: &IngestorUid, event_id: &Arc<str>, headers: &HeaderMap) -> Delivery {
-    let signed = headers.get(zen::NONCE).and_then(|it| it.to_str().ok());
-    let parts = event_id.split_once('/').map(|parts| match (parts, signed) {
-        ((EVENT, _), Some(nonce)) => (zen::NAME, nonce),
-        (parts, _) => parts,
-    });
+    let signed_nonce = headers
+        .get(zen::NONCE)
+        .and_then(|value| value.to_str().ok());
+    let parts = event_id
+        .split_once('/')
+        .map(|parts| match (parts, signed_nonce) {
+            ((EVENT_ORIGIN, _), Some(nonce)) => (zen::NAME, nonce),
+            (parts, _) => parts,
+        });
     Delivery {
         event_id: Arc::clone(event_id),
-        key: parts.map(|(origin, id)| key_of(ingestor, origin, id)),
+        key: parts.map(|(origin, id)| key_for_id(ingestor, origin, id)),
     }
 }
 
@@ -120,19 +126,19 @@ pub enum Changed {
 /// Returns how to treat this delivery if its id came before with another body.
 #[must_use]
 pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) -> Changed {
-    let of = |origin: &str| {
+    let has_origin = |origin: &str| {
         let id = delivery.event_id.strip_prefix(origin);
         id.is_some_and(|id| id.starts_with('/'))
     };
-    let by_provider = of(accepted.scheme);
+    let is_provider_id = has_origin(accepted.scheme);
     // GitLab names deliveries in the header that is looked at by default.
-    let in_its_header = accepted
+    let is_provider_header = accepted
         .unsigned_id
         .is_some_and(|name| policy.header == name);
-    if accepted.is_rewritten && (by_provider || (in_its_header && of("header"))) {
+    if accepted.is_rewritten && (is_provider_id || (is_provider_header && has_origin("header"))) {
         return Changed::Same;
     }
-    if !by_provider || accepted.signed_id.is_some() {
+    if !is_provider_id || accepted.signed_id.is_some() {
         return Changed::Conflict;
     }
     Changed::Other
@@ -150,7 +156,7 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
         event_id.as_bytes(),
         &payload.0,
     ];
-    let key = Some(key(&fields));
+    let key = Some(digest_key(&fields));
     Delivery {
         event_id: event_id.into(),
         key,
@@ -158,34 +164,35 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
 }
 
 /// Returns the key by which a repeated delivery is recognized, for an id from this origin, such as a header.
-fn key_of(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
-    key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
+fn key_for_id(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
+    digest_key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
 }
 
 /// Returns half of the digest of `fields`, such as a delivery's id. A repeated delivery is recognized by this key.
-fn key(fields: &[&[u8]]) -> KeyHash {
+fn digest_key(fields: &[&[u8]]) -> KeyHash {
     let digest = names::digest(fields);
     KeyHash(digest.first_chunk().copied().unwrap_or_default())
 }
 
-fn unsigned<'a>(
+fn unsigned_id<'a>(
     headers: &'a HeaderMap,
     accepted: &Accepted<'_>,
 ) -> Result<Option<&'a str>, Problem> {
     match accepted.unsigned_id {
         None => Ok(None),
-        Some(name) => header(headers, &HeaderName::from_static(name)),
+        Some(name) => id_header(headers, &HeaderName::from_static(name)),
     }
 }
 
-fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
+fn id_header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
     let Some(value) = headers.get(name) else {
         return Ok(None);
     };
     let bytes = value.as_bytes();
-    let shaped = (1..=MAX_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
+    let is_well_formed =
+        (1..=MAX_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
     match value.to_str() {
-        Ok(text) if shaped && !twice(headers, name) => Ok(Some(text)),
+        Ok(text) if is_well_formed && !twice(headers, name) => Ok(Some(text)),
         _ => Err(Kind::Malformed.because(format!(
             "{name} must come once, with 1 to {MAX_KEY} visible ASCII characters"
         ))),

@@ -35,20 +35,20 @@ use verify::{Descriptor, Verifier};
 /// Number of parts into which the gateway's routing table is divided, as many as a byte has values. A change copies
 /// one part and shares the others. With 10,000 routes, that is 40 routes and 255 pointers, and takes some
 /// microseconds.
-const PARTS: usize = 256;
+const SHARDS: usize = 256;
 
 type RouteShard = HashMap<Arc<str>, Arc<Route>>;
 
 /// The gateway's routing table, which finds the endpoint for the path of a request.
 #[derive(Clone, Debug)]
 pub struct Table {
-    parts: Vec<Arc<RouteShard>>,
+    shards: Vec<Arc<RouteShard>>,
     /// Hashes a path to find its part of the routing table.
     hasher: RandomState,
     len: usize,
     /// Number of routes to endpoints that need a client certificate.
-    mutual: usize,
-    synced: bool,
+    mtls_routes: usize,
+    is_synced: bool,
 }
 
 #[derive(Debug)]
@@ -90,27 +90,27 @@ pub struct Absent {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
     headers: Vec<HeaderName>,
     /// True if an entry of `auth` that needs a client certificate has no usable keys at present.
-    mutual: bool,
+    has_mtls: bool,
 }
 
 impl Absent {
     /// Adds an entry of `auth` whose keys can't be used now, to recognize requests that only it could verify.
     pub fn add(&mut self, auth: &Auth) {
         let headers = Descriptor::find(auth).map(|scheme| scheme.headers(auth));
-        let secret = headers
+        let credentials = headers
             .into_iter()
             .flatten()
             .filter(|header| !header.stored);
         self.headers
-            .extend(secret.filter_map(|header| header.to_name()));
-        self.mutual |= auth.mtls.is_some();
+            .extend(credentials.filter_map(|header| header.to_name()));
+        self.has_mtls |= auth.mtls.is_some();
     }
 
     /// Returns whether the request has what an entry of `auth` without usable keys needs, such as a signature.
     #[must_use]
     pub fn may_verify(&self, headers: &HeaderMap, has_certificate: bool) -> bool {
         let mut names = self.headers.iter();
-        (self.mutual && has_certificate) || names.any(|name| headers.contains_key(name))
+        (self.has_mtls && has_certificate) || names.any(|name| headers.contains_key(name))
     }
 }
 
@@ -129,11 +129,11 @@ pub struct Spec {
 impl Default for Table {
     fn default() -> Self {
         Self {
-            parts: vec![Arc::default(); PARTS],
+            shards: vec![Arc::default(); SHARDS],
             hasher: RandomState::new(),
             len: 0,
-            mutual: 0,
-            synced: false,
+            mtls_routes: 0,
+            is_synced: false,
         }
     }
 }
@@ -144,7 +144,7 @@ impl Table {
     #[must_use]
     pub fn new(routes: impl IntoIterator<Item = (Arc<str>, Arc<Route>)>, synced: bool) -> Self {
         let mut table = Self {
-            synced,
+            is_synced: synced,
             ..Self::default()
         };
         for (path, route) in routes {
@@ -156,7 +156,7 @@ impl Table {
     /// Returns whether the routing table has the endpoints of all Ingestors. It doesn't while the gateway starts.
     #[must_use]
     pub const fn is_synced(&self) -> bool {
-        self.synced
+        self.is_synced
     }
 
     /// Returns a routing table with the same routes. `synced` says whether the table has the endpoints of all
@@ -164,7 +164,7 @@ impl Table {
     #[must_use]
     pub fn synced(&self, synced: bool) -> Self {
         Self {
-            synced,
+            is_synced: synced,
             ..self.clone()
         }
     }
@@ -176,25 +176,25 @@ impl Table {
 
     fn shard_mut(&mut self, path: &str) -> Option<&mut RouteShard> {
         let index = self.shard_index(path);
-        self.parts.get_mut(index).map(Arc::make_mut)
+        self.shards.get_mut(index).map(Arc::make_mut)
     }
 
     /// Adds the route to an endpoint to the routing table. It replaces any other route of the same path.
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
-        self.mutual += usize::from(route.endpoint.mutual);
-        let placed = Arc::clone(&route);
-        let before = self
+        self.mtls_routes += usize::from(route.endpoint.mutual);
+        let by_name = Arc::clone(&route);
+        let replaced = self
             .shard_mut(&path)
-            .and_then(|part| part.insert(path, route));
-        self.len += usize::from(before.is_none());
-        if let Some(before) = before {
-            self.mutual -= usize::from(before.endpoint.mutual);
-            self.remove_name_entry(&before);
+            .and_then(|shard| shard.insert(path, route));
+        self.len += usize::from(replaced.is_none());
+        if let Some(replaced) = replaced {
+            self.mtls_routes -= usize::from(replaced.endpoint.mutual);
+            self.remove_name_entry(&replaced);
         }
-        if placed.endpoint.placement.is_some() {
-            let name = name_key(&placed.endpoint.namespace, &placed.endpoint.name);
-            if let Some(part) = self.shard_mut(&name) {
-                part.insert(name, placed);
+        if by_name.endpoint.placement.is_some() {
+            let name = name_key(&by_name.endpoint.namespace, &by_name.endpoint.name);
+            if let Some(shard) = self.shard_mut(&name) {
+                shard.insert(name, by_name);
             }
         }
     }
@@ -203,11 +203,11 @@ impl Table {
     /// the routing table.
     fn remove_name_entry(&mut self, route: &Route) {
         let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
-        let found = self.get(&name);
-        if found.is_some_and(|found| found.ingestor == route.ingestor)
-            && let Some(part) = self.shard_mut(&name)
+        let entry = self.get(&name);
+        if entry.is_some_and(|entry| entry.ingestor == route.ingestor)
+            && let Some(shard) = self.shard_mut(&name)
         {
-            part.remove(&name);
+            shard.remove(&name);
         }
     }
 
@@ -219,15 +219,15 @@ impl Table {
         {
             return;
         }
-        if let Some(route) = self.shard_mut(path).and_then(|part| part.remove(path)) {
+        if let Some(route) = self.shard_mut(path).and_then(|shard| shard.remove(path)) {
             self.len -= 1;
-            self.mutual -= usize::from(route.endpoint.mutual);
+            self.mtls_routes -= usize::from(route.endpoint.mutual);
             self.remove_name_entry(&route);
         }
     }
 
     fn get(&self, path: &str) -> Option<&Arc<Route>> {
-        self.parts.get(self.shard_index(path))?.get(path)
+        self.shards.get(self.shard_index(path))?.get(path)
     }
 
     /// Returns the route to the endpoint at this path, or the reason why a request to it is refused.
@@ -236,7 +236,7 @@ impl Table {
     /// The routing table has no endpoint at this path: [`Kind::NotFound`], or [`Kind::NotInSync`] while the
     /// Ingestors have not all been read.
     pub fn find(&self, path: &str) -> Result<&Arc<Route>, Kind> {
-        self.get(path).ok_or(if self.synced {
+        self.get(path).ok_or(if self.is_synced {
             Kind::NotFound
         } else {
             Kind::NotInSync
@@ -253,7 +253,7 @@ impl Table {
     /// only if an endpoint needs it.
     #[must_use]
     pub const fn asks_clients(&self) -> bool {
-        self.mutual > 0
+        self.mtls_routes > 0
     }
 
     #[must_use]
@@ -297,11 +297,11 @@ impl Route {
     /// says, and at least as long as the operator has set for its namespace.
     #[must_use]
     pub fn window(&self) -> Duration {
-        let least = match &self.state {
+        let tenant_window = match &self.state {
             State::Open { tenant, .. } => tenant.allowance().window,
             State::Closed(_) => Duration::ZERO,
         };
-        self.endpoint.replay.window.max(least)
+        self.endpoint.replay.window.max(tenant_window)
     }
 }
 

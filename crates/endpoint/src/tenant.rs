@@ -13,9 +13,9 @@ use api::tenant::Allowance;
 pub struct Tenant {
     allowance: Allowance,
     /// Rate limit for verified requests of all endpoints in the namespace together. `None`: no limit.
-    bucket: Option<Arc<TokenBucket>>,
+    request_bucket: Option<Arc<TokenBucket>>,
     /// Rate limit for the namespace's events from inside the cluster, such as changed objects. `None`: no limit.
-    sources: Option<Arc<TokenBucket>>,
+    source_bucket: Option<Arc<TokenBucket>>,
 }
 
 impl Tenant {
@@ -29,15 +29,15 @@ impl Tenant {
     pub fn with(&self, allowance: Allowance) -> Self {
         let quota = allowance.rate;
         let quota = quota.map(|rate| Quota::new(rate.requests_per_second, rate.burst));
-        let kept = |bucket: &Option<Arc<TokenBucket>>| {
+        let reuse_or_create = |bucket: &Option<Arc<TokenBucket>>| {
             let quota = quota?;
-            let same = bucket.clone().filter(|bucket| bucket.quota() == quota);
-            Some(same.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))))
+            let unchanged = bucket.clone().filter(|bucket| bucket.quota() == quota);
+            Some(unchanged.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))))
         };
         Self {
             allowance,
-            bucket: kept(&self.bucket),
-            sources: kept(&self.sources),
+            request_bucket: reuse_or_create(&self.request_bucket),
+            source_bucket: reuse_or_create(&self.source_bucket),
         }
     }
 
@@ -51,7 +51,9 @@ impl Tenant {
     /// # Errors
     /// The namespace's rate limit is reached. The error says how long to wait, and the request doesn't count.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
-        self.bucket.as_ref().map_or(Ok(()), |it| it.take(now))
+        self.request_bucket
+            .as_ref()
+            .map_or(Ok(()), |bucket| bucket.take(now))
     }
 
     /// Checks whether the namespace's sources inside the cluster may bring more events at this time.
@@ -60,7 +62,10 @@ impl Tenant {
     /// The rate limit for the namespace's sources is reached. The error explains this to readers of an Ingestor's
     /// status.
     pub fn check_sources(&self, now: Duration) -> Result<(), String> {
-        let checked = self.sources.as_ref().map_or(Ok(()), |it| it.check(now));
+        let checked = self
+            .source_bucket
+            .as_ref()
+            .map_or(Ok(()), |bucket| bucket.check(now));
         checked.map_err(|_wait| {
             let rate = self.allowance.rate.map(|rate| rate.requests_per_second);
             format!(
@@ -72,7 +77,7 @@ impl Tenant {
 
     /// Counts events from inside the cluster, such as changed objects, towards the namespace's rate limit.
     pub fn spend_sources(&self, events: u64, now: Duration) {
-        if let Some(bucket) = &self.sources {
+        if let Some(bucket) = &self.source_bucket {
             bucket.owe(events, now);
         }
     }
@@ -80,7 +85,7 @@ impl Tenant {
     /// Returns the namespace's rate limit for the `RateLimit` headers of a response.
     #[must_use]
     pub fn limit(&self) -> Option<Limit> {
-        let (bucket, rate) = self.bucket.as_ref().zip(self.allowance.rate)?;
+        let (bucket, rate) = self.request_bucket.as_ref().zip(self.allowance.rate)?;
         Some(Limit::of("tenant", rate.burst, bucket.quota().window()))
     }
 }

@@ -44,9 +44,9 @@ impl WatchHealth {
     /// Records that the gateway's watch of Ingestors works, because the API server has answered it.
     pub(super) fn record_success(&self) {
         self.has_listed
-            .send_if_modified(|seen| !std::mem::replace(seen, true));
+            .send_if_modified(|has_listed| !std::mem::replace(has_listed, true));
         self.refusal
-            .send_if_modified(|refused| refused.take().is_some());
+            .send_if_modified(|refusal| refusal.take().is_some());
     }
 
     /// Records that the watch of Ingestors has failed. Only a refusal that people must fix counts, such as
@@ -55,9 +55,9 @@ impl WatchHealth {
         let Some(why) = explained("Ingestors", code(error)) else {
             return;
         };
-        self.refusal.send_if_modified(|refused| {
-            let is_new = refused.is_none();
-            *refused = Some(why);
+        self.refusal.send_if_modified(|refusal| {
+            let is_new = refusal.is_none();
+            *refusal = Some(why);
             is_new
         });
     }
@@ -89,10 +89,10 @@ impl WatchHealth {
     }
 
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
-        let mut refused = self.refusal.subscribe();
+        let mut refusal = self.refusal.subscribe();
         loop {
             gate.open();
-            if refused.wait_for(Option::is_some).await.is_err() {
+            if refusal.wait_for(Option::is_some).await.is_err() {
                 return;
             }
             let grace = if *self.has_listed.borrow() {
@@ -109,7 +109,7 @@ impl WatchHealth {
             };
             tokio::select! {
                 () = becoming_unready => {}
-                _ = refused.wait_for(Option::is_none) => {}
+                _ = refusal.wait_for(Option::is_none) => {}
                 () = self.poll_until_allowed(&api) => {}
             }
             info!("the API server shows Ingestors to this gateway");
@@ -118,10 +118,10 @@ impl WatchHealth {
 
     /// Asks the API server for Ingestors again and again, until it shows them.
     async fn poll_until_allowed(&self, api: &Api<Ingestor>) {
-        let one = ListParams::default().limit(1);
+        let first_item = ListParams::default().limit(1);
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if api.list_metadata(&one).await.is_ok() {
+            if api.list_metadata(&first_item).await.is_ok() {
                 self.refusal.send_replace(None);
                 return;
             }

@@ -32,18 +32,18 @@ const IDLE_CAPACITY: usize = 4 * 1_024;
 #[derive(Debug)]
 pub(super) struct Activity {
     clock: Arc<dyn Clock>,
-    opened: Instant,
+    opened_at: Instant,
     /// Time at which the connection became idle or began to receive the current request's header, in milliseconds
     /// after it was opened.
-    since: AtomicU64,
+    phase_start_millis: AtomicU64,
     /// True if the client has sent the beginning of a request's header, but not yet all of it.
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
     requests: AtomicUsize,
     /// True if the gateway has left the body of a request on this connection unread.
-    pub(super) unread: AtomicBool,
+    pub(super) has_unread_body: AtomicBool,
     /// Cancelled when the first request of the connection was answered.
-    served: CancellationToken,
+    first_response: CancellationToken,
     /// TLS certificates that the client has sent. Empty if the client has none or wasn't asked for them.
     certificates: OnceLock<Chain>,
     /// Raw bytes that were read since the last request began, kept to check the next header for request smuggling.
@@ -66,33 +66,33 @@ impl Activity {
     pub(super) fn new(clock: Arc<dyn Clock>, protocol: Protocol) -> Arc<Self> {
         let opened = clock.instant();
         // HTTP/2 begins with a preface that is due at once.
-        Self::opened_at(clock, protocol, opened, protocol == Protocol::Http2)
+        Self::starting_at(clock, protocol, opened, protocol == Protocol::Http2)
     }
 
-    /// Creates the state of a connection whose first byte came at `begun`. The time limit of its header counts from
+    /// Creates the state of a connection whose first byte came at `first_byte_at`. The time limit of its header counts from
     /// then.
     pub(super) fn since_first_byte(
         clock: Arc<dyn Clock>,
         protocol: Protocol,
-        begun: Instant,
+        first_byte_at: Instant,
     ) -> Arc<Self> {
-        Self::opened_at(clock, protocol, begun, true)
+        Self::starting_at(clock, protocol, first_byte_at, true)
     }
 
-    fn opened_at(
+    fn starting_at(
         clock: Arc<dyn Clock>,
         protocol: Protocol,
-        opened: Instant,
-        header: bool,
+        opened_at: Instant,
+        is_reading_header: bool,
     ) -> Arc<Self> {
         Arc::new(Self {
-            opened,
+            opened_at,
             clock,
-            since: AtomicU64::new(0),
-            is_reading_header: AtomicBool::new(header),
+            phase_start_millis: AtomicU64::new(0),
+            is_reading_header: AtomicBool::new(is_reading_header),
             requests: AtomicUsize::new(0),
-            unread: AtomicBool::new(false),
-            served: CancellationToken::new(),
+            has_unread_body: AtomicBool::new(false),
+            first_response: CancellationToken::new(),
             certificates: OnceLock::new(),
             raw_header: (protocol == Protocol::Http1).then(Mutex::default),
         })
@@ -100,7 +100,7 @@ impl Activity {
 
     /// Waits until the first request of this connection was answered.
     pub(super) async fn first_response_sent(&self) {
-        self.served.cancelled().await;
+        self.first_response.cancelled().await;
     }
 
     /// Stores the client certificates of the TLS handshake.
@@ -115,8 +115,11 @@ impl Activity {
     }
 
     fn elapsed_millis(&self) -> u64 {
-        let since = self.clock.instant().saturating_duration_since(self.opened);
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+        let elapsed = self
+            .clock
+            .instant()
+            .saturating_duration_since(self.opened_at);
+        u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Records that a request begins on the connection. If the request is `chunked`, also checks its raw header for
@@ -149,9 +152,10 @@ impl Activity {
             return;
         }
         frames.scan(bytes);
-        let header = frames.is_within_header();
-        if self.is_reading_header.swap(header, Ordering::Relaxed) != header {
-            self.since.store(self.elapsed_millis(), Ordering::Relaxed);
+        let is_in_header = frames.is_within_header();
+        if self.is_reading_header.swap(is_in_header, Ordering::Relaxed) != is_in_header {
+            self.phase_start_millis
+                .store(self.elapsed_millis(), Ordering::Relaxed);
         }
     }
 
@@ -163,7 +167,8 @@ impl Activity {
             return;
         }
         if !self.is_reading_header.swap(true, Ordering::Relaxed) {
-            self.since.store(self.elapsed_millis(), Ordering::Relaxed);
+            self.phase_start_millis
+                .store(self.elapsed_millis(), Ordering::Relaxed);
         }
         let mut raw_header = raw_header.lock();
         let room = MAX_RAW_HEADER.saturating_sub(raw_header.len());
@@ -180,23 +185,27 @@ impl Activity {
 
     /// Returns how long to wait until the connection's time limits are checked again. `None`: the connection must
     /// be closed, because a header came too slowly or no request came for too long.
-    pub(super) fn next_check_in(&self, header: Duration, idle: Duration) -> Option<Duration> {
+    pub(super) fn next_check_in(
+        &self,
+        header_timeout: Duration,
+        idle_timeout: Duration,
+    ) -> Option<Duration> {
         if self.requests.load(Ordering::Relaxed) > 0 {
-            return Some(header);
+            return Some(header_timeout);
         }
         let limit = if self.is_reading_header.load(Ordering::Relaxed) {
-            header
+            header_timeout
         } else {
-            idle
+            idle_timeout
         };
-        let spent = self
+        let spent_millis = self
             .elapsed_millis()
-            .saturating_sub(self.since.load(Ordering::Relaxed));
+            .saturating_sub(self.phase_start_millis.load(Ordering::Relaxed));
         limit
-            .checked_sub(Duration::from_millis(spent))
-            .filter(|left| !left.is_zero())
+            .checked_sub(Duration::from_millis(spent_millis))
+            .filter(|remaining| !remaining.is_zero())
             // A header may begin at any moment, so a long sleep is cut.
-            .map(|left| left.min(header / 2))
+            .map(|remaining| remaining.min(header_timeout / 2))
     }
 }
 
@@ -204,12 +213,12 @@ impl Drop for InFlight {
     fn drop(&mut self) {
         let activity = &self.0;
         activity
-            .since
+            .phase_start_millis
             .store(activity.elapsed_millis(), Ordering::Relaxed);
         activity.requests.fetch_sub(1, Ordering::Relaxed);
         // Only HTTP/2 connections wait for it.
         if activity.raw_header.is_none() {
-            activity.served.cancel();
+            activity.first_response.cancel();
         }
     }
 }

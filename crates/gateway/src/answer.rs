@@ -20,9 +20,9 @@ use endpoint::{
 
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
-const APPLIED: HeaderName = HeaderName::from_static("preference-applied");
-const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
-const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
+const PREFERENCE_APPLIED: HeaderName = HeaderName::from_static("preference-applied");
+const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
+const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 
 /// `TwiML` document that tells Twilio to do nothing: <https://www.twilio.com/docs/voice/twiml>.
 const TWIML: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?><Response/>"#;
@@ -33,10 +33,10 @@ pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) id: Arc<str>,
     pub(super) location: Option<String>,
-    pub(super) replayed: bool,
+    pub(super) is_replay: bool,
     /// Limit, in seconds, for the gateway's wait until the event is processed. The sender asked for it with
     /// `Prefer: wait`. `None`: the gateway didn't wait.
-    pub(super) waited: Option<u64>,
+    pub(super) wait_seconds: Option<u64>,
     pub(super) format: ResponseFormat,
 }
 
@@ -77,8 +77,8 @@ pub(super) enum Connection {
 
 impl Connection {
     /// Closes an HTTP/1 connection if it `ends` with this response. HTTP/2 has no header for that.
-    pub(super) fn after(ends: bool, version: http::Version) -> Self {
-        if ends && version < http::Version::HTTP_2 {
+    pub(super) fn close_if(is_last: bool, version: http::Version) -> Self {
+        if is_last && version < http::Version::HTTP_2 {
             Self::Close
         } else {
             Self::Keep
@@ -145,13 +145,13 @@ impl Responder {
         let location = answer.location.as_deref();
         let mut response = self.response(status, content, location, request_id, connection);
         let headers = response.headers_mut();
-        if answer.replayed {
+        if answer.is_replay {
             headers.insert(REPLAYED, HeaderValue::from_static("true"));
         }
-        if let Some(seconds) = answer.waited
+        if let Some(seconds) = answer.wait_seconds
             && let Ok(value) = HeaderValue::from_str(&format!("wait={seconds}"))
         {
-            headers.insert(APPLIED, value);
+            headers.insert(PREFERENCE_APPLIED, value);
         }
         response
     }
@@ -219,9 +219,9 @@ impl Responder {
         if let Some(limit) = problem.limit {
             // draft-ietf-httpapi-ratelimit-headers-10
             let policy = format!("\"{}\";q={};w={}", limit.of, limit.burst, limit.window);
-            let after = problem.retry_seconds().unwrap_or(1);
-            let state = format!("\"{}\";r=0;t={after}", limit.of);
-            for (name, text) in [(POLICY, policy), (LIMIT, state)] {
+            let reset_seconds = problem.retry_seconds().unwrap_or(1);
+            let state = format!("\"{}\";r=0;t={reset_seconds}", limit.of);
+            for (name, text) in [(RATE_LIMIT_POLICY, policy), (RATE_LIMIT, state)] {
                 if let Ok(value) = HeaderValue::from_str(&text) {
                     headers.insert(name, value);
                 }

@@ -34,7 +34,7 @@ const COUNTERS: usize = 4_096;
 /// fixed, so that the budget needs no lock and can't grow.
 #[derive(Debug)]
 pub(super) struct BodyBudget {
-    all: ByteCounter,
+    total: ByteCounter,
     limit: usize,
     clients: ByteCounters,
     tenants: ByteCounters,
@@ -60,8 +60,8 @@ struct ByteCounters {
 pub(super) struct BodyMemory {
     budget: Arc<BodyBudget>,
     /// Index of the counter for this client's bodies in memory. `None`: a trusted proxy, which has no such limit.
-    client: Option<usize>,
-    tenant: usize,
+    client_index: Option<usize>,
+    tenant_index: usize,
     bytes: usize,
 }
 
@@ -111,7 +111,7 @@ impl BodyBudget {
     /// address, and `tenant` bytes for the endpoints of one namespace.
     fn new(limit: usize, client: usize, tenant: usize) -> Self {
         Self {
-            all: ByteCounter::default(),
+            total: ByteCounter::default(),
             limit,
             clients: ByteCounters::new(client),
             tenants: ByteCounters::new(tenant),
@@ -119,8 +119,8 @@ impl BodyBudget {
         }
     }
 
-    pub(super) fn used(&self) -> usize {
-        self.all.0.load(Ordering::Relaxed)
+    pub(super) fn used_bytes(&self) -> usize {
+        self.total.0.load(Ordering::Relaxed)
     }
 
     /// Begins to count the memory of a body that `client` sends to an endpoint of `tenant`. If `client` is `None`,
@@ -128,8 +128,8 @@ impl BodyBudget {
     pub(super) fn reserve(self: &Arc<Self>, client: Option<IpAddr>, tenant: &str) -> BodyMemory {
         BodyMemory {
             budget: Arc::clone(self),
-            client: client.map(|client| self.counter_index(network_of(client))),
-            tenant: self.counter_index(tenant),
+            client_index: client.map(|client| self.counter_index(network_of(client))),
+            tenant_index: self.counter_index(tenant),
             bytes: 0,
         }
     }
@@ -150,9 +150,9 @@ impl BodyMemory {
     }
 
     fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
-        let all = self.budget.all.take(bytes);
-        let client = self.client().map(|share| share.take(bytes));
-        let tenant = self.tenant().map(|share| share.take(bytes));
+        let all = self.budget.total.take(bytes);
+        let client = self.client_index().map(|share| share.take(bytes));
+        let tenant = self.tenant_index().map(|share| share.take(bytes));
         self.bytes += bytes;
         if all > self.budget.limit {
             return Err(Kind::Overloaded.because("too many bodies are being read; try again"));
@@ -168,25 +168,29 @@ impl BodyMemory {
         Ok(())
     }
 
-    fn client(&self) -> Option<&ByteCounter> {
-        self.budget.clients.counters.get(self.client?)
+    fn client_index(&self) -> Option<&ByteCounter> {
+        self.budget.clients.counters.get(self.client_index?)
     }
 
-    fn tenant(&self) -> Option<&ByteCounter> {
-        self.budget.tenants.counters.get(self.tenant)
+    fn tenant_index(&self) -> Option<&ByteCounter> {
+        self.budget.tenants.counters.get(self.tenant_index)
     }
 }
 
 impl Drop for BodyMemory {
     fn drop(&mut self) {
-        let parts = [Some(&self.budget.all), self.client(), self.tenant()];
+        let parts = [
+            Some(&self.budget.total),
+            self.client_index(),
+            self.tenant_index(),
+        ];
         for share in parts.into_iter().flatten() {
             share.give_back(self.bytes);
         }
     }
 }
 
-/// Reads a request's body of at most `max` bytes within the time `limit`. `memory` counts the memory that the body
+/// Reads a request's body of at most `max` bytes within the time `timeout`. `memory` counts the memory that the body
 /// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `may_borrow`:
 /// a body that comes in one piece isn't copied out of its connection's buffer, which HTTP/1 doesn't use until the
 /// response.
@@ -198,7 +202,7 @@ pub(super) async fn read<B>(
     body: B,
     may_borrow: bool,
     max: usize,
-    limit: Duration,
+    timeout: Duration,
     memory: Option<BodyMemory>,
 ) -> Result<Payload, Problem>
 where
@@ -206,7 +210,7 @@ where
     B::Error: std::fmt::Display,
 {
     // The timer is armed only when the body isn't there yet.
-    tokio::time::timeout(limit, collect(body, may_borrow, max, memory))
+    tokio::time::timeout(timeout, collect(body, may_borrow, max, memory))
         .await
         .unwrap_or_else(|_| Err(Kind::Timeout.because("the body did not come in time")))
 }
@@ -222,12 +226,12 @@ where
     B::Error: std::fmt::Display,
 {
     // Where nothing is declared, it may be as long as allowed.
-    let end = body
+    let expected_len = body
         .size_hint()
         .exact()
         .and_then(|length| usize::try_from(length).ok());
-    let end = end.unwrap_or(max);
-    let (mut read, mut length): (Vec<u8>, usize) = (Vec::new(), 0);
+    let expected_len = expected_len.unwrap_or(max);
+    let (mut buffer, mut length): (Vec<u8>, usize) = (Vec::new(), 0);
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| {
             Kind::Aborted.because(format!("the body broke off or is malformed: {error}"))
@@ -239,34 +243,34 @@ where
         if length > max {
             return Err(Problem::too_large(max));
         }
-        if let Some(counted) = &mut memory {
-            counted.grow(data.len())?;
-            if may_borrow && read.is_empty() && body.is_end_stream() {
+        if let Some(reservation) = &mut memory {
+            reservation.grow(data.len())?;
+            if may_borrow && buffer.is_empty() && body.is_end_stream() {
                 return Ok(Payload {
                     bytes: data,
                     length,
                     memory,
                 });
             }
-            if read.capacity() < length {
-                read.reserve_exact(additional_capacity(read.len(), data.len(), end));
+            if buffer.capacity() < length {
+                buffer.reserve_exact(additional_capacity(buffer.len(), data.len(), expected_len));
             }
-            read.extend_from_slice(&data);
+            buffer.extend_from_slice(&data);
         }
     }
     Ok(Payload {
-        bytes: read.into(),
+        bytes: buffer.into(),
         length,
         memory,
     })
 }
 
-/// Returns how many bytes to add to the buffer of a request's body. `read` bytes are in it, and `next` more have
+/// Returns how many bytes to add to the buffer of a request's body. `buffered` bytes are in it, and `incoming` more have
 /// arrived. The buffer doubles each time, so that the body is rarely copied, but only up to the expected length
-/// `end`.
-fn additional_capacity(read: usize, next: usize, end: usize) -> usize {
-    let left = end.saturating_sub(read);
-    read.max(INITIAL_CAPACITY).min(left).max(next)
+/// `expected_len`.
+fn additional_capacity(buffered: usize, incoming: usize, expected_len: usize) -> usize {
+    let missing = expected_len.saturating_sub(buffered);
+    buffered.max(INITIAL_CAPACITY).min(missing).max(incoming)
 }
 
 #[cfg(test)]
@@ -286,9 +290,9 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(&payload.bytes[..], b"hello");
-        assert_eq!(budget.used(), 5);
+        assert_eq!(budget.used_bytes(), 5);
         drop(payload.memory);
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test]
@@ -335,7 +339,7 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(refused.kind, Kind::Overloaded);
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -349,7 +353,7 @@ mod tests {
             .await
             .unwrap_err();
         assert_eq!(refused.kind, Kind::Timeout);
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[test]
@@ -372,7 +376,7 @@ mod tests {
         );
         drop((first, second));
         assert!(budget.reserve(client("2001:db8::3"), "a").grow(40).is_ok());
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[test]
@@ -389,6 +393,6 @@ mod tests {
         let other = other.max_by_key(|it| budget.counter_index(it) != budget.counter_index("a"));
         assert!(budget.reserve(None, other.unwrap()).grow(25).is_ok());
         drop(first);
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 }

@@ -108,9 +108,9 @@ impl Catalog {
 
     /// Sets the limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     #[must_use]
-    pub fn allowing(self, usual: Allowance) -> Self {
+    pub fn allowing(self, allowance: Allowance) -> Self {
         Self {
-            default_allowance: usual,
+            default_allowance: allowance,
             ..self
         }
     }
@@ -125,27 +125,27 @@ impl Catalog {
     /// then returns what the gateway must do because of all recorded changes.
     pub fn apply(&mut self, input: Input) {
         match input {
-            Input::IngestorsListed(all) => {
+            Input::IngestorsListed(listed) => {
                 self.unlisted = Some(BTreeSet::new());
-                self.list_ingestors(None, all);
+                self.list_ingestors(None, listed);
             }
-            Input::IngestorsListedIn(namespace, all) => {
+            Input::IngestorsListedIn(namespace, listed) => {
                 if let Some(unlisted) = &mut self.unlisted {
                     unlisted.remove(&namespace);
                 }
-                self.list_ingestors(Some(&namespace), all);
+                self.list_ingestors(Some(&namespace), listed);
             }
             Input::IngestorApplied(found) => self.apply_ingestor(found),
             Input::IngestorUnreadable(unreadable) => self.keep_unreadable(unreadable),
             Input::IngestorDeleted(name) => self.delete_ingestor(&name),
-            Input::NamespacesListed(all) => {
+            Input::NamespacesListed(listed) => {
                 self.namespaces_listed = true;
                 let known: Vec<_> = self.namespaces.keys().cloned().collect();
-                let all: HashMap<_, _> = all.into_iter().collect();
-                for name in known.into_iter().filter(|name| !all.contains_key(name)) {
+                let listed: HashMap<_, _> = listed.into_iter().collect();
+                for name in known.into_iter().filter(|name| !listed.contains_key(name)) {
                     self.namespaces.remove(&name);
                 }
-                for (name, read) in all {
+                for (name, read) in listed {
                     self.apply_namespace(name, read);
                 }
             }
@@ -154,12 +154,12 @@ impl Catalog {
                 self.namespaces.remove(&name);
             }
             Input::Secret(name, read) => self.put_key_object(Holder::Secret, name, read),
-            Input::SecretsListed(namespace, all) => {
-                self.list_key_objects(Holder::Secret, &namespace, all);
+            Input::SecretsListed(namespace, listed) => {
+                self.list_key_objects(Holder::Secret, &namespace, listed);
             }
             Input::ConfigMap(name, read) => self.put_key_object(Holder::ConfigMap, name, read),
-            Input::ConfigMapsListed(namespace, all) => {
-                self.list_key_objects(Holder::ConfigMap, &namespace, all);
+            Input::ConfigMapsListed(namespace, listed) => {
+                self.list_key_objects(Holder::ConfigMap, &namespace, listed);
             }
             Input::Url(name, read) => self.put_key_object(Holder::Url, name, read),
             Input::SecretsForbidden(key) => {
@@ -191,21 +191,22 @@ impl Catalog {
     #[must_use]
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
-        let mut changed = self.published_synced != self.ingestors_listed();
+        let mut is_table_changed = self.published_synced != self.ingestors_listed();
         for uid in std::mem::take(&mut self.deleted) {
-            changed = true;
+            is_table_changed = true;
             settled.facts.push((uid.clone(), None));
             settled.sources.push((uid.clone(), None));
             self.to_forget.push((uid, 0));
         }
-        let forget = std::mem::take(&mut self.to_forget).into_iter();
-        let forget = forget.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
-        settled.actions.extend(forget);
+        let forget_actions = std::mem::take(&mut self.to_forget).into_iter();
+        let forget_actions =
+            forget_actions.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
+        settled.actions.extend(forget_actions);
         for (path, uid) in std::mem::take(&mut self.vacated_paths) {
             self.table.remove(&path, &uid);
         }
         for name in std::mem::take(&mut self.dirty) {
-            let owns = self.owns_its_path(&name);
+            let owns_path = self.owns_its_path(&name);
             let namespace = self.namespaces.get(&name.0);
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
@@ -216,21 +217,23 @@ impl Catalog {
                 || Arc::new(Tenant::new(self.default_allowance)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
-            if let Some(text) = namespace.and_then(|it| entry.spec_to_store(&it.uid)) {
+            if let Some(text) =
+                namespace.and_then(|namespace_state| entry.spec_to_store(&namespace_state.uid))
+            {
                 let ingestor = entry.uid.clone();
                 self.storing_spec.insert(name);
                 settled.actions.push(Action::PutSpec { ingestor, text });
             }
-            let inside = entry.has_cluster_source().then(|| Arc::clone(&tenant));
-            settled.sources.push((entry.uid.clone(), inside));
+            let source_tenant = entry.has_cluster_source().then(|| Arc::clone(&tenant));
+            settled.sources.push((entry.uid.clone(), source_tenant));
             let had_route = entry.route.is_some();
-            let place = EndpointInfo {
+            let context = EndpointInfo {
                 public_url: &self.public_url,
                 any_host: self.any_host,
                 ..EndpointInfo::default()
             };
-            let facts = entry.rebuild(owns, &self.key_objects, place, &tenant);
-            changed |= had_route || entry.route.is_some();
+            let facts = entry.rebuild(owns_path, &self.key_objects, context, &tenant);
+            is_table_changed |= had_route || entry.route.is_some();
             match &entry.route {
                 Some(route) => self.table.put(Arc::clone(&entry.path), Arc::clone(route)),
                 None => self.table.remove(&entry.path, &entry.uid),
@@ -244,7 +247,7 @@ impl Catalog {
             settled.unread.extend(unread.map(|name| (kind, name)));
             settled.watches.extend(objects.references.turned());
         }
-        if changed {
+        if is_table_changed {
             self.published_synced = self.ingestors_listed();
             settled.table = Some(self.table.synced(self.published_synced));
         }
@@ -299,25 +302,30 @@ impl Catalog {
         self.unlisted.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
-    fn list_ingestors(&mut self, namespace: Option<&str>, all: Listing) {
-        let readable = all
+    fn list_ingestors(&mut self, namespace: Option<&str>, listing: Listing) {
+        let readable = listing
             .found
             .iter()
             .map(|found| name_of(&found.ingestor.metadata));
-        let unreadable = all.unreadable.iter().map(|one| one.name.clone());
-        let listed: BTreeSet<Name> = readable.chain(unreadable).collect();
+        let unreadable = listing
+            .unreadable
+            .iter()
+            .map(|ingestor| ingestor.name.clone());
+        let listed_names: BTreeSet<Name> = readable.chain(unreadable).collect();
         let known = self.entries.keys().chain(self.unreadable.keys());
-        let gone: BTreeSet<_> = known
-            .filter(|name| namespace.is_none_or(|of| name.0 == of) && !listed.contains(*name))
+        let deleted: BTreeSet<_> = known
+            .filter(|name| {
+                namespace.is_none_or(|scope| name.0 == scope) && !listed_names.contains(*name)
+            })
             .cloned()
             .collect();
-        for name in gone {
+        for name in deleted {
             self.delete_ingestor(&name);
         }
-        for unreadable in all.unreadable {
+        for unreadable in listing.unreadable {
             self.keep_unreadable(unreadable);
         }
-        for found in all.found {
+        for found in listing.found {
             self.apply_ingestor(found);
         }
     }
@@ -364,7 +372,7 @@ impl Catalog {
             self.claims
                 .entry(path.clone())
                 .or_default()
-                .insert((entry.created, name.1.clone()));
+                .insert((entry.created_at, name.1.clone()));
             self.mark_claimants_dirty(&path);
         }
         self.by_uid.insert(uid, name.clone());
@@ -380,11 +388,11 @@ impl Catalog {
         });
         self.storing_spec.remove(name);
         let unreadable = self.unreadable.remove(name);
-        let gone = entry.or(unreadable);
-        if let Some(uid) = &gone {
+        let deleted_uid = entry.or(unreadable);
+        if let Some(uid) = &deleted_uid {
             self.by_uid.remove(uid);
         }
-        self.deleted.extend(gone);
+        self.deleted.extend(deleted_uid);
     }
 
     /// Removes an Ingestor's claim to the path of its endpoint, and its references to the Secrets, `ConfigMap`s and
@@ -394,7 +402,7 @@ impl Catalog {
             return;
         };
         let references: Vec<_> = entry.key_references().collect();
-        let claim = entry.claim().map(|path| (path, entry.created));
+        let claim = entry.claim().map(|path| (path, entry.created_at));
         for (kind, object) in references {
             self.key_objects
                 .for_kind_mut(kind)
@@ -430,16 +438,19 @@ impl Catalog {
 
     fn apply_namespace(&mut self, name: String, read: NamespaceRead) {
         let NamespaceRead { uid, allowance } = read;
-        let same = self.namespaces.get(&name).filter(|known| known.uid == uid);
-        let tenant = match same {
+        let unchanged = self.namespaces.get(&name).filter(|known| known.uid == uid);
+        let tenant = match unchanged {
             Some(known) if *known.tenant.allowance() == allowance => return,
             Some(known) => known.tenant.with(allowance),
             None => Tenant::new(allowance),
         };
-        let from = (name.clone(), String::new());
-        let inside = self.entries.range(from..).map(|(name, _)| name);
-        let inside: Vec<_> = inside.take_while(|(of, _)| *of == name).cloned().collect();
-        self.dirty.extend(inside);
+        let first_name = (name.clone(), String::new());
+        let ingestors = self.entries.range(first_name..).map(|(name, _)| name);
+        let ingestors: Vec<_> = ingestors
+            .take_while(|(namespace, _)| *namespace == name)
+            .cloned()
+            .collect();
+        self.dirty.extend(ingestors);
         let tenant = Arc::new(tenant);
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
@@ -453,9 +464,9 @@ impl Catalog {
         &mut self,
         kind: Holder,
         namespace: &str,
-        all: BTreeMap<String, SecretRead>,
+        listed: BTreeMap<String, SecretRead>,
     ) {
-        let users = self.key_objects.for_kind_mut(kind).list(namespace, all);
+        let users = self.key_objects.for_kind_mut(kind).list(namespace, listed);
         self.dirty.extend(users);
     }
 }

@@ -79,13 +79,13 @@ pub(super) async fn serve(
         shared.metrics.connections_timed_out.inc();
         return;
     }
-    let begun = shared.clock.instant();
+    let first_byte_at = shared.clock.instant();
     let address = peer.address;
     let Some(acceptor) = tls else {
         match tokio::time::timeout(limits.header_timeout, detect_protocol(&mut socket)).await {
             Ok(Ok((protocol, prefix))) => {
                 let activity =
-                    Activity::since_first_byte(Arc::clone(&shared.clock), protocol, begun);
+                    Activity::since_first_byte(Arc::clone(&shared.clock), protocol, first_byte_at);
                 serve_http(shared, socket, prefix, activity, protocol, peer).await;
             }
             Ok(Err(error)) => debug!(peer = %address, %error, "connection ended before a request"),
@@ -106,10 +106,10 @@ pub(super) async fn serve(
             serve_http(shared, stream, prefix, activity, protocol, peer).await;
         }
         Ok(Err(error)) => {
-            shared.metrics.handshakes_failed.inc();
+            shared.metrics.tls_handshakes_failed.inc();
             debug!(peer = %address, %error, "TLS handshake failed");
         }
-        Err(_) => shared.metrics.handshakes_failed.inc(),
+        Err(_) => shared.metrics.tls_handshakes_failed.inc(),
     }
 }
 
@@ -122,25 +122,25 @@ async fn wait_for_first_byte(
     slot: &OpenConnection,
     is_tls: bool,
 ) -> bool {
-    let header = shared.options.limits.header_timeout;
+    let header_timeout = shared.options.limits.header_timeout;
     let mut waited = Duration::ZERO;
     loop {
         let limit = if is_tls {
-            header
+            header_timeout
         } else {
             idle_timeout(shared, slot)
         };
-        let left = limit.saturating_sub(waited).min(header);
-        if left.is_zero() {
+        let next_wait = limit.saturating_sub(waited).min(header_timeout);
+        if next_wait.is_zero() {
             return false;
         }
-        if tokio::time::timeout(left, socket.wait_for_data())
+        if tokio::time::timeout(next_wait, socket.wait_for_data())
             .await
             .is_ok()
         {
             return true;
         }
-        waited += left;
+        waited += next_wait;
     }
 }
 
@@ -161,18 +161,18 @@ fn idle_timeout(shared: &Shared, slot: &OpenConnection) -> Duration {
 async fn detect_protocol<S: AsyncRead + Unpin>(
     socket: &mut S,
 ) -> std::io::Result<(Protocol, Bytes)> {
-    let mut read = Vec::with_capacity(PREFACE.len());
+    let mut prefix = Vec::with_capacity(PREFACE.len());
     loop {
-        let more = socket.take(u64::try_from(PREFACE.len() - read.len()).unwrap_or_default());
-        let count = { more }.read_buf(&mut read).await?;
-        let protocol = if read == PREFACE {
+        let limited = socket.take(u64::try_from(PREFACE.len() - prefix.len()).unwrap_or_default());
+        let count = { limited }.read_buf(&mut prefix).await?;
+        let protocol = if prefix == PREFACE {
             Protocol::Http2
-        } else if count == 0 || !PREFACE.starts_with(&read) {
+        } else if count == 0 || !PREFACE.starts_with(&prefix) {
             Protocol::Http1
         } else {
             continue;
         };
-        return Ok((protocol, read.into()));
+        return Ok((protocol, prefix.into()));
     }
 }
 
@@ -261,8 +261,8 @@ async fn drive<C>(
     loop {
         tokio::select! {
             biased;
-            ended = connection.as_mut() => {
-                if let Err(error) = ended {
+            result = connection.as_mut() => {
+                if let Err(error) = result {
                     debug!(%error, "connection ended");
                 }
                 return;
@@ -272,11 +272,11 @@ async fn drive<C>(
                 graceful_shutdown(connection.as_mut());
             }
             () = watchdog.as_mut() => {
-                let Some(left) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, slot)) else {
+                let Some(next_check) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, slot)) else {
                     shared.metrics.connections_timed_out.inc();
                     return;
                 };
-                watchdog.set(tokio::time::sleep(left));
+                watchdog.set(tokio::time::sleep(next_check));
             }
         }
     }
@@ -296,7 +296,7 @@ async fn serve_request(
     let origin = Origin {
         peer,
         framing,
-        unread: &activity.unread,
+        has_unread_body: &activity.has_unread_body,
         score: &score,
     };
     let is_http2 = request.version() == http::Version::HTTP_2;

@@ -33,10 +33,10 @@ const INPUT_QUEUE_LENGTH: usize = 1_024;
 
 /// Maximum number of changes from Kubernetes watches that are applied before a new routing table is built. Many
 /// changes then cost one build, and none waits long.
-const BATCH: usize = 256;
+const MAX_BATCH: usize = 256;
 
 /// Wait before a failed call to the journal is repeated.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Number of times that the wait before a retry is doubled when the journal fails to remove a deleted Ingestor's
 /// data. The longest wait is 64 s, because nobody needs the removal soon.
@@ -57,7 +57,7 @@ pub(super) struct ControlLoop {
     journal_calls: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
     key_watches: BTreeMap<WatchKey, KeyWatch>,
     has_forgotten_orphans: bool,
-    ready: bool,
+    was_ready: bool,
 }
 
 /// A running watch of Secrets or `ConfigMap`s, or a task that fetches the keys at a URL regularly.
@@ -91,7 +91,7 @@ impl ControlLoop {
             journal_calls: FuturesUnordered::new(),
             key_watches: BTreeMap::new(),
             has_forgotten_orphans: false,
-            ready: false,
+            was_ready: false,
         }
     }
 
@@ -107,7 +107,7 @@ impl ControlLoop {
                 input = self.inputs.recv() => input,
             };
             self.apply(first);
-            for _ in 0..BATCH {
+            for _ in 0..MAX_BATCH {
                 let journaled = self.journal_calls.next().now_or_never().flatten();
                 let Some(input) = journaled.flatten().or_else(|| self.inputs.try_recv().ok())
                 else {
@@ -176,12 +176,12 @@ impl ControlLoop {
         match self.catalog.waiting() {
             _ if self.shared.draining.is_cancelled() => {}
             None => {
-                self.ready = true;
+                self.was_ready = true;
                 self.gate.open();
             }
             // Once the gateway is ready, a spec on its way into the journal doesn't make it
             // unready.
-            Some(why) if !self.ready => self.gate.shut(why),
+            Some(why) if !self.was_ready => self.gate.shut(why),
             Some(_) => {}
         }
     }
@@ -194,7 +194,7 @@ impl ControlLoop {
                     Ok(digest) => Some(digest),
                     Err(error) => {
                         warn!(%ingestor, %error, "decision spec not recorded; trying again");
-                        tokio::time::sleep(RETRY).await;
+                        tokio::time::sleep(RETRY_DELAY).await;
                         None
                     }
                 };
@@ -286,7 +286,7 @@ async fn forget(log: Arc<dyn Log>, ingestor: IngestorUid, attempt: u32) -> Optio
         Err(AppendError::Closing) => None,
         Err(error) => {
             warn!(%ingestor, %error, "deleted Ingestor not forgotten by the journal; trying again");
-            let wait = RETRY.saturating_mul(1 << attempt.min(MAX_DOUBLINGS));
+            let wait = RETRY_DELAY.saturating_mul(1 << attempt.min(MAX_DOUBLINGS));
             tokio::time::sleep(wait).await;
             let attempt = attempt.saturating_add(1);
             Some(Input::NotForgotten { ingestor, attempt })

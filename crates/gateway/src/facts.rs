@@ -41,9 +41,9 @@ struct ReportedFacts {
     facts: HashMap<IngestorUid, Facts>,
     /// Ingestors whose part of the journal's disk space was full, and whether it was still full at the last check.
     /// The gateway must check this regularly, because no event reports that there is room again.
-    full: HashMap<IngestorUid, bool>,
+    full_shares: HashMap<IngestorUid, bool>,
     /// For each Ingestor, its name for the log, and the requests that its endpoint has refused.
-    refused: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
+    refusals: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
     /// Refused requests whose path belongs to no endpoint.
     unrouted: RefusalLog,
     /// Ingestors with refused requests that the cores haven't been told about yet. `last_report` is the time when the
@@ -68,21 +68,21 @@ impl ReportedFacts {
         self.changes.note(&ingestor);
         if let Some(facts) = facts {
             if facts.share_full {
-                self.full.insert(ingestor.clone(), true);
+                self.full_shares.insert(ingestor.clone(), true);
             } else {
-                self.full.remove(&ingestor);
+                self.full_shares.remove(&ingestor);
             }
             self.facts.insert(ingestor, facts);
         } else {
-            self.full.remove(&ingestor);
-            self.refused.remove(&ingestor);
+            self.full_shares.remove(&ingestor);
+            self.refusals.remove(&ingestor);
             self.unreported.remove(&ingestor);
             self.facts.remove(&ingestor);
         }
     }
 
     fn with_refusals(&self, ingestor: &IngestorUid, facts: &Facts) -> Facts {
-        let refused = self.refused.get(ingestor);
+        let refused = self.refusals.get(ingestor);
         Facts {
             refused_requests: refused.map_or_else(Vec::new, |(_, refusals)| refusals.requests()),
             ..facts.clone()
@@ -116,15 +116,15 @@ impl FactTable {
 
     /// Records whether the Ingestor's part of the journal's disk space was full when its last event came.
     pub(super) fn set_share_full(&self, ingestor: &IngestorUid, full: bool) {
-        self.amend(ingestor, |facts| facts.share_full = full);
+        self.modify(ingestor, |facts| facts.share_full = full);
     }
 
     /// Records whether events are stored in only one region although the Ingestor wants two.
     pub(super) fn set_single_copy(&self, ingestor: &IngestorUid, single: bool) {
-        self.amend(ingestor, |facts| facts.single = single);
+        self.modify(ingestor, |facts| facts.single = single);
     }
 
-    fn amend(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut Facts)) {
+    fn modify(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut Facts)) {
         let mut state = self.state.write();
         if let Some(mut facts) = state.facts.get(ingestor).cloned() {
             change(&mut facts);
@@ -155,28 +155,29 @@ impl FactTable {
         if !state.unreported.contains(ingestor) {
             state.unreported.insert(ingestor.clone());
         }
-        if !state.refused.contains_key(ingestor) {
+        if !state.refusals.contains_key(ingestor) {
             let refusals = (Arc::clone(name), RefusalLog::default());
-            state.refused.insert(ingestor.clone(), refusals);
+            state.refusals.insert(ingestor.clone(), refusals);
         }
-        let (_, refusals) = state.refused.get_mut(ingestor)?;
+        let (_, refusals) = state.refusals.get_mut(ingestor)?;
         refusals.record(refused, now, may_log)
     }
 
     /// Returns the endpoints that refused the most requests since the start: the Ingestor's name, the number of
     /// refused requests, and the number of events that it has ever accepted.
-    pub(super) fn most_refused(&self, most: usize) -> Vec<(Arc<str>, u64, u64)> {
+    pub(super) fn most_refused(&self, limit: usize) -> Vec<(Arc<str>, u64, u64)> {
         let state = self.state.read();
-        let refused = state.refused.iter();
-        let mut all: Vec<_> = refused
+        let refused = state.refusals.iter();
+        let mut endpoints: Vec<_> = refused
             .map(|(uid, (name, refusals))| (Arc::clone(name), refusals.count(), uid.clone()))
             .collect();
         drop(state);
-        all.sort_unstable_by(|(a, some, _), (b, more, _)| (more, a).cmp(&(some, b)));
-        all.truncate(most);
+        endpoints.sort_unstable_by(|(a, some, _), (b, more, _)| (more, a).cmp(&(some, b)));
+        endpoints.truncate(limit);
         let accepted = |uid: &IngestorUid| self.endpoints.tally(uid).requests;
-        let all = all.into_iter();
-        all.map(|(name, refused, uid)| (name, refused, accepted(&uid)))
+        let endpoints = endpoints.into_iter();
+        endpoints
+            .map(|(name, refused, uid)| (name, refused, accepted(&uid)))
             .collect()
     }
 
@@ -185,11 +186,11 @@ impl FactTable {
         let may_log = || self.log_limit.take(now).is_ok();
         let mut state = self.state.write();
         let unrouted = state.unrouted.take_unlogged(now, may_log);
-        let mut all: Vec<_> = unrouted.into_iter().map(|left| (None, left)).collect();
-        let owing = state.refused.values_mut();
+        let mut unlogged: Vec<_> = unrouted.into_iter().map(|left| (None, left)).collect();
+        let owing = state.refusals.values_mut();
         for (name, refusals) in owing.filter(|(_, refusals)| refusals.has_unlogged()) {
             let left = refusals.take_unlogged(now, may_log).into_iter();
-            all.extend(left.map(|left| (Some(Arc::clone(name)), left)));
+            unlogged.extend(left.map(|left| (Some(Arc::clone(name)), left)));
         }
         drop(state);
         let left_out = |(ingestor, (requests, count))| UnloggedRefusals {
@@ -197,7 +198,7 @@ impl FactTable {
             requests,
             count,
         };
-        all.into_iter().map(left_out).collect()
+        unlogged.into_iter().map(left_out).collect()
     }
 
     /// Tells the cores which Ingestors' endpoints have refused requests since the last time, so that they update
@@ -219,21 +220,21 @@ impl FactTable {
     /// call. Marks them as changed, so that cores update their statuses.
     fn refresh_full_shares(&self) {
         let state = self.state.read();
-        let full = state.full.iter();
-        let before: Vec<_> = full.map(|(uid, full)| (uid.clone(), *full)).collect();
+        let full = state.full_shares.iter();
+        let was_full: Vec<_> = full.map(|(uid, full)| (uid.clone(), *full)).collect();
         drop(state);
-        let moved = before.into_iter().filter_map(|(uid, before)| {
-            let now = self.is_share_full(&uid);
-            (now != before).then_some((uid, now))
+        let changed = was_full.into_iter().filter_map(|(uid, was_full)| {
+            let is_full = self.is_share_full(&uid);
+            (is_full != was_full).then_some((uid, is_full))
         });
-        let moved: Vec<_> = moved.collect();
-        if moved.is_empty() {
+        let changed: Vec<_> = changed.collect();
+        if changed.is_empty() {
             return;
         }
         let mut state = self.state.write();
-        for (uid, now) in moved {
-            if let Some(full) = state.full.get_mut(&uid) {
-                *full = now;
+        for (uid, is_full) in changed {
+            if let Some(full) = state.full_shares.get_mut(&uid) {
+                *full = is_full;
                 state.changes.note(&uid);
             }
         }

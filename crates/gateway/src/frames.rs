@@ -18,12 +18,12 @@ const END_HEADERS: u8 = 0x4;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FrameScanner {
     /// Number of bytes of the HTTP/2 preface that haven't arrived yet.
-    preface: usize,
+    preface_remaining: usize,
     /// Header of the current HTTP/2 frame, of which `scan` bytes have arrived.
-    head: [u8; FRAME_HEADER_LEN],
-    read: usize,
+    frame_header: [u8; FRAME_HEADER_LEN],
+    frame_header_len: usize,
     /// Number of bytes of the current HTTP/2 frame's payload that haven't arrived yet.
-    payload: usize,
+    payload_remaining: usize,
     /// Says whether the current frame is the last one of a request's header. `None`: no request's header is being
     /// received.
     header: Option<EndsHeader>,
@@ -38,10 +38,10 @@ enum EndsHeader {
 impl Default for FrameScanner {
     fn default() -> Self {
         Self {
-            preface: PREFACE.len(),
-            head: [0; FRAME_HEADER_LEN],
-            read: 0,
-            payload: 0,
+            preface_remaining: PREFACE.len(),
+            frame_header: [0; FRAME_HEADER_LEN],
+            frame_header_len: 0,
+            payload_remaining: 0,
             header: None,
         }
     }
@@ -50,23 +50,26 @@ impl Default for FrameScanner {
 impl FrameScanner {
     /// Parses bytes from a client as HTTP/2 frames. Only frame headers are copied; payloads are skipped.
     pub(super) fn scan(&mut self, mut bytes: &[u8]) {
-        skip(&mut bytes, &mut self.preface);
+        skip(&mut bytes, &mut self.preface_remaining);
         while !bytes.is_empty() {
-            if self.payload > 0 {
-                skip(&mut bytes, &mut self.payload);
+            if self.payload_remaining > 0 {
+                skip(&mut bytes, &mut self.payload_remaining);
                 self.end_of_frame();
                 continue;
             }
-            let room = self.head.get_mut(self.read..).unwrap_or_default();
-            let count = room.len().min(bytes.len());
-            let (now, rest) = bytes.split_at(count);
-            for (to, from) in room.iter_mut().zip(now) {
+            let unfilled = self
+                .frame_header
+                .get_mut(self.frame_header_len..)
+                .unwrap_or_default();
+            let count = unfilled.len().min(bytes.len());
+            let (taken, rest) = bytes.split_at(count);
+            for (to, from) in unfilled.iter_mut().zip(taken) {
                 *to = *from;
             }
             bytes = rest;
-            self.read += count;
-            if self.read == FRAME_HEADER_LEN {
-                self.read = 0;
+            self.frame_header_len += count;
+            if self.frame_header_len == FRAME_HEADER_LEN {
+                self.frame_header_len = 0;
                 self.begin_frame();
                 self.end_of_frame();
             }
@@ -74,12 +77,12 @@ impl FrameScanner {
     }
 
     pub(super) const fn is_within_header(&self) -> bool {
-        self.preface > 0 || self.header.is_some()
+        self.preface_remaining > 0 || self.header.is_some()
     }
 
     fn begin_frame(&mut self) {
-        let [a, b, c, kind, flags, ..] = self.head;
-        self.payload = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+        let [a, b, c, kind, flags, ..] = self.frame_header;
+        self.payload_remaining = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if matches!(kind, HEADERS | CONTINUATION) {
             let last = flags & END_HEADERS != 0;
             self.header = Some(if last {
@@ -91,17 +94,17 @@ impl FrameScanner {
     }
 
     fn end_of_frame(&mut self) {
-        if self.payload == 0 && self.header == Some(EndsHeader::Yes) {
+        if self.payload_remaining == 0 && self.header == Some(EndsHeader::Yes) {
             self.header = None;
         }
     }
 }
 
-/// Removes `left` bytes from the front of `bytes`, or as many as there are, and subtracts their number from `left`.
-fn skip(bytes: &mut &[u8], left: &mut usize) {
-    let count = bytes.len().min(*left);
+/// Removes `remaining` bytes from the front of `bytes`, or as many as there are, and subtracts their number from `remaining`.
+fn skip(bytes: &mut &[u8], remaining: &mut usize) {
+    let count = bytes.len().min(*remaining);
     *bytes = bytes.get(count..).unwrap_or_default();
-    *left -= count;
+    *remaining -= count;
 }
 
 #[cfg(test)]

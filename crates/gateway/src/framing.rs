@@ -20,10 +20,10 @@ pub(super) fn check(raw: &[u8], method: &str) -> Framing {
     // Skips line ends before a request, as the parser does.
     let start = raw.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
     let head = start.and_then(|start| raw.get(start..)).unwrap_or_default();
-    let ours = head
+    let starts_with_method = head
         .strip_prefix(method.as_bytes())
         .is_some_and(|rest| rest.first() == Some(&b' '));
-    if !ours {
+    if !starts_with_method {
         return Framing::Unknown;
     }
     for line in head.split_inclusive(|byte| *byte == b'\n') {

@@ -22,7 +22,7 @@ pub(super) struct LoadGauges {
     /// Maximum number of requests that may wait at once until their event is processed.
     max_waiters: usize,
     body_bytes: IntGauge,
-    failing: IntGauge,
+    failing_addresses: IntGauge,
     waiting: IntGauge,
 }
 
@@ -41,7 +41,7 @@ impl LoadGauges {
                 "gateway_bodies_bytes",
                 "Bytes of bodies in memory: being read, or on their way into the journal",
             )?,
-            failing: IntGauge::new(
+            failing_addresses: IntGauge::new(
                 "gateway_failing_addresses",
                 "Client addresses whose failing requests are remembered, each once for a namespace",
             )?,
@@ -53,7 +53,7 @@ impl LoadGauges {
     }
 
     const fn gauges(&self) -> [&IntGauge; 3] {
-        [&self.body_bytes, &self.failing, &self.waiting]
+        [&self.body_bytes, &self.failing_addresses, &self.waiting]
     }
 }
 
@@ -67,7 +67,7 @@ impl Collector for LoadGauges {
         let waiting = self
             .max_waiters
             .saturating_sub(self.waiters.available_permits());
-        let levels = [self.bodies.used(), self.addresses.len(), waiting];
+        let levels = [self.bodies.used_bytes(), self.addresses.len(), waiting];
         let gauges = self.gauges().into_iter().zip(levels);
         gauges
             .flat_map(|(gauge, level)| {
@@ -89,13 +89,16 @@ pub(super) struct RefusalCounters {
     facts: Arc<FactTable>,
     /// Names and help texts of the metrics about refused requests, for the Prometheus registry. The values are
     /// computed whenever they are collected.
-    described: [IntCounterVec; 2],
+    descriptions: [IntCounterVec; 2],
 }
 
 impl RefusalCounters {
     pub(super) fn new(facts: Arc<FactTable>) -> prometheus::Result<Self> {
         let described = Self::counters()?;
-        Ok(Self { facts, described })
+        Ok(Self {
+            facts,
+            descriptions: described,
+        })
     }
 
     fn counters() -> prometheus::Result<[IntCounterVec; 2]> {
@@ -118,18 +121,18 @@ impl RefusalCounters {
 
 impl Collector for RefusalCounters {
     fn desc(&self) -> Vec<&Desc> {
-        self.described.iter().flat_map(Collector::desc).collect()
+        self.descriptions.iter().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();
         };
-        for (title, refused, taken) in self.facts.most_refused(MAX_ENDPOINT_SERIES) {
+        for (title, refused_count, accepted_count) in self.facts.most_refused(MAX_ENDPOINT_SERIES) {
             let (namespace, name) = title.split_once('/').unwrap_or_default();
             let labels = [namespace, name];
-            rejected.with_label_values(&labels).inc_by(refused);
-            accepted.with_label_values(&labels).inc_by(taken);
+            rejected.with_label_values(&labels).inc_by(refused_count);
+            accepted.with_label_values(&labels).inc_by(accepted_count);
         }
         [rejected.collect(), accepted.collect()].concat()
     }

@@ -70,10 +70,10 @@ pub(super) struct Shared {
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
-    pub(super) fruitless: Addresses,
+    pub(super) fruitless_addresses: Addresses,
     pub(super) bodies: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
-    pub(super) delayed: Semaphore,
+    pub(super) delay_permits: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
     pub(super) leaving: CancellationToken,
     /// Cancelled when the gateway accepts no more events.
@@ -93,7 +93,7 @@ pub(super) struct Origin<'a> {
     /// request has no `Transfer-Encoding`.
     pub(super) framing: Option<Framing>,
     /// Set when the request's body was not read to its end.
-    pub(super) unread: &'a AtomicBool,
+    pub(super) has_unread_body: &'a AtomicBool,
     /// Record of whether the requests of this connection were accepted or refused.
     pub(super) score: &'a SenderScore,
 }
@@ -146,7 +146,7 @@ impl Shared {
     /// Counts a request that the HTTP library refused because it couldn't parse it. Behind a proxy, the client is
     /// unknown, so the refusal counts for the proxy's address.
     pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
-        self.metrics.reject(kind);
+        self.metrics.count_rejected(kind);
         if kind.charges_address() {
             self.intake
                 .limits
@@ -174,7 +174,7 @@ impl Shared {
         let mut pending = Pending {
             metrics: &self.metrics,
             span: span.clone(),
-            counted: false,
+            is_counted: false,
         };
         let request_id = request_id(&head.headers);
         let client = address::client(origin.peer, &head.headers, &self.options.trusted_proxies);
@@ -183,11 +183,11 @@ impl Shared {
             .instrument(span.clone())
             .await;
         self.update_score(&outcome, origin);
-        let leaving = self.leaving.is_cancelled();
+        let is_leaving = self.leaving.is_cancelled();
         match outcome {
             Ok(reply) => {
-                let ends = leaving || origin.unread.load(Ordering::Relaxed);
-                let connection = Connection::after(ends, head.version);
+                let is_last = is_leaving || origin.has_unread_body.load(Ordering::Relaxed);
+                let connection = Connection::close_if(is_last, head.version);
                 let response = match reply {
                     Reply::Accepted(answer) => {
                         self.responder.accepted(&answer, request_id, connection)
@@ -202,8 +202,8 @@ impl Shared {
             Err(refusal) => {
                 let refusal = refusal.for_sender(&head.headers);
                 let kind = refusal.problem.kind;
-                pending.counted = true;
-                self.metrics.reject(kind);
+                pending.is_counted = true;
+                self.metrics.count_rejected(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());
                     let addresses = &self.intake.limits.addresses;
@@ -215,10 +215,10 @@ impl Shared {
                 self.log_refusal(&refusal, &head, client, &request_id);
                 // The rest of an unread body could be taken for the next request, so the connection
                 // ends. The sender is told, and sends nothing more over it.
-                let ends = leaving
-                    || origin.unread.load(Ordering::Relaxed)
+                let is_last = is_leaving
+                    || origin.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
-                let connection = Connection::after(ends, head.version);
+                let connection = Connection::close_if(is_last, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
                 let response =
                     self.responder
@@ -239,14 +239,14 @@ impl Shared {
             Ok(Reply::Greeted(_)) | Err(_) => Outcome::Refused,
         };
         if origin.score.record(outcome) {
-            self.fruitless.forgive(origin.peer);
+            self.fruitless_addresses.forgive(origin.peer);
         }
     }
 
     /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait
     /// already.
     async fn delay_response(&self) {
-        if let Ok(_permit) = self.delayed.try_acquire() {
+        if let Ok(_permit) = self.delay_permits.try_acquire() {
             let draining = self.draining.cancelled();
             drop(tokio::time::timeout(LIMITED_DELAY, draining).await);
         }
@@ -256,9 +256,9 @@ impl Shared {
     /// gateway.
     fn answer_probe(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
         let request_id = request_id(&head.headers);
-        let leaving = self.leaving.is_cancelled();
-        let connection = Connection::after(leaving, head.version);
-        let problem = if leaving {
+        let is_leaving = self.leaving.is_cancelled();
+        let connection = Connection::close_if(is_leaving, head.version);
+        let problem = if is_leaving {
             Kind::Draining.because("the gateway is shutting down: send no more here")
         } else if !self.intake.table.load().is_synced() {
             Kind::NotInSync.because("the gateway is starting")
@@ -283,31 +283,37 @@ impl Shared {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let found = self
+        let lookup = self
             .intake
             .table
             .load()
             .find(head.uri.path())
             .map(Arc::clone);
-        if let Ok(route) = &found
-            && let Some(greeted) =
+        if let Ok(route) = &lookup
+            && let Some(greeting) =
                 self.answer_unsigned_handshake(head, route, client, origin, pending)
         {
-            checks::discard_body(body, head, origin.unread).await;
-            return greeted.map(Reply::Greeted);
+            checks::discard_body(body, head, origin.has_unread_body).await;
+            return greeting.map(Reply::Greeted);
         }
-        let declared = body.size_hint().exact();
-        let route = match self.check_before_body(head, found, declared, client, origin) {
+        let declared_length = body.size_hint().exact();
+        let route = match self.check_before_body(head, lookup, declared_length, client, origin) {
             Ok(route) => route,
             Err(refusal) => {
-                checks::discard_body(body, head, origin.unread).await;
+                checks::discard_body(body, head, origin.has_unread_body).await;
                 return Err(refusal);
             }
         };
-        let refused = |problem| Refusal::at(&route, problem);
-        let read = self.read_body(head, body, client, origin, &route).await;
-        let reply = self.reply(head, &route, read.map_err(refused)?, client, pending);
-        reply.await.map_err(refused)
+        let refusal_at_route = |problem| Refusal::at(&route, problem);
+        let payload = self.read_body(head, body, client, origin, &route).await;
+        let reply = self.reply(
+            head,
+            &route,
+            payload.map_err(refusal_at_route)?,
+            client,
+            pending,
+        );
+        reply.await.map_err(refusal_at_route)
     }
 
     /// Reads the request's body. It isn't kept if no entry of `auth` can verify the request.
@@ -324,20 +330,20 @@ impl Shared {
         B::Error: std::fmt::Display,
     {
         let max = self.intake.max_body(route);
-        let limit = self.options.limits.body_timeout;
+        let timeout = self.options.limits.body_timeout;
         // Where even the client is a trusted proxy, the body counts only against the whole budget.
-        let trusted = address::within(&self.options.trusted_proxies, client);
+        let is_proxy = address::within(&self.options.trusted_proxies, client);
         let namespace = &route.endpoint.namespace;
         let is_handshake =
             handshake::is_unsigned_validation(route.endpoint.handshake, &head.headers);
         let memory = (is_handshake || route.may_verify(&head.headers)).then(|| {
-            let client = (!trusted).then_some(client);
+            let client = (!is_proxy).then_some(client);
             self.bodies.reserve(client, namespace)
         });
         let is_http1 = head.version < http::Version::HTTP_2;
-        let payload = body::read(body, is_http1, max, limit, memory)
+        let payload = body::read(body, is_http1, max, timeout, memory)
             .await
-            .inspect_err(|_problem| origin.unread.store(true, Ordering::Relaxed))?;
+            .inspect_err(|_problem| origin.has_unread_body.store(true, Ordering::Relaxed))?;
         self.metrics
             .body_bytes
             .inc_by(u64::try_from(payload.length).unwrap_or_default());
@@ -385,6 +391,6 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
         return sent.clone();
     }
     let mut text = Uuid::encode_buffer();
-    let made = random_uuid().hyphenated().encode_lower(&mut text);
-    HeaderValue::from_str(made).unwrap_or_else(|_| HeaderValue::from_static("none"))
+    let generated = random_uuid().hyphenated().encode_lower(&mut text);
+    HeaderValue::from_str(generated).unwrap_or_else(|_| HeaderValue::from_static("none"))
 }

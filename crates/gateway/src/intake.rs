@@ -39,7 +39,7 @@ pub(crate) struct Intake {
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
     pub(crate) facts: Arc<FactTable>,
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
@@ -52,7 +52,7 @@ pub(crate) struct IntakeLimits {
     /// Maximum size of a body, in bytes.
     pub(crate) body_bytes: usize,
     /// Maximum time that a sender may ask to wait until its event is processed.
-    pub(crate) wait: Duration,
+    pub(crate) max_wait: Duration,
     /// Limits how many senders wait so at once.
     pub(crate) waiters: Arc<Semaphore>,
     /// Limits the failed requests of each client address.
@@ -75,7 +75,7 @@ pub(crate) struct EventStore {
 /// Region of this gateway, and the other regions that it knows.
 #[derive(Clone, Debug)]
 pub(crate) struct KnownRegions {
-    pub(crate) region: Arc<str>,
+    pub(crate) own_name: Arc<str>,
     /// Other regions, if the gateway knows any.
     pub(crate) others: Option<Arc<Regions>>,
 }
@@ -83,7 +83,9 @@ pub(crate) struct KnownRegions {
 impl Intake {
     /// Returns how long the gateway has run. The limits use this time.
     pub(crate) fn uptime(&self) -> Duration {
-        self.clock.instant().saturating_duration_since(self.started)
+        self.clock
+            .instant()
+            .saturating_duration_since(self.started_at)
     }
 
     /// Returns the maximum size of a body at this endpoint, in bytes.

@@ -75,9 +75,9 @@ pub(super) struct KeyFetcher {
 /// for its response.
 #[derive(Debug, Default)]
 struct UrlState {
-    last: Turn<Option<FetchResult>>,
+    last_fetch: Turn<Option<FetchResult>>,
     /// Notified when the URL has returned other keys than before.
-    changed: Notify,
+    keys_changed: Notify,
     /// Namespace whose endpoint got a request that names this URL. `None`: an Ingestor's `auth` names it.
     requested_in: Option<Box<str>>,
     /// Certificate at this URL, which verifies the requests that name the URL. It never changes, so it is kept for
@@ -87,10 +87,10 @@ struct UrlState {
 
 #[derive(Clone, Debug)]
 struct FetchResult {
-    at: Instant,
+    fetched_at: Instant,
     /// Last response body that was received from the URL. `failed` says why there is no newer one.
     body: Option<Bytes>,
-    failed: Option<String>,
+    error: Option<String>,
 }
 
 impl fmt::Debug for KeyFetcher {
@@ -128,16 +128,16 @@ impl KeyFetcher {
         }
         let permit = self.waiters.try_acquire();
         let _permit = permit.map_err(|_full| "too many requests wait for keys")?;
-        let request = tokio::time::timeout(
+        let fetched = tokio::time::timeout(
             MAX_REQUEST_WAIT,
             self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL),
         )
         .await;
-        let answer = request.map_err(|_late| "it did not answer in time")?;
-        if let Some(why) = answer.failed {
+        let result = fetched.map_err(|_late| "it did not answer in time")?;
+        if let Some(why) = result.error {
             return Err(why);
         }
-        let body = answer.body.unwrap_or_default();
+        let body = result.body.unwrap_or_default();
         if state.requested_in.is_some() && Certificate::read(&body).is_ok() {
             state.certificate.get_or_init(|| body.clone());
         }
@@ -160,21 +160,26 @@ impl KeyFetcher {
         let now = self.clock.instant();
         // Drops the entries that nobody uses and whose answer is old.
         urls.retain(|_, state| {
-            let recent = |answer: &FetchResult| {
-                now.saturating_duration_since(answer.at) < MIN_FETCH_INTERVAL
+            let is_recent = |result: &FetchResult| {
+                now.saturating_duration_since(result.fetched_at) < MIN_FETCH_INTERVAL
             };
-            let idle = Arc::strong_count(state) == 1;
-            let last = state.last.try_lock();
-            let is_kept = state.certificate.get().is_some();
-            is_kept || !idle || last.is_ok_and(|last| last.as_ref().is_some_and(recent))
+            let is_unused = Arc::strong_count(state) == 1;
+            let last = state.last_fetch.try_lock();
+            let has_certificate = state.certificate.get().is_some();
+            has_certificate
+                || !is_unused
+                || last.is_ok_and(|last| last.as_ref().is_some_and(is_recent))
         });
-        let host = |url: &str| url.split('/').nth(2).unwrap_or_default().to_owned();
-        let of_host = host(url);
-        let counts = |(known, state): &(&Arc<str>, &Arc<UrlState>)| {
-            let is_theirs = requested_in.is_some() && state.requested_in.as_deref() == requested_in;
-            is_theirs && state.certificate.get().is_none() && host(known) == of_host
+        let host_of = |url: &str| url.split('/').nth(2).unwrap_or_default().to_owned();
+        let host = host_of(url);
+        let counts_against_host = |(known_url, state): &(&Arc<str>, &Arc<UrlState>)| {
+            let is_same_namespace =
+                requested_in.is_some() && state.requested_in.as_deref() == requested_in;
+            is_same_namespace && state.certificate.get().is_none() && host_of(known_url) == host
         };
-        if urls.len() >= MAX_URLS || urls.iter().filter(counts).count() >= MAX_URLS_PER_HOST {
+        if urls.len() >= MAX_URLS
+            || urls.iter().filter(counts_against_host).count() >= MAX_URLS_PER_HOST
+        {
             return None;
         }
         let state = Arc::new(UrlState {
@@ -185,37 +190,37 @@ impl KeyFetcher {
         Some(state)
     }
 
-    /// Returns the last response from a URL with senders' keys, or a new one if the last is older than `age`.
-    async fn fetch_if_older(&self, state: &UrlState, url: &str, age: Duration) -> FetchResult {
-        let mut last = state.last.lock().await;
+    /// Returns the last response from a URL with senders' keys, or a new one if the last is older than `max_age`.
+    async fn fetch_if_older(&self, state: &UrlState, url: &str, max_age: Duration) -> FetchResult {
+        let mut last = state.last_fetch.lock().await;
         let now = self.clock.instant();
-        if let Some(answer) = &*last
-            && now.saturating_duration_since(answer.at) < age
+        if let Some(result) = &*last
+            && now.saturating_duration_since(result.fetched_at) < max_age
         {
-            return answer.clone();
+            return result.clone();
         }
-        let before = last.as_ref().and_then(|answer| answer.body.clone());
+        let old_body = last.as_ref().and_then(|result| result.body.clone());
         // If the caller gives up while it waits, this answer stays, so that the next caller doesn't ask again
         // at once.
         *last = Some(FetchResult {
-            at: now,
-            body: before.clone(),
-            failed: Some("it did not answer in time".to_owned()),
+            fetched_at: now,
+            body: old_body.clone(),
+            error: Some("it did not answer in time".to_owned()),
         });
-        let (body, failed) = match self.guard.get(url, BOUNDS).await {
+        let (body, failure) = match self.guard.get(url, BOUNDS).await {
             Ok(body) => (Some(body), None),
-            Err(error) => (before.clone(), Some(error.with_causes())),
+            Err(error) => (old_body.clone(), Some(error.with_causes())),
         };
-        if body != before {
-            state.changed.notify_one();
+        if body != old_body {
+            state.keys_changed.notify_one();
         }
-        let answer = FetchResult {
-            at: self.clock.instant(),
+        let result = FetchResult {
+            fetched_at: self.clock.instant(),
             body,
-            failed,
+            error: failure,
         };
-        *last = Some(answer.clone());
-        answer
+        *last = Some(result.clone());
+        result
     }
 
     /// Waits until the gateway has room for one more URL with an Ingestor's keys, and returns the URL's entry.
@@ -236,7 +241,10 @@ impl KeyFetcher {
                 "the Ingestors of a namespace may name {} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap",
                 quota::MAX_PER_NAMESPACE
             );
-            let reported = Input::Url(name.clone(), FetchedKeys::Nothing(many).to_secret_read());
+            let reported = Input::Url(
+                name.clone(),
+                FetchedKeys::Unavailable(many).to_secret_read(),
+            );
             sender.send(reported).await.ok()?;
             tokio::time::sleep(MIN_FETCH_INTERVAL).await;
         }
@@ -248,7 +256,7 @@ impl KeyFetcher {
         self: Arc<Self>,
         key: WatchKey,
         sender: mpsc::Sender<Input>,
-        request: Arc<RereadQueue>,
+        rereads: Arc<RereadQueue>,
     ) {
         let Some(url) = key.name else {
             return;
@@ -258,25 +266,25 @@ impl KeyFetcher {
         let report = |reported: &FetchedKeys| {
             sender.send(Input::Url(name.clone(), reported.to_secret_read()))
         };
-        let Some((_share, state)) = self.wait_for_room(&name, sender).await else {
+        let Some((_permit, state)) = self.wait_for_room(&name, sender).await else {
             return;
         };
-        let mut plan = RefreshSchedule::default();
+        let mut schedule = RefreshSchedule::default();
         let mut reported = None;
         loop {
             // An answer that another namespace has just got will do. It must be younger than the wait, so that
             // the URL is really asked again after a failure.
-            let age = plan
+            let max_age = schedule
                 .next_fetch_in(self.clock.instant())
                 .min(MIN_FETCH_INTERVAL)
                 / 2;
-            let mut fetching = pin!(self.fetch_if_older(&state, &url, age));
-            let answer = tokio::select! {
+            let mut fetching = pin!(self.fetch_if_older(&state, &url, max_age));
+            let result = tokio::select! {
                 biased;
-                answer = fetching.as_mut() => answer,
+                result = fetching.as_mut() => result,
                 // A host that is silent must not keep the gateway from being ready for others.
                 () = tokio::time::sleep(MAX_STARTUP_WAIT), if reported.is_none() => {
-                    let silent = FetchedKeys::Nothing("it has not answered yet".to_owned());
+                    let silent = FetchedKeys::Unavailable("it has not answered yet".to_owned());
                     if report(&silent).await.is_err() {
                         return;
                     }
@@ -285,13 +293,13 @@ impl KeyFetcher {
                 }
             };
             let now = self.clock.instant();
-            let keys = usable_keys(answer);
-            plan.record_attempt(now, keys.is_ok());
+            let keys = usable_keys(result);
+            schedule.record_attempt(now, keys.is_ok());
             let update = match keys {
                 Ok(body) => Some(FetchedKeys::Keys(body)),
                 Err(why) => {
                     warn!(url, why, "keys not fetched; trying again");
-                    (!plan.keys_are_valid(now)).then_some(FetchedKeys::Nothing(why))
+                    (!schedule.keys_are_valid(now)).then_some(FetchedKeys::Unavailable(why))
                 }
             };
             if let Some(update) = update.filter(|update| reported.as_ref() != Some(update)) {
@@ -301,11 +309,11 @@ impl KeyFetcher {
                 reported = Some(update);
             }
             tokio::select! {
-                () = tokio::time::sleep(plan.next_fetch_in(now)) => {}
+                () = tokio::time::sleep(schedule.next_fetch_in(now)) => {}
                 // A request has fetched newer ones.
-                () = state.changed.notified() => {}
+                () = state.keys_changed.notified() => {}
                 // The catalog has forgotten the keys meanwhile, and needs them again.
-                () = request.wait() => {
+                () = rereads.wait() => {
                     if let Some(reported) = &reported
                         && report(reported).await.is_err()
                     {
@@ -321,7 +329,7 @@ impl KeyFetcher {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum FetchedKeys {
     Keys(Bytes),
-    Nothing(String),
+    Unavailable(String),
 }
 
 impl FetchedKeys {
@@ -331,17 +339,17 @@ impl FetchedKeys {
                 let value = Arc::new(SecretSlice::from(body.to_vec()));
                 SecretRead::Values([(String::new(), value)].into())
             }
-            Self::Nothing(why) => SecretRead::Away(why.clone()),
+            Self::Unavailable(why) => SecretRead::Away(why.clone()),
         }
     }
 }
 
 /// Returns the body of a response if it contains keys, so that an error page doesn't replace them.
-fn usable_keys(answer: FetchResult) -> Result<Bytes, String> {
-    if let Some(why) = answer.failed {
+fn usable_keys(result: FetchResult) -> Result<Bytes, String> {
+    if let Some(why) = result.error {
         return Err(why);
     }
-    let body = answer.body.unwrap_or_default();
+    let body = result.body.unwrap_or_default();
     match signatures::keys::read(&body, None, signatures::keys::Source::Public) {
         Ok(_) => Ok(body),
         Err(error) => Err(format!("its answer can't be used: {error}")),

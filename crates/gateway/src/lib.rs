@@ -150,7 +150,7 @@ pub struct Handle {
     url: String,
     shared: Arc<Shared>,
     gate: Gate,
-    ended: channel::Receiver<bool>,
+    listener_ended: channel::Receiver<bool>,
     abort: CancellationToken,
     outbound: Outbound,
 }
@@ -180,7 +180,7 @@ impl Prepared {
             options,
             certificates,
             regions: KnownRegions {
-                region: Arc::from(config::Fleet::default().region),
+                own_name: Arc::from(config::Fleet::default().region),
                 others: None,
             },
             is_draining: false,
@@ -192,7 +192,7 @@ impl Prepared {
     #[must_use]
     pub fn among(self, region: &str, regions: Option<Arc<Regions>>) -> Self {
         let regions = KnownRegions {
-            region: Arc::from(region),
+            own_name: Arc::from(region),
             others: regions,
         };
         Self { regions, ..self }
@@ -209,38 +209,41 @@ impl Prepared {
     }
 
     /// Creates the state that all requests share, and registers its metrics.
-    fn shared(
+    fn into_shared(
         self,
-        with: &Surroundings<'_>,
+        surroundings: &Surroundings<'_>,
         journal: &Arc<Parts<dyn Journal>>,
     ) -> Result<Arc<Shared>, Error> {
-        let metrics = Metrics::register(with.registry)?;
+        let metrics = Metrics::register(surroundings.registry)?;
         let limits = &self.options.limits;
         let bodies = Arc::new(BodyBudget::from_limits(limits));
         let addresses = Arc::new(Addresses::new(limits.address));
         let waiters = Arc::new(Semaphore::new(limits.waiters));
-        let levels = LoadGauges::new(
+        let load_gauges = LoadGauges::new(
             Arc::clone(&bodies),
             Arc::clone(&addresses),
             Arc::clone(&waiters),
         )?;
-        with.registry.register(Box::new(levels))?;
-        let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(&with.clock));
+        surroundings.registry.register(Box::new(load_gauges))?;
+        let facts = FactTable::new(
+            Arc::<Parts<_>>::clone(journal),
+            Arc::clone(&surroundings.clock),
+        );
         let facts = Arc::new(facts);
-        let refusing = RefusalCounters::new(Arc::clone(&facts))?;
-        with.registry.register(Box::new(refusing))?;
+        let refusal_counters = RefusalCounters::new(Arc::clone(&facts))?;
+        surroundings.registry.register(Box::new(refusal_counters))?;
         let draining = CancellationToken::new();
         if self.is_draining {
             draining.cancel();
         }
         let guard = fetch::Guard::new(self.options.fetch.clone());
-        let recent = ops::recent::Recent::new(self.options.recent_bytes, with.clock.now());
+        let recent = ops::recent::Recent::new(self.options.recent_bytes, surroundings.clock.now());
         let store = EventStore {
             log: Arc::<Parts<_>>::clone(journal),
             letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
             metrics: metrics.clone(),
-            tasks: with.tasks.clone(),
+            tasks: surroundings.tasks.clone(),
             runtime: Runtime::current(),
         };
         let intake = Intake {
@@ -248,35 +251,35 @@ impl Prepared {
             store: Arc::new(store),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
-                wait: limits.wait,
+                max_wait: limits.wait,
                 waiters,
                 addresses,
             },
             regions: self.regions,
-            clock: Arc::clone(&with.clock),
-            started: with.clock.instant(),
+            clock: Arc::clone(&surroundings.clock),
+            started_at: surroundings.clock.instant(),
             facts,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            fruitless: Addresses::new(Quota::new(
+            fruitless_addresses: Addresses::new(Quota::new(
                 listener::FRUITLESS_QUOTA.0,
                 listener::FRUITLESS_QUOTA.1,
             )),
             bodies,
-            delayed: Semaphore::new(handler::MAX_DELAYED),
+            delay_permits: Semaphore::new(handler::MAX_DELAYED),
             leaving: CancellationToken::new(),
             draining,
             responder: Responder::new(self.certificates.is_some()),
-            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(&with.clock))),
-            sources: Arc::new(SourceLimiter::new(Arc::clone(&with.clock))),
-            clock: Arc::clone(&with.clock),
+            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(&surroundings.clock))),
+            sources: Arc::new(SourceLimiter::new(Arc::clone(&surroundings.clock))),
+            clock: Arc::clone(&surroundings.clock),
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
-            tasks: with.tasks.clone(),
-            readiness: with.readiness.clone(),
+            tasks: surroundings.tasks.clone(),
+            readiness: surroundings.readiness.clone(),
             options: self.options,
         }))
     }
@@ -287,8 +290,8 @@ impl Gateway {
     ///
     /// # Errors
     /// An option is invalid, or a file or socket can't be opened.
-    pub async fn start(options: Options, with: Surroundings<'_>) -> Result<Handle, Error> {
-        Self::serve(Prepared::of(options).await?, with).await
+    pub async fn start(options: Options, surroundings: Surroundings<'_>) -> Result<Handle, Error> {
+        Self::serve(Prepared::of(options).await?, surroundings).await
     }
 
     /// Binds the gateway's socket, starts its watches, and serves requests. The condition [`GATE`] of `/readyz` is
@@ -296,34 +299,41 @@ impl Gateway {
     ///
     /// # Errors
     /// The socket can't be bound, or the metrics can't be registered.
-    pub async fn serve(prepared: Prepared, with: Surroundings<'_>) -> Result<Handle, Error> {
+    pub async fn serve(
+        prepared: Prepared,
+        surroundings: Surroundings<'_>,
+    ) -> Result<Handle, Error> {
         let certificates = prepared.certificates.clone();
-        let journal = Arc::new(Parts(Arc::clone(&with.journal)));
-        let shared = prepared.shared(&with, &journal)?;
+        let journal = Arc::new(Parts(Arc::clone(&surroundings.journal)));
+        let shared = prepared.into_shared(&surroundings, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
         let slow_connections = shared.metrics.slow_connections.clone();
-        let slow_lane =
-            SlowLane::start(Arc::clone(&with.clock), slow_connections).map_err(Error::Thread)?;
+        let slow_lane = SlowLane::start(Arc::clone(&surroundings.clock), slow_connections)
+            .map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
-        let url = url.unwrap_or_else(|| own_url(address, certificates.is_some()));
-        let (gate, access) = (with.readiness.gate(GATE), with.readiness.gate(ACCESS));
+        let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
+        let (gate, access) = (
+            surroundings.readiness.gate(GATE),
+            surroundings.readiness.gate(ACCESS),
+        );
         let outbound = Outbound::new(
-            with.client.clone(),
-            Arc::clone(&with.clock),
-            with.tasks.clone(),
+            surroundings.client.clone(),
+            Arc::clone(&surroundings.clock),
+            surroundings.tasks.clone(),
             &shared.options.fetch,
             shared.options.receivers.clone(),
-            Arc::clone(&shared.intake.regions.region),
+            Arc::clone(&shared.intake.regions.own_name),
         );
-        let (health, client) = (&shared.watch_health, with.client.clone());
-        health.spawn_readiness_check(client, &shared.options, access, with.tasks);
+        let (health, client) = (&shared.watch_health, surroundings.client.clone());
+        health.spawn_readiness_check(client, &shared.options, access, surroundings.tasks);
         let (sharing, watched) = (Arc::clone(&shared), gate.clone());
-        let control = ControlLoop::new(sharing, journal, with.client, watched, &url);
-        with.tasks.spawn("gateway-control", control.run());
+        let control = ControlLoop::new(sharing, journal, surroundings.client, watched, &url);
+        surroundings.tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {
-            let following = Arc::clone(certificates);
-            let following = following.reload_on_change(shared.metrics.clone(), with.tasks.token());
-            with.tasks.spawn("gateway-certificates", following);
+            let reloading = Arc::clone(certificates);
+            let reloading =
+                reloading.reload_on_change(shared.metrics.clone(), surroundings.tasks.token());
+            surroundings.tasks.spawn("gateway-certificates", reloading);
         }
         let ended = channel::Sender::new(false);
         let handle = Handle {
@@ -331,7 +341,7 @@ impl Gateway {
             url,
             shared: Arc::clone(&shared),
             gate,
-            ended: ended.subscribe(),
+            listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
         };
@@ -345,21 +355,21 @@ impl Gateway {
             ended,
             abort: handle.abort.clone(),
         };
-        with.tasks.spawn("gateway-listener", listener.run());
+        surroundings.tasks.spawn("gateway-listener", listener.run());
         Ok(handle)
     }
 }
 
 /// Binds the socket for senders.
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
-    let listening = |source| Error::Listen { address, source };
-    let socket = TcpListener::bind(address).await.map_err(listening)?;
-    let bound = socket.local_addr().map_err(listening)?;
+    let listen_error = |source| Error::Listen { address, source };
+    let socket = TcpListener::bind(address).await.map_err(listen_error)?;
+    let bound = socket.local_addr().map_err(listen_error)?;
     Ok((socket, bound))
 }
 
 /// Returns the URL that senders on this machine can use if no public URL is configured.
-fn own_url(address: SocketAddr, tls: bool) -> String {
+fn local_url(address: SocketAddr, tls: bool) -> String {
     let scheme = if tls { "https" } else { "http" };
     format!("{scheme}://{address}")
 }
@@ -428,7 +438,7 @@ impl Handle {
         self.gate.shut("draining");
         self.shared.leaving.cancel();
         self.shared.draining.cancel();
-        let mut ended = self.ended.clone();
+        let mut ended = self.listener_ended.clone();
         if tokio::time::timeout(deadline, ended.wait_for(|ended| *ended))
             .await
             .is_ok()

@@ -79,7 +79,7 @@ impl Listener {
                 Some(ended) = connections.join_next() => dispatcher.on_task_end(ended, &mut connections),
                 _ = sweep.tick() => {
                     shared.intake.limits.addresses.sweep(shared.intake.uptime());
-                    shared.fruitless.sweep(shared.intake.uptime());
+                    shared.fruitless_addresses.sweep(shared.intake.uptime());
                     shared.log_suppressed_refusals();
                 }
                 accepted = self.socket.accept(), if connections.len() < limits.connections => {
@@ -127,7 +127,7 @@ impl Dispatcher {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
         let is_slow = shared
-            .fruitless
+            .fruitless_addresses
             .check(peer, shared.intake.uptime())
             .is_err();
         let score = Arc::new(SenderScore::new(!is_proxy, is_slow));
@@ -136,37 +136,39 @@ impl Dispatcher {
         let tls =
             tls.map(|certificates| TlsAcceptor::from(certificates.current(wants_certificate)));
         let socket = Socket::new(stream, Arc::clone(&score));
-        let record = Arc::clone(&score);
+        let task_score = Arc::clone(&score);
         MovableConnection::new(score, async move {
-            let other = Peer {
+            let client = Peer {
                 address: peer,
                 slot: &slot,
-                score: &record,
+                score: &task_score,
             };
-            connection::serve(Arc::clone(&shared), socket, other, tls).await;
-            if record.was_fruitless() {
-                shared.fruitless.charge(peer, shared.intake.uptime());
+            connection::serve(Arc::clone(&shared), socket, client, tls).await;
+            if task_score.was_fruitless() {
+                shared
+                    .fruitless_addresses
+                    .charge(peer, shared.intake.uptime());
             }
         })
     }
 
     /// Starts a task for a connection, on a separate thread if the connection's requests keep being refused.
-    fn spawn(&self, serving: MovableConnection, connections: &mut Connections) {
-        if serving.is_slow() {
-            let guest = self.slow_lane.enter();
-            connections.spawn_on(serving.run(Some(guest)), self.slow_lane.runtime());
+    fn spawn(&self, connection: MovableConnection, connections: &mut Connections) {
+        if connection.is_slow() {
+            let guard = self.slow_lane.enter();
+            connections.spawn_on(connection.run(Some(guard)), self.slow_lane.runtime());
         } else {
-            connections.spawn(serving.run(None));
+            connections.spawn(connection.run(None));
         }
     }
 
     fn on_task_end(
         &self,
-        ended: Result<Option<MovableConnection>, tokio::task::JoinError>,
+        result: Result<Option<MovableConnection>, tokio::task::JoinError>,
         connections: &mut Connections,
     ) {
-        match ended {
-            Ok(Some(moving)) => return self.spawn(moving, connections),
+        match result {
+            Ok(Some(connection)) => return self.spawn(connection, connections),
             Ok(None) => {}
             Err(error) => warn!(%error, "a connection's task failed"),
         }
@@ -260,11 +262,11 @@ async fn configure_accepted(
             Some((socket, peer.ip().to_canonical()))
         }
         Err(error) => {
-            let gone = matches!(
+            let is_peer_gone = matches!(
                 error.kind(),
                 io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
             );
-            if !gone {
+            if !is_peer_gone {
                 warn!(%error, "connection not accepted");
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
             }

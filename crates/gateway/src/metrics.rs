@@ -16,15 +16,15 @@ pub(super) struct Metrics {
     pub(super) accepted: IntCounter,
     pub(super) replayed: IntCounter,
     /// Number of answered validation requests of providers. They are not events.
-    pub(super) greeted: IntCounter,
+    pub(super) handshakes_answered: IntCounter,
     /// Number of events that were handed over to another region, which has stored them.
     pub(super) handed_over: IntCounter,
     /// Number of events that only one region stores although `spec.placement` asks for two.
     pub(super) single_copies: IntCounter,
     rejected: BTreeMap<Kind, IntCounter>,
     unverified: BTreeMap<Rejected, IntCounter>,
-    pub(super) verify: Histogram,
-    pub(super) append: Histogram,
+    pub(super) verify_seconds: Histogram,
+    pub(super) append_seconds: Histogram,
     pub(super) body_bytes: IntCounter,
     pub(super) hung_up: IntCounter,
     pub(super) connections: IntGauge,
@@ -32,7 +32,7 @@ pub(super) struct Metrics {
     pub(super) connections_total: IntCounter,
     pub(super) connections_refused: IntCounter,
     pub(super) connections_timed_out: IntCounter,
-    pub(super) handshakes_failed: IntCounter,
+    pub(super) tls_handshakes_failed: IntCounter,
     pub(super) routes: IntGauge,
     /// Expiry of the TLS certificate that senders see, as a Unix time in seconds. 0 without TLS.
     pub(super) certificate_expires: IntGauge,
@@ -62,7 +62,7 @@ impl Metrics {
         Ok(Self {
             accepted: requests.with_label_values(&["accepted"]),
             replayed: requests.with_label_values(&["replayed"]),
-            greeted: requests.with_label_values(&["handshake"]),
+            handshakes_answered: requests.with_label_values(&["handshake"]),
             handed_over: requests.with_label_values(&["handed_over"]),
             single_copies: add.counter(
                 "gateway_single_copies_total",
@@ -76,12 +76,12 @@ impl Metrics {
                 .into_iter()
                 .map(|why| (why, unverified.with_label_values(&[why.label()])))
                 .collect(),
-            verify: add.seconds(
+            verify_seconds: add.seconds(
                 "gateway_verify_seconds",
                 "Verification of a request",
                 STEP_BUCKETS,
             )?,
-            append: add.seconds("gateway_append_seconds", "Waiting for the journal", STEP_BUCKETS)?,
+            append_seconds: add.seconds("gateway_append_seconds", "Waiting for the journal", STEP_BUCKETS)?,
             body_bytes: add.counter("gateway_body_bytes_total", "Bytes of bodies read")?,
             hung_up: add.counter(
                 "gateway_hung_up_total",
@@ -101,7 +101,7 @@ impl Metrics {
                 "gateway_connections_timed_out_total",
                 "Connections closed for a slow header or for idling",
             )?,
-            handshakes_failed: add.counter(
+            tls_handshakes_failed: add.counter(
                 "gateway_tls_handshakes_failed_total",
                 "TLS handshakes that failed or took too long",
             )?,
@@ -115,7 +115,7 @@ impl Metrics {
         })
     }
 
-    pub(super) fn reject(&self, kind: Kind) {
+    pub(super) fn count_rejected(&self, kind: Kind) {
         if let Some(counter) = self.rejected.get(&kind) {
             counter.inc();
         }

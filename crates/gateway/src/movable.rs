@@ -44,8 +44,8 @@ impl MovableConnection {
     pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
-            if let Some(guest) = &slow_lane {
-                guest.pause_if_due();
+            if let Some(guard) = &slow_lane {
+                guard.pause_if_due();
             }
             if ended || self.score.is_slow() != slow_lane.is_some() {
                 Poll::Ready(ended)
@@ -98,8 +98,8 @@ impl Socket {
             let stream = self.stream.take().map(TcpStream::into_std).transpose()?;
             self.stream = stream.map(TcpStream::from_std).transpose()?;
         }
-        let gone = || io::Error::from(io::ErrorKind::NotConnected);
-        self.stream.as_mut().ok_or_else(gone)
+        let not_connected = || io::Error::from(io::ErrorKind::NotConnected);
+        self.stream.as_mut().ok_or_else(not_connected)
     }
 }
 

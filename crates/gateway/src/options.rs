@@ -130,8 +130,8 @@ impl Limits {
     /// Between the two sizes, the gateway itself refuses the header and says what is wrong.
     pub(super) fn header_list_bytes(&self) -> u32 {
         let overhead = (self.headers + PSEUDO_FIELDS) * FIELD_OVERHEAD + PSEUDO_BYTES;
-        let served = self.header_bytes + self.target_bytes + overhead;
-        u32::try_from(served * 2).unwrap_or(u32::MAX)
+        let largest_served = self.header_bytes + self.target_bytes + overhead;
+        u32::try_from(largest_served * 2).unwrap_or(u32::MAX)
     }
 
     fn from_config(gateway: &config::Gateway) -> Self {

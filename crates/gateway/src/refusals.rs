@@ -95,9 +95,9 @@ impl RefusalLog {
         may_log: impl Fn() -> bool,
     ) -> Vec<(RefusedRequests, u64)> {
         let entries = self.entries.values_mut();
-        let due = entries
+        let due_entries = entries
             .filter(|entry| entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log());
-        let logged = due.map(|entry| {
+        let logged = due_entries.map(|entry| {
             entry.last_logged = Some(now);
             (entry.requests(), std::mem::take(&mut entry.unlogged))
         });

@@ -17,13 +17,13 @@ use verify::Request;
 pub(crate) struct Pending<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) span: Span,
-    pub(crate) counted: bool,
+    pub(crate) is_counted: bool,
 }
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        if !self.counted {
-            self.metrics.reject(Kind::Aborted);
+        if !self.is_counted {
+            self.metrics.count_rejected(Kind::Aborted);
         }
     }
 }

@@ -120,7 +120,7 @@ impl References {
 
     /// Replaces the watch of all Secrets in a namespace by a watch for each referenced Secret, or the other way
     /// round.
-    fn replace_watches(&mut self, namespace: &str, named: bool) {
+    fn replace_watches(&mut self, namespace: &str, by_name: bool) {
         let before = WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
@@ -131,7 +131,7 @@ impl References {
         for key in before.cloned().collect::<Vec<_>>() {
             self.set_needed(namespace, key.name.as_deref(), false);
         }
-        if named {
+        if by_name {
             for name in self.of_namespace(namespace).cloned().collect::<Vec<_>>() {
                 self.set_needed(namespace, Some(&name), true);
             }
@@ -180,11 +180,11 @@ impl References {
     #[must_use]
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
         let count = self.users.get(namespace).map_or(0, BTreeMap::len);
-        let named = self.is_watched_by_name(namespace, count);
+        let by_name = self.is_watched_by_name(namespace, count);
         WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
-            name: named.then(|| secret.to_owned()),
+            name: by_name.then(|| secret.to_owned()),
         }
     }
 
@@ -204,8 +204,8 @@ impl References {
     /// Returns the watches of Secrets that Ingestors may have begun (`true`) or ceased (`false`) to need since the
     /// last call.
     pub fn turned(&mut self) -> BTreeMap<WatchKey, bool> {
-        let turned = std::mem::take(&mut self.changed_watches).into_iter();
-        turned
+        let changed = std::mem::take(&mut self.changed_watches).into_iter();
+        changed
             .map(|key| {
                 let needed = self.watches.contains(&key);
                 (key, needed)

@@ -21,9 +21,9 @@ pub(super) struct SenderScore {
     debt: AtomicU32,
     is_scored: bool,
     /// True if the connection has brought an accepted event.
-    accepted: AtomicBool,
+    has_accepted: AtomicBool,
     /// True if another Tokio runtime is taking the connection over, and its socket is not registered there yet.
-    moved: AtomicBool,
+    has_moved: AtomicBool,
 }
 
 /// Result of a request. Refused requests raise the score of their connection, and accepted ones lower it.
@@ -59,8 +59,8 @@ impl SenderScore {
         Self {
             debt: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
             is_scored,
-            accepted: AtomicBool::new(false),
-            moved: AtomicBool::new(is_scored && starts_slow),
+            has_accepted: AtomicBool::new(false),
+            has_moved: AtomicBool::new(is_scored && starts_slow),
         }
     }
 
@@ -73,7 +73,7 @@ impl SenderScore {
             .update(Ordering::Relaxed, Ordering::Relaxed, |debt| {
                 outcome.next_debt(debt)
             });
-        outcome == Outcome::Accepted && !self.accepted.swap(true, Ordering::Relaxed)
+        outcome == Outcome::Accepted && !self.has_accepted.swap(true, Ordering::Relaxed)
     }
 
     /// Returns whether the connection belongs to the thread for refused senders.
@@ -84,17 +84,17 @@ impl SenderScore {
     /// Returns whether the connection has brought no accepted event. A connection without any request counts, too,
     /// because its handshake cost more than a request.
     pub(super) fn was_fruitless(&self) -> bool {
-        self.is_scored && !self.accepted.load(Ordering::Relaxed)
+        self.is_scored && !self.has_accepted.load(Ordering::Relaxed)
     }
 
     /// Records that the connection moves to the thread for refused senders, or back to the other threads.
     pub(super) fn mark_moved(&self) {
-        self.moved.store(true, Ordering::Relaxed);
+        self.has_moved.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the connection has moved to another thread (Tokio runtime) since the last call.
     pub(super) fn take_moved(&self) -> bool {
-        self.moved.load(Ordering::Relaxed) && self.moved.swap(false, Ordering::Relaxed)
+        self.has_moved.load(Ordering::Relaxed) && self.has_moved.swap(false, Ordering::Relaxed)
     }
 }
 

@@ -54,9 +54,9 @@ pub(super) struct SlowLane {
 #[derive(Debug)]
 struct TurnTimer {
     clock: Arc<dyn Clock>,
-    started: Instant,
+    created_at: Instant,
     /// End of the thread's last pause, which left CPU time to other threads, in nanoseconds since `started`.
-    begun: AtomicU64,
+    turn_start_nanos: AtomicU64,
 }
 
 /// Counts a connection as served by the thread for refused senders, until this value is dropped.
@@ -68,18 +68,21 @@ pub(super) struct SlowLaneGuard {
 
 impl TurnTimer {
     fn nanos_since_start(&self) -> u64 {
-        let since = self.clock.instant().saturating_duration_since(self.started);
-        u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
+        let elapsed = self
+            .clock
+            .instant()
+            .saturating_duration_since(self.created_at);
+        u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX)
     }
 
     fn begin(&self) {
-        self.begun
+        self.turn_start_nanos
             .store(self.nanos_since_start(), Ordering::Relaxed);
     }
 
     fn elapsed(&self) -> Duration {
-        let begun = self.begun.load(Ordering::Relaxed);
-        Duration::from_nanos(self.nanos_since_start().saturating_sub(begun))
+        let turn_start = self.turn_start_nanos.load(Ordering::Relaxed);
+        Duration::from_nanos(self.nanos_since_start().saturating_sub(turn_start))
     }
 }
 
@@ -90,17 +93,17 @@ impl SlowLane {
     /// The system can't create the thread or its Tokio runtime.
     pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
         let turn = Arc::new(TurnTimer {
-            started: clock.instant(),
+            created_at: clock.instant(),
             clock,
-            begun: AtomicU64::new(0),
+            turn_start_nanos: AtomicU64::new(0),
         });
-        let (begins, ends) = (Arc::clone(&turn), Arc::clone(&turn));
+        let (on_unpark, on_park) = (Arc::clone(&turn), Arc::clone(&turn));
         let runtime = Builder::new_current_thread()
             .enable_all()
             // Sockets are looked at between turns alone.
             .event_interval(u32::MAX)
-            .on_thread_unpark(move || begins.begin())
-            .on_thread_park(move || std::thread::sleep(pause_after(ends.elapsed())))
+            .on_thread_unpark(move || on_unpark.begin())
+            .on_thread_park(move || std::thread::sleep(pause_after(on_park.elapsed())))
             .build()?;
         let (handle, stop) = (runtime.handle().clone(), CancellationToken::new());
         let stopped = stop.clone();
@@ -140,9 +143,9 @@ impl SlowLaneGuard {
     /// after each piece of work for the connection. Otherwise a sender that always has more to send would keep the
     /// thread from pausing.
     pub(super) fn pause_if_due(&self) {
-        let took = self.turn.elapsed();
-        if took >= MAX_TURN {
-            std::thread::sleep(pause_after(took));
+        let worked = self.turn.elapsed();
+        if worked >= MAX_TURN {
+            std::thread::sleep(pause_after(worked));
             self.turn.begin();
         }
     }

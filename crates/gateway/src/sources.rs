@@ -18,14 +18,14 @@ use remote::limit::SourceLimit;
 #[derive(Debug)]
 pub(super) struct SourceLimiter {
     clock: Arc<dyn Clock>,
-    started: Instant,
+    started_at: Instant,
     tenants: RwLock<HashMap<IngestorUid, Arc<Tenant>>>,
 }
 
 impl SourceLimiter {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
-            started: clock.instant(),
+            started_at: clock.instant(),
             clock,
             tenants: RwLock::default(),
         }
@@ -51,7 +51,7 @@ impl SourceLimiter {
         let tenants = self.tenants.read();
         let tenant = tenants.get(ingestor).cloned()?;
         let now = self.clock.instant();
-        Some((tenant, now.saturating_duration_since(self.started)))
+        Some((tenant, now.saturating_duration_since(self.started_at)))
     }
 }
 

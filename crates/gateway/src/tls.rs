@@ -17,7 +17,7 @@ use peer::{clients::Anyone, expiry, settling::Settling};
 
 /// Interval at which the files with the TLS certificate and key are checked for changes. A rotated certificate is
 /// served within a second or two.
-const INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reason why the gateway's TLS certificate and key can't be used. A running gateway continues with the old ones.
 #[derive(Debug, thiserror::Error)]
@@ -54,11 +54,11 @@ struct PemContents {
 impl PemContents {
     async fn read(files: &TlsFiles) -> Result<Self, Error> {
         let read = async |path: &PathBuf| {
-            let failed = |source| Error::Read {
+            let read_error = |source| Error::Read {
                 path: path.clone(),
                 source,
             };
-            tokio::fs::read(path).await.map_err(failed)
+            tokio::fs::read(path).await.map_err(read_error)
         };
         Ok(Self {
             certificate: read(&files.certificate).await?,
@@ -84,21 +84,21 @@ impl PemContents {
     /// Returns two TLS configurations for the gateway. The first asks clients for no certificate, and the second
     /// does.
     fn configs(&self, files: &TlsFiles) -> Result<[Arc<ServerConfig>; 2], Error> {
-        let pem = |path: &PathBuf, what, problem: String| Error::Pem {
+        let pem_error = |path: &PathBuf, what, problem: String| Error::Pem {
             path: path.clone(),
             what,
             problem,
         };
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.certificate).collect();
-        let chain =
-            chain.map_err(|error| pem(&files.certificate, "certificate", error.to_string()))?;
+        let chain = chain
+            .map_err(|error| pem_error(&files.certificate, "certificate", error.to_string()))?;
         if chain.is_empty() {
             let problem = "no certificate in it".to_owned();
-            return Err(pem(&files.certificate, "certificate", problem));
+            return Err(pem_error(&files.certificate, "certificate", problem));
         }
         let key = PrivateKeyDer::from_pem_slice(&self.key)
-            .map_err(|error| pem(&files.key, "key", error.to_string()))?;
-        let refused = |source| Error::Refused {
+            .map_err(|error| pem_error(&files.key, "key", error.to_string()))?;
+        let rustls_error = |source| Error::Refused {
             certificate: files.certificate.clone(),
             key: files.key.clone(),
             source,
@@ -107,14 +107,14 @@ impl PemContents {
         let config = |wants_certificate: bool| -> Result<_, Error> {
             let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_safe_default_protocol_versions()
-                .map_err(refused)?;
+                .map_err(rustls_error)?;
             let builder = if wants_certificate {
                 builder.with_client_cert_verifier(Arc::new(Anyone(Arc::clone(&provider))))
             } else {
                 builder.with_no_client_auth()
             };
             let config = builder.with_single_cert(chain.clone(), key.clone_key());
-            let mut config = config.map_err(refused)?;
+            let mut config = config.map_err(rustls_error)?;
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             Ok(Arc::new(config))
         };
@@ -145,8 +145,12 @@ impl Certificates {
 
     /// Returns the TLS configuration for a new connection. `wants_certificate`: the client is asked for a certificate.
     pub(super) fn current(&self, wants_certificate: bool) -> Arc<ServerConfig> {
-        let [plain, asking] = &**self.configs.load();
-        Arc::clone(if wants_certificate { asking } else { plain })
+        let [without_client_auth, with_client_auth] = &**self.configs.load();
+        Arc::clone(if wants_certificate {
+            with_client_auth
+        } else {
+            without_client_auth
+        })
     }
 
     /// Reads the files with TLS certificate and key again when they change, until `stop` is cancelled. If new files
@@ -157,10 +161,10 @@ impl Certificates {
         stop: tokio_util::sync::CancellationToken,
     ) {
         metrics.certificate_expires.set(self.expires_at);
-        let mut in_use = self.digest;
+        let mut served_digest = self.digest;
         let mut settling = Settling::default();
         while stop
-            .run_until_cancelled(tokio::time::sleep(INTERVAL))
+            .run_until_cancelled(tokio::time::sleep(POLL_INTERVAL))
             .await
             .is_some()
         {
@@ -178,13 +182,13 @@ impl Certificates {
                 }
             };
             let digest = contents.digest();
-            if in_use == digest {
+            if served_digest == digest {
                 settling.settled();
                 continue;
             }
             match contents.configs(&self.files) {
                 Ok(configs) => {
-                    in_use = digest;
+                    served_digest = digest;
                     settling.settled();
                     self.configs.store(Arc::new(configs));
                     metrics.tls_reloads.inc();

@@ -103,7 +103,7 @@ where
 /// Sends each change that a Kubernetes watch reports to the catalog, until the catalog or the process ends. `input`
 /// converts the change, and `health` learns whether the watch works.
 async fn forward<K, F>(
-    what: &'static str,
+    resource: &'static str,
     changes: impl Stream<Item = Result<WatchChange<K>, watcher::Error>> + Send,
     sender: Inputs,
     stop: CancellationToken,
@@ -127,7 +127,7 @@ async fn forward<K, F>(
                 if let Some(health) = &health {
                     health.record_failure(&error);
                 }
-                let wait = trouble.interrupted(what, &error, SystemClock.instant());
+                let wait = trouble.interrupted(resource, &error, SystemClock.instant());
                 stop.run_until_cancelled(tokio::time::sleep(wait)).await;
                 None
             }
@@ -153,7 +153,7 @@ pub(super) async fn ingestors(
         Some(namespace) => Api::namespaced(client, namespace),
         None => Api::all(client),
     };
-    let read = move |object: DeserializeGuard<Ingestor>| match object.0 {
+    let parse = move |object: DeserializeGuard<Ingestor>| match object.0 {
         Ok(ingestor) => {
             let uid = IngestorUid(ingestor.metadata.uid.clone().unwrap_or_default().into());
             let in_force = log.spec_in_force(&uid);
@@ -166,12 +166,12 @@ pub(super) async fn ingestors(
             Err(Unreadable { name, uid })
         }
     };
-    let input = move |change| {
+    let to_input = move |change| {
         Some(match change {
-            WatchChange::Listed(all) => {
+            WatchChange::Listed(objects) => {
                 let mut listing = Listing::default();
-                for object in all {
-                    match read(object) {
+                for object in objects {
+                    match parse(object) {
                         Ok(found) => listing.found.push(found),
                         Err(unreadable) => listing.unreadable.push(unreadable),
                     }
@@ -181,7 +181,7 @@ pub(super) async fn ingestors(
                     Some(namespace) => Input::IngestorsListedIn(namespace.clone(), listing),
                 }
             }
-            WatchChange::Applied(object) => match read(object) {
+            WatchChange::Applied(object) => match parse(object) {
                 Ok(found) => Input::IngestorApplied(found),
                 Err(unreadable) => Input::IngestorUnreadable(unreadable),
             },
@@ -195,7 +195,7 @@ pub(super) async fn ingestors(
         sender,
         stop,
         Some(health),
-        input,
+        to_input,
     ))
     .await;
 }
@@ -209,7 +209,7 @@ pub(super) async fn namespaces(
     stop: CancellationToken,
 ) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
-    let input = |change: WatchChange<PartialObjectMeta<Namespace>>| {
+    let to_input = |change: WatchChange<PartialObjectMeta<Namespace>>| {
         let entry = |object: &PartialObjectMeta<Namespace>| {
             let (allowance, unusable) = defaults.with(object.annotations());
             for Unusable { annotation, why } in unusable {
@@ -220,7 +220,9 @@ pub(super) async fn namespaces(
             (object.name_any(), NamespaceRead { uid, allowance })
         };
         Some(match change {
-            WatchChange::Listed(all) => Input::NamespacesListed(all.iter().map(entry).collect()),
+            WatchChange::Listed(objects) => {
+                Input::NamespacesListed(objects.iter().map(entry).collect())
+            }
             WatchChange::Applied(object) => {
                 let (name, read) = entry(&object);
                 Input::NamespaceApplied(name, read)
@@ -229,7 +231,7 @@ pub(super) async fn namespaces(
         })
     };
     let changes = changes(api, client::watching());
-    forward("namespaces", changes, sender, stop, None, input).await;
+    forward("namespaces", changes, sender, stop, None, to_input).await;
 }
 
 /// Kind of object that holds keys to verify requests with: Secrets and `ConfigMap`s.
@@ -245,9 +247,9 @@ trait KeyObject:
     fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>>;
 
     /// Creates the message to the gateway's catalog of Ingestors about one Secret or `ConfigMap`.
-    const ONE: fn(Name, SecretRead) -> Input;
+    const OBJECT_INPUT: fn(Name, SecretRead) -> Input;
     /// Creates the message to the gateway's catalog of Ingestors about all Secrets or `ConfigMap`s of a namespace.
-    const ALL: fn(String, BTreeMap<String, SecretRead>) -> Input;
+    const LIST_INPUT: fn(String, BTreeMap<String, SecretRead>) -> Input;
 }
 
 impl KeyObject for Secret {
@@ -257,8 +259,8 @@ impl KeyObject for Secret {
             .collect()
     }
 
-    const ONE: fn(Name, SecretRead) -> Input = Input::Secret;
-    const ALL: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::SecretsListed;
+    const OBJECT_INPUT: fn(Name, SecretRead) -> Input = Input::Secret;
+    const LIST_INPUT: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::SecretsListed;
 }
 
 impl KeyObject for ConfigMap {
@@ -272,8 +274,8 @@ impl KeyObject for ConfigMap {
             .collect()
     }
 
-    const ONE: fn(Name, SecretRead) -> Input = Input::ConfigMap;
-    const ALL: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::ConfigMapsListed;
+    const OBJECT_INPUT: fn(Name, SecretRead) -> Input = Input::ConfigMap;
+    const LIST_INPUT: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::ConfigMapsListed;
 }
 
 /// Watches the Secrets or `ConfigMap`s that `key` identifies, and reports their values to the gateway's catalog.
@@ -331,16 +333,16 @@ async fn follow_secrets<K: KeyObject>(
 ) -> Result<(), mpsc::error::SendError<Input>> {
     let changes = changes(api.clone(), config.clone());
     pin_mut!(changes);
-    let mut listed = false;
+    let mut has_listed = false;
     let mut direct_reads = DirectReads::default();
     let mut trouble = Trouble::default();
-    let what = format!("Secrets in {}", key.namespace);
+    let resource = format!("Secrets in {}", key.namespace);
     loop {
         let change = tokio::select! {
             biased;
             // A list that is under way is finished first, else a stream of new Ingestors would keep
             // every list from its end.
-            () = rereads.wait(), if listed => {
+            () = rereads.wait(), if has_listed => {
                 tokio::time::sleep(RELIST_DELAY).await;
                 let names = rereads.take();
                 if key.name.is_some() || names.len() > MAX_SINGLE_READS {
@@ -351,7 +353,7 @@ async fn follow_secrets<K: KeyObject>(
                         return Ok(());
                     };
                     direct_reads.record(&name, version);
-                    sender.send(K::ONE((key.namespace.clone(), name), read)).await?;
+                    sender.send(K::OBJECT_INPUT((key.namespace.clone(), name), read)).await?;
                 }
                 continue;
             }
@@ -365,7 +367,7 @@ async fn follow_secrets<K: KeyObject>(
             Some(Ok(change)) => {
                 match &change {
                     WatchChange::Listed(_) => {
-                        (listed, direct_reads) = (true, DirectReads::default());
+                        (has_listed, direct_reads) = (true, DirectReads::default());
                     }
                     WatchChange::Applied(secret) | WatchChange::Deleted(secret) => {
                         if direct_reads.is_outdated(secret.meta()) {
@@ -380,7 +382,7 @@ async fn follow_secrets<K: KeyObject>(
                 tokio::time::sleep(FORBIDDEN_RETRY).await;
             }
             Some(Err(error)) => {
-                trouble.interrupted(&what, &error, SystemClock.instant());
+                trouble.interrupted(&resource, &error, SystemClock.instant());
             }
         }
     }
@@ -390,32 +392,34 @@ async fn follow_secrets<K: KeyObject>(
 /// which it was read. `None`: it can't be read this way.
 async fn read_one<K: KeyObject>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
     // A list of one: who may watch a namespace may list it, and it says its version also of nothing.
-    let one = ListParams::default().fields(&format!("metadata.name={name}"));
-    let found = api.list(&one).await.ok()?;
-    let version = found.metadata.resource_version?.parse().ok()?;
-    let mut found = found.items.into_iter();
-    let secret = found.find(|secret| secret.name_any() == *name);
+    let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
+    let list = api.list(&by_name).await.ok()?;
+    let version = list.metadata.resource_version?.parse().ok()?;
+    let mut list = list.items.into_iter();
+    let secret = list.find(|secret| secret.name_any() == *name);
     Some((version, secret.map_or(SecretRead::Missing, values)))
 }
 
 fn secret_input<K: KeyObject>(key: &WatchKey, change: WatchChange<K>) -> Input {
     match (change, &key.name) {
-        (WatchChange::Listed(all), None) => {
-            let read = all
+        (WatchChange::Listed(objects), None) => {
+            let read = objects
                 .into_iter()
                 .map(|secret| (secret.name_any(), values(secret)));
-            K::ALL(key.namespace.clone(), read.collect())
+            K::LIST_INPUT(key.namespace.clone(), read.collect())
         }
-        (WatchChange::Listed(all), Some(name)) => {
-            let ours = all.into_iter().find(|secret| secret.name_any() == *name);
-            let read = ours.map_or(SecretRead::Missing, values);
-            K::ONE((key.namespace.clone(), name.clone()), read)
+        (WatchChange::Listed(objects), Some(name)) => {
+            let watched = objects
+                .into_iter()
+                .find(|secret| secret.name_any() == *name);
+            let read = watched.map_or(SecretRead::Missing, values);
+            K::OBJECT_INPUT((key.namespace.clone(), name.clone()), read)
         }
         (WatchChange::Applied(secret), _) => {
             let name = secret.name_any();
-            K::ONE((key.namespace.clone(), name), values(secret))
+            K::OBJECT_INPUT((key.namespace.clone(), name), values(secret))
         }
-        (WatchChange::Deleted(secret), _) => K::ONE(
+        (WatchChange::Deleted(secret), _) => K::OBJECT_INPUT(
             (key.namespace.clone(), secret.name_any()),
             SecretRead::Missing,
         ),

@@ -70,7 +70,7 @@ impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
                 replacement_for(bytes).filter(|_| self.activity.is_reading_http1_header());
             let (kind, document) = refusal?;
             self.replacement = Some(document);
-            self.activity.unread.store(true, Ordering::Relaxed);
+            self.activity.has_unread_body.store(true, Ordering::Relaxed);
             if let Some(on_refusal) = self.on_refusal.take() {
                 on_refusal(kind);
             }
@@ -148,7 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger.is_none() {
             ready!(Pin::new(&mut self.socket).poll_shutdown(cx))?;
-            if !self.activity.unread.load(Ordering::Relaxed) {
+            if !self.activity.has_unread_body.load(Ordering::Relaxed) {
                 return Poll::Ready(Ok(()));
             }
             self.linger = Some(Linger::new());

@@ -51,8 +51,8 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
         ),
         step("size", check_size(endpoint, request)),
     ];
-    let before = match &unpacked {
-        Ok(before) => before.as_deref(),
+    let unpacked_body = match &unpacked {
+        Ok(unpacked_body) => unpacked_body.as_deref(),
         Err(problem) => {
             steps.push(step("encoding", Err(problem.clone())));
             None
@@ -64,10 +64,10 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
         return steps;
     }
     let content_type = media::media_type(request.headers).unwrap_or_default();
-    let body = before.unwrap_or(request.body);
+    let body = unpacked_body.unwrap_or(request.body);
     let wrapped = decide::body::wrapped(content_type, body);
-    let others = [before, wrapped.as_deref().map(str::as_bytes)];
-    let verdict = verify_any_body(verifiers, request, &others);
+    let other_bodies = [unpacked_body, wrapped.as_deref().map(str::as_bytes)];
+    let verdict = verify_any_body(verifiers, request, &other_bodies);
     let id = verdict
         .as_ref()
         .ok()
@@ -75,14 +75,17 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     let verdict =
         verdict.map(|accepted| format!("it is accepted by the entry {}", accepted.scheme));
     steps.push(step("signature", verdict.map_err(Problem::unverified)));
-    let read = decide::body::check(content_type, body);
-    let read = read.map_err(|error| Kind::InvalidBody.because(error.to_string()));
-    steps.push(step("body", read.map(|()| format!("{} bytes", body.len()))));
+    let parsed = decide::body::check(content_type, body);
+    let parsed = parsed.map_err(|error| Kind::InvalidBody.because(error.to_string()));
+    steps.push(step(
+        "body",
+        parsed.map(|()| format!("{} bytes", body.len())),
+    ));
     steps.extend(id.map(|id| step("delivery", id)));
     steps
 }
 
-/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `others`: the body in
+/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `other_bodies`: the body in
 /// other forms that the sender may have signed, such as unpacked.
 ///
 /// # Errors
@@ -90,19 +93,19 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
 pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
-    others: &[Option<&'a [u8]>],
+    other_bodies: &[Option<&'a [u8]>],
 ) -> Result<Accepted<'a>, Rejection> {
-    let security: Vec<_> = verifiers
+    let security_headers: Vec<_> = verifiers
         .iter()
         .flat_map(Verifier::security_headers)
         .collect();
-    let mut verdict = verify::judge(verifiers, &security, *request);
-    for body in others.iter().flatten() {
+    let mut verdict = verify::judge(verifiers, &security_headers, *request);
+    for body in other_bodies.iter().flatten() {
         if verdict
             .as_ref()
-            .is_err_and(|refused| refused.why == Rejected::BadSignature)
+            .is_err_and(|rejection| rejection.why == Rejected::BadSignature)
         {
-            verdict = verify::judge(verifiers, &security, Request { body, ..*request });
+            verdict = verify::judge(verifiers, &security_headers, Request { body, ..*request });
         }
     }
     verdict
@@ -118,18 +121,19 @@ pub fn stored_parts(
 ) -> Result<(Headers, Vec<u8>), Problem> {
     let unpacked = unpack_body(endpoint, request)?;
     let assumed = media::assumed_type(request.headers);
-    let is_kept = |name: &HeaderName| {
+    let is_stored = |name: &HeaderName| {
         let is_replaced = assumed.is_some() && *name == CONTENT_TYPE;
-        let is_of_packed = unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
-        !is_replaced && !is_of_packed && !endpoint.hidden.contains(name)
+        let describes_packed_body =
+            unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
+        !is_replaced && !describes_packed_body && !endpoint.hidden.contains(name)
     };
-    let kept = request.headers.iter().filter(|(name, _)| is_kept(name));
-    let kept = kept.map(|(name, value)| {
+    let stored = request.headers.iter().filter(|(name, _)| is_stored(name));
+    let stored = stored.map(|(name, value)| {
         let value = String::from_utf8_lossy(value.as_bytes());
         (name.as_str().into(), value.into())
     });
     let assumed = assumed.map(|media_type| (CONTENT_TYPE.as_str().into(), media_type.into()));
-    let headers = kept.chain(assumed).collect();
+    let headers = stored.chain(assumed).collect();
     Ok((headers, unpacked.unwrap_or_else(|| request.body.to_vec())))
 }
 

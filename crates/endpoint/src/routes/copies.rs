@@ -9,41 +9,41 @@ use std::{
 /// Time for which events that two regions should store are refused while only one region accepts them. The other
 /// region may soon be back, and senders repeat refused requests. After that time, an event in one region is better
 /// than none.
-const PATIENCE: Duration = Duration::from_secs(10);
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub struct Copies {
     /// Time since when only one region has stored the endpoint's events instead of two, in milliseconds of the
     /// gateway's uptime plus 1. 0: two regions store them.
-    lacking: AtomicU64,
+    short_since: AtomicU64,
     /// True if events are accepted although only one region stores them instead of two.
-    single: AtomicBool,
+    is_single: AtomicBool,
 }
 
 impl Copies {
     /// Returns whether the endpoint's last event was accepted although only one region stores it instead of two.
     #[must_use]
     pub fn is_single(&self) -> bool {
-        self.single.load(Ordering::Relaxed)
+        self.is_single.load(Ordering::Relaxed)
     }
 
     /// Records that two regions store the endpoint's last event. Returns true if the event before it was accepted
     /// although only one region stored it.
     pub fn found(&self) -> bool {
-        self.lacking.store(0, Ordering::Relaxed);
-        self.single.swap(false, Ordering::Relaxed)
+        self.short_since.store(0, Ordering::Relaxed);
+        self.is_single.swap(false, Ordering::Relaxed)
     }
 
-    /// Decides about an event that only one region can store although the endpoint asks for two. `known` is the
+    /// Decides about an event that only one region can store although the endpoint asks for two. `known_shortage` is the
     /// time for which the gateway has known that a region is missing. Returns `None` to refuse the event,
     /// `Some(true)` for the first one that is accepted, and `Some(false)` for later ones.
-    pub fn lacks(&self, now: Duration, known: Duration) -> Option<bool> {
+    pub fn lacks(&self, now: Duration, known_shortage: Duration) -> Option<bool> {
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX - 1);
         let order = Ordering::Relaxed;
-        let since = self.lacking.compare_exchange(0, now + 1, order, order);
-        let since = since.map_or_else(|since| since - 1, |_first| now);
-        let lacking = Duration::from_millis(now.saturating_sub(since)).max(known);
-        (lacking >= PATIENCE).then(|| !self.single.swap(true, order))
+        let began = self.short_since.compare_exchange(0, now + 1, order, order);
+        let began = began.map_or_else(|began| began - 1, |_first| now);
+        let shortage = Duration::from_millis(now.saturating_sub(began)).max(known_shortage);
+        (shortage >= GRACE_PERIOD).then(|| !self.is_single.swap(true, order))
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
         assert!(copies.found());
         assert!(!copies.found());
         assert_eq!(lacks(12), None, "it begins anew");
-        let known = copies.lacks(Duration::from_secs(12), PATIENCE);
+        let known = copies.lacks(Duration::from_secs(12), GRACE_PERIOD);
         assert_eq!(
             known,
             Some(true),

@@ -67,9 +67,9 @@ impl Endpoint {
     /// A setting of the endpoint is invalid. The error names the field and the mistake.
     pub fn of(ingestor: &Ingestor) -> Result<Self, InvalidEndpoint> {
         let webhook = ingestor.spec.source.webhook.as_ref();
-        let webhook = webhook.ok_or_else(|| refuse("source", &"no webhook"))?;
+        let webhook = webhook.ok_or_else(|| invalid_field("source", &"no webhook"))?;
         if webhook.auth.is_empty() {
-            return Err(refuse(
+            return Err(invalid_field(
                 "auth",
                 &"at least one entry; `none: {}` must be written out",
             ));
@@ -77,9 +77,14 @@ impl Endpoint {
         let networks = webhook.allowed_cidrs.iter().map(|text| {
             let parsed: Result<IpNet, _> = text.parse();
             let parsed = parsed.map(address::unmapped);
-            parsed.map_err(|error| refuse("allowedCIDRs", &format!("{text:?}: {error}")))
+            parsed.map_err(|error| invalid_field("allowedCIDRs", &format!("{text:?}: {error}")))
         });
-        let methods: Vec<_> = webhook.methods.iter().copied().map(method).collect();
+        let methods: Vec<_> = webhook
+            .methods
+            .iter()
+            .copied()
+            .map(to_http_method)
+            .collect();
         let names: Vec<_> = methods.iter().map(Method::as_str).collect();
         let hidden = hidden_headers(&webhook.auth);
         let provider = webhook.handshake.map(handshake::provider_habits);
@@ -92,12 +97,12 @@ impl Endpoint {
             name: name.to_owned(),
             placement: ingestor.spec.placement.clone(),
             allow: HeaderValue::from_str(&names.join(", "))
-                .map_err(|error| refuse("methods", &error))?,
+                .map_err(|error| invalid_field("methods", &error))?,
             methods,
             content_types: webhook
                 .content_types
                 .iter()
-                .map(|one| one.to_ascii_lowercase())
+                .map(|media_type| media_type.to_ascii_lowercase())
                 .collect(),
             max_body: usize::try_from(webhook.max_body_bytes).unwrap_or(usize::MAX),
             networks: networks.collect::<Result<_, _>>()?,
@@ -146,7 +151,7 @@ impl Endpoint {
     }
 }
 
-fn refuse(field: &str, why: &dyn std::fmt::Display) -> InvalidEndpoint {
+fn invalid_field(field: &str, why: &dyn std::fmt::Display) -> InvalidEndpoint {
     InvalidEndpoint {
         field: field.to_owned(),
         why: why.to_string(),
@@ -169,15 +174,17 @@ fn replay_policy(
 ) -> Result<Policy, InvalidEndpoint> {
     let idempotency = &webhook.idempotency;
     let window = duration::parse_within(&idempotency.window, &duration::IDEMPOTENCY_WINDOW)
-        .map_err(|error| refuse("idempotency.window", &error))?;
+        .map_err(|error| invalid_field("idempotency.window", &error))?;
     // Else a request could come again as a new event while its signature is fresh.
-    let lasts = schemes(&webhook.auth).map(|(scheme, auth)| scheme.lasts(auth));
-    let window = window.max(Duration::from_secs(lasts.max().unwrap_or_default().into()));
+    let lifetimes = schemes(&webhook.auth).map(|(scheme, auth)| scheme.lasts(auth));
+    let window = window.max(Duration::from_secs(
+        lifetimes.max().unwrap_or_default().into(),
+    ));
     let header = HeaderName::from_bytes(idempotency.header.as_bytes())
-        .map_err(|error| refuse("idempotency.header", &error))?;
+        .map_err(|error| invalid_field("idempotency.header", &error))?;
     if hidden.contains(&header) {
         let why = format!("{header} carries a credential, and an event's id is stored and shown");
-        return Err(refuse("idempotency.header", &why));
+        return Err(invalid_field("idempotency.header", &why));
     }
     Ok(Policy {
         header,
@@ -194,7 +201,7 @@ fn accepted_status(status: u16, provider: Habits) -> Result<StatusCode, InvalidE
         202 if provider.wants_200 => Ok(StatusCode::OK),
         202 => Ok(StatusCode::ACCEPTED),
         204 => Ok(StatusCode::NO_CONTENT),
-        other => Err(refuse(
+        other => Err(invalid_field(
             "response.status",
             &format!("{other} is none of 200, 202, 204"),
         )),
@@ -207,7 +214,7 @@ pub fn secret_ref(auth: &Auth) -> Option<&SecretRef> {
     Descriptor::find(auth)?.secret(auth)
 }
 
-const fn method(method: AllowedMethod) -> Method {
+const fn to_http_method(method: AllowedMethod) -> Method {
     match method {
         AllowedMethod::Post => Method::POST,
         AllowedMethod::Put => Method::PUT,
@@ -218,15 +225,15 @@ const fn method(method: AllowedMethod) -> Method {
 /// Returns the request headers that are never stored in the journal: credentials of any scheme, and the headers
 /// that `auth` names. A provider may send a signature for a scheme that the endpoint doesn't use.
 fn hidden_headers(auth: &[Auth]) -> Vec<HeaderName> {
-    let everywhere = SCHEMES.iter().flat_map(|scheme| scheme.about.headers);
+    let of_all_schemes = SCHEMES.iter().flat_map(|scheme| scheme.about.headers);
     let configured = schemes(auth).flat_map(|(scheme, auth)| scheme.headers(auth));
-    let read = everywhere.cloned().chain(configured);
-    let secret = read.filter(|header| !header.stored);
+    let scheme_headers = of_all_schemes.cloned().chain(configured);
+    let credentials = scheme_headers.filter(|header| !header.stored);
     let providers = SCHEMES.iter().filter_map(|scheme| scheme.about.provider);
-    let copies = providers.flat_map(|provider| provider.copies);
+    let signature_copies = providers.flat_map(|provider| provider.copies);
     let mut names = vec![header::COOKIE, header::PROXY_AUTHORIZATION];
-    names.extend(secret.filter_map(|header| header.to_name()));
-    names.extend(copies.map(|name| HeaderName::from_static(name)));
+    names.extend(credentials.filter_map(|header| header.to_name()));
+    names.extend(signature_copies.map(|name| HeaderName::from_static(name)));
     names
 }
 

@@ -30,27 +30,27 @@ use verify::{Descriptor, EndpointInfo, Source, Unusable, Verifier};
 pub(super) struct Entry {
     pub(super) uid: IngestorUid,
     pub(super) path: Arc<str>,
-    pub(super) created: Option<Timestamp>,
+    pub(super) created_at: Option<Timestamp>,
     pub(super) route: Option<Arc<Route>>,
     ingestor: Ingestor,
     endpoint: Result<Arc<Endpoint>, InvalidEndpoint>,
-    bucket: Option<Arc<TokenBucket>>,
+    rate_limiter: Option<Arc<TokenBucket>>,
     share_full: Arc<AtomicBool>,
     /// True if the Ingestor's `spec.source` has changed since the route to its endpoint was computed. `moved` says
     /// whether the endpoint's path has changed, too.
-    edited: bool,
-    moved: bool,
+    is_source_edited: bool,
+    is_path_changed: bool,
     copies: Arc<Copies>,
     /// Rules that turn the Ingestor's new events into Observations (its decision spec): the last ones that compiled
     /// and that the journal has stored.
-    spec: Option<Spec>,
+    spec_in_force: Option<Spec>,
     /// Newer rules for the Ingestor's events, which are used as soon as the journal has stored them.
     pending_spec: Option<Spec>,
     /// Reason why the Ingestor's newest rules for its events were refused. `None`: they weren't.
-    refused: Option<Refusal>,
+    spec_refusal: Option<Refusal>,
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its rules are in use or refused.
     checked_generation: Option<i64>,
-    facts: Option<Facts>,
+    reported_facts: Option<Facts>,
 }
 
 impl Entry {
@@ -62,19 +62,19 @@ impl Entry {
         Self {
             uid,
             path: Arc::from(""),
-            created: None,
+            created_at: None,
             route: None,
             endpoint: Err(InvalidEndpoint::default()),
-            bucket: None,
+            rate_limiter: None,
             share_full: Arc::new(AtomicBool::new(false)),
-            edited: false,
-            moved: false,
+            is_source_edited: false,
+            is_path_changed: false,
             copies: Arc::default(),
-            spec,
+            spec_in_force: spec,
             pending_spec: None,
-            refused: None,
+            spec_refusal: None,
             checked_generation: None,
-            facts: None,
+            reported_facts: None,
             ingestor: found.ingestor.clone(),
         }
         .updated(found.ingestor)
@@ -85,17 +85,20 @@ impl Entry {
     pub(super) fn updated(mut self, ingestor: Ingestor) -> Self {
         let (namespace, path) = claimed_path(&ingestor).unwrap_or_default();
         let path = routes::path(&namespace, &path);
-        self.moved |= path != self.path;
-        self.edited |= ingestor.spec.source != self.ingestor.spec.source;
+        self.is_path_changed |= path != self.path;
+        self.is_source_edited |= ingestor.spec.source != self.ingestor.spec.source;
         self.path = path;
         let created = ingestor.metadata.creation_timestamp.as_ref();
-        self.created = created.map(|time| time.0);
+        self.created_at = created.map(|time| time.0);
         self.endpoint = Endpoint::of(&ingestor).map(Arc::new);
         if let Ok(endpoint) = &self.endpoint {
             let rate = endpoint.rate;
             let quota = Quota::new(rate.requests_per_second, rate.burst);
-            let kept = self.bucket.take().filter(|bucket| bucket.quota() == quota);
-            self.bucket = Some(kept.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))));
+            let kept = self
+                .rate_limiter
+                .take()
+                .filter(|bucket| bucket.quota() == quota);
+            self.rate_limiter = Some(kept.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))));
         }
         self.ingestor = ingestor;
         self
@@ -146,14 +149,18 @@ impl Entry {
         let text = match wanted.to_text() {
             Ok(text) => text,
             Err(error) => {
-                self.refused = Some(Refusal::Configuration(error.to_string()));
+                self.spec_refusal = Some(Refusal::Configuration(error.to_string()));
                 self.checked_generation = self.ingestor.metadata.generation;
                 return None;
             }
         };
         let digest = SpecDigest::of(&text);
-        if self.spec.as_ref().is_some_and(|spec| spec.digest == digest) {
-            self.refused = None;
+        if self
+            .spec_in_force
+            .as_ref()
+            .is_some_and(|spec| spec.digest == digest)
+        {
+            self.spec_refusal = None;
             self.checked_generation = self.ingestor.metadata.generation;
             return None;
         }
@@ -170,11 +177,11 @@ impl Entry {
                 .collect(),
         };
         if !errors.is_empty() {
-            self.refused = Some(Refusal::Expression(errors.join("; ")));
+            self.spec_refusal = Some(Refusal::Expression(errors.join("; ")));
             self.checked_generation = self.ingestor.metadata.generation;
             return None;
         }
-        self.refused = None;
+        self.spec_refusal = None;
         self.pending_spec = Some(spec_from_text(digest, &text));
         Some(text.into())
     }
@@ -187,16 +194,16 @@ impl Entry {
             ..wanted.clone()
         };
         let text = earlier.to_text();
-        let in_force = self.spec.as_ref().map(|spec| spec.digest);
+        let in_force = self.spec_in_force.as_ref().map(|spec| spec.digest);
         text.is_ok_and(|text| in_force == Some(SpecDigest::of(&text)))
     }
 
-    /// Records that the journal has stored the Ingestor's new rules for events, which have the digest `put`. They
+    /// Records that the journal has stored the Ingestor's new rules for events, which have the digest `stored_digest`. They
     /// are used from now on. `None`: the journal could not store them, and the gateway will try again.
-    pub(super) fn record_stored_spec(&mut self, put: Option<SpecDigest>) {
+    pub(super) fn record_stored_spec(&mut self, stored_digest: Option<SpecDigest>) {
         let pending = self.pending_spec.take();
-        if let Some(spec) = pending.filter(|spec| put == Some(spec.digest)) {
-            self.spec = Some(spec);
+        if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
+            self.spec_in_force = Some(spec);
         }
     }
 
@@ -204,36 +211,40 @@ impl Entry {
     /// changed: a core writes it into the Ingestor's status.
     pub(super) fn rebuild(
         &mut self,
-        owns: bool,
+        owns_path: bool,
         key_objects: &AllKeyObjects,
         context: EndpointInfo<'_>,
         tenant: &Arc<Tenant>,
     ) -> Option<Facts> {
         let mut facts = Facts {
-            endpoint: owns.then(|| format!("{}{}", context.public_url, self.path)),
-            refused: self.refused.clone(),
+            endpoint: owns_path.then(|| format!("{}{}", context.public_url, self.path)),
+            refused: self.spec_refusal.clone(),
             share_full: self.share_full.load(Ordering::Relaxed),
             single: self.copies.is_single(),
-            writes_held: writes_held(&self.ingestor),
+            writes_held: writes_held_message(&self.ingestor),
             ..Facts::default()
         };
-        let before = self.route.take();
-        let before = before.filter(|route| {
-            self.edited && !self.moved && matches!(route.state, State::Open { .. })
+        let previous_route = self.route.take();
+        let previous_route = previous_route.filter(|route| {
+            self.is_source_edited
+                && !self.is_path_changed
+                && matches!(route.state, State::Open { .. })
         });
-        match (&self.endpoint, &self.bucket) {
+        match (&self.endpoint, &self.rate_limiter) {
             _ if self.has_cluster_source() => {
                 facts.generation = self.checked_generation;
-                facts.serving = self.ingestor.spec.enabled && self.spec.is_some();
+                facts.serving = self.ingestor.spec.enabled && self.spec_in_force.is_some();
             }
-            (Ok(endpoint), Some(bucket)) if owns && self.ingestor.spec.enabled => {
+            (Ok(endpoint), Some(bucket)) if owns_path && self.ingestor.spec.enabled => {
                 let (state, all_keys_read) =
                     self.route_state(endpoint, (key_objects, tenant), context, &mut facts);
-                if let (false, Some(route), Some(reported)) = (all_keys_read, before, &self.facts) {
+                if let (false, Some(route), Some(reported)) =
+                    (all_keys_read, previous_route, &self.reported_facts)
+                {
                     // Senders go on as they did until the new keys have been read, some moments later.
                     facts = Facts {
                         endpoint: facts.endpoint,
-                        refused: self.refused.clone(),
+                        refused: self.spec_refusal.clone(),
                         share_full: facts.share_full,
                         writes_held: facts.writes_held,
                         ..reported.clone()
@@ -244,7 +255,7 @@ impl Entry {
                     // for the newer one would otherwise send events too early.
                     facts.generation = self.checked_generation;
                     facts.serving = all_keys_read && matches!(state, State::Open { .. });
-                    self.edited = false;
+                    self.is_source_edited = false;
                     self.route = Some(Arc::new(Route {
                         ingestor: self.uid.clone(),
                         endpoint: Arc::clone(endpoint),
@@ -260,9 +271,9 @@ impl Entry {
             }
             _ => {}
         }
-        self.moved = false;
-        let changed = self.facts.as_ref() != Some(&facts);
-        self.facts = Some(facts.clone());
+        self.is_path_changed = false;
+        let changed = self.reported_facts.as_ref() != Some(&facts);
+        self.reported_facts = Some(facts.clone());
         changed.then_some(facts)
     }
 
@@ -313,8 +324,8 @@ impl Entry {
         if verifiers.is_empty() {
             return closed(!all_keys_read);
         }
-        let Some(spec) = self.spec.clone() else {
-            return closed(self.pending_spec.is_some() || self.refused.is_none());
+        let Some(spec) = self.spec_in_force.clone() else {
+            return closed(self.pending_spec.is_some() || self.spec_refusal.is_none());
         };
         let security = verifiers.iter().flat_map(Verifier::security_headers);
         let open = State::Open {
@@ -329,11 +340,11 @@ impl Entry {
 }
 
 /// Returns why the API server gets no Observations of an Ingestor, if its status says so.
-fn writes_held(ingestor: &Ingestor) -> Option<String> {
+fn writes_held_message(ingestor: &Ingestor) -> Option<String> {
     let conditions = &ingestor.status.as_ref()?.conditions;
     let held = conditions
         .iter()
-        .find(|one| one.reason == Reason::WritesHeld.as_str())?;
+        .find(|condition| condition.reason == Reason::WritesHeld.as_str())?;
     Some(held.message.clone())
 }
 
@@ -356,7 +367,7 @@ fn build_verifier(
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
     };
     let fault = |fault| NoVerifier::Secret(secret_state(holder, name, fault));
-    let read = &key_objects.for_kind(holder).read;
+    let read = &key_objects.for_kind(holder).contents;
     let held = match read.get(&(context.namespace.to_owned(), name.to_owned())) {
         None => return Err(NoVerifier::Unread),
         Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
@@ -364,11 +375,11 @@ fn build_verifier(
         Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
-    let made = Verifier::with_held(context, auth, held).map_err(|error| match error {
+    let built = Verifier::with_held(context, auth, held).map_err(|error| match error {
         Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
         Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
     });
-    let (verifier, held) = made?;
+    let (verifier, held) = built?;
     let unused = (held.unused > 0 && holder == Holder::Secret).then(|| Unused {
         secret: name.to_owned(),
         values: held.unused,
@@ -419,12 +430,12 @@ fn secret_state(holder: Holder, name: &str, fault: KeyFault) -> SecretState {
 /// Returns what the gateway needs of a decision spec: its digest, and data to predict the names of the Ingestor's
 /// Observations. That data is missing if `text` can't be parsed.
 fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
-    let read: Option<DecisionSpec> = serde_json::from_str(text).ok();
-    let named =
+    let parsed: Option<DecisionSpec> = serde_json::from_str(text).ok();
+    let is_named =
         |spec: &DecisionSpec| spec.explode.is_none() && spec.dedup.strategy == Strategy::Event;
     Spec {
         digest,
-        named: read.as_ref().is_some_and(named),
-        identity: read.map(|spec| Arc::new(spec.ingestor)),
+        named: parsed.as_ref().is_some_and(is_named),
+        identity: parsed.map(|spec| Arc::new(spec.ingestor)),
     }
 }

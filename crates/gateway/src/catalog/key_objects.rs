@@ -9,7 +9,7 @@ use crate::secrets::{Holder, References, SecretRead, WatchKey};
 #[derive(Debug)]
 pub(super) struct KeyObjects {
     pub(super) references: References,
-    pub(super) read: HashMap<Name, SecretRead>,
+    pub(super) contents: HashMap<Name, SecretRead>,
     /// Secrets, `ConfigMap`s or URLs with senders' keys that Ingestors reference and that haven't been read yet.
     pub(super) unread: BTreeSet<Name>,
     /// Names of the objects with keys, such as Secrets, that an Ingestor has begun or ceased to reference since the
@@ -51,7 +51,7 @@ impl KeyObjects {
     fn new(kind: Holder) -> Self {
         Self {
             references: References::new(kind),
-            read: HashMap::new(),
+            contents: HashMap::new(),
             unread: BTreeSet::new(),
             changed_references: BTreeSet::new(),
         }
@@ -60,7 +60,7 @@ impl KeyObjects {
     /// Records that an Ingestor references a Secret, `ConfigMap` or URL in its namespace for its senders' keys.
     pub(super) fn add_reference(&mut self, object: Name, ingestor: &str) {
         self.references.add(&object.0, &object.1, ingestor);
-        if !self.read.contains_key(&object) {
+        if !self.contents.contains_key(&object) {
             self.unread.insert(object.clone());
         }
         self.changed_references.insert(object);
@@ -81,17 +81,17 @@ impl KeyObjects {
 
     /// Stores the content of a Secret, `ConfigMap` or URL with senders' keys, if Ingestors reference it. Returns
     /// these Ingestors.
-    pub(super) fn put(&mut self, name: Name, read: SecretRead) -> Vec<Name> {
+    pub(super) fn put(&mut self, name: Name, content: SecretRead) -> Vec<Name> {
         let users = self.references.users(&name.0, &name.1);
         let users: Vec<_> = users.map(|user| (name.0.clone(), user.clone())).collect();
         if users.is_empty() {
             // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old
             // value.
-            self.read.remove(&name);
+            self.contents.remove(&name);
             return users;
         }
         self.unread.remove(&name);
-        self.read.insert(name, read);
+        self.contents.insert(name, content);
         users
     }
 
@@ -100,26 +100,26 @@ impl KeyObjects {
     pub(super) fn list(
         &mut self,
         namespace: &str,
-        mut all: BTreeMap<String, SecretRead>,
+        mut listed: BTreeMap<String, SecretRead>,
     ) -> Vec<Name> {
         // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an
         // old value.
         for name in self
             .changed_references
             .iter()
-            .filter(|(of, _)| of == namespace)
+            .filter(|(object_namespace, _)| object_namespace == namespace)
         {
             if !self.is_referenced(name) {
-                self.read.remove(name);
+                self.contents.remove(name);
             }
         }
         let names = self.references.of_namespace(namespace);
         let names: Vec<_> = names.cloned().collect();
-        let put = names.into_iter().flat_map(|name| {
-            let read = all.remove(&name).unwrap_or(SecretRead::Missing);
+        let users = names.into_iter().flat_map(|name| {
+            let read = listed.remove(&name).unwrap_or(SecretRead::Missing);
             self.put((namespace.to_owned(), name), read)
         });
-        put.collect()
+        users.collect()
     }
 
     /// Records that the API server refuses a watch of Secrets or `ConfigMap`s, and returns the Ingestors that lack
@@ -139,8 +139,8 @@ impl KeyObjects {
         let mut unread = BTreeSet::new();
         for name in std::mem::take(&mut self.changed_references) {
             if !self.is_referenced(&name) {
-                self.read.remove(&name);
-            } else if !self.read.contains_key(&name) {
+                self.contents.remove(&name);
+            } else if !self.contents.contains_key(&name) {
                 unread.insert(name);
             }
         }

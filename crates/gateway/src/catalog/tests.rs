@@ -644,7 +644,7 @@ fn unreferenced_secret_is_wiped() {
             .catalog
             .key_objects
             .for_kind(Holder::Secret)
-            .read
+            .contents
             .is_empty()
     );
     assert!(world.secret_watches().is_empty());
@@ -654,7 +654,7 @@ fn unreferenced_secret_is_wiped() {
             .catalog
             .key_objects
             .for_kind(Holder::Secret)
-            .read
+            .contents
             .is_empty()
     );
 }

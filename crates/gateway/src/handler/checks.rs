@@ -34,13 +34,13 @@ const MAX_DISCARDED: u64 = 64 * 1_024;
 const DISCARD_TIME: Duration = Duration::from_secs(1);
 
 impl Shared {
-    /// Makes the checks of a request that don't need its body. `length` is the length that the request declares,
-    /// and `found` the route to the endpoint at its path, or why there is none.
+    /// Makes the checks of a request that don't need its body. `declared_length` is the length that the request declares,
+    /// and `lookup` the route to the endpoint at its path, or why there is none.
     pub(super) fn check_before_body(
         &self,
         head: &Parts,
-        found: Result<Arc<Route>, Kind>,
-        length: Option<u64>,
+        lookup: Result<Arc<Route>, Kind>,
+        declared_length: Option<u64>,
         client: IpAddr,
         origin: Origin<'_>,
     ) -> Result<Arc<Route>, Refusal> {
@@ -51,7 +51,7 @@ impl Shared {
                 .because("the gateway is shutting down; try again")
                 .into());
         }
-        let route = found.map_err(|kind| {
+        let route = lookup.map_err(|kind| {
             if kind == Kind::NotInSync {
                 kind.because("the gateway is starting; try again")
             } else if kind == Kind::NotFound && self.watch_health.is_refused() {
@@ -61,7 +61,7 @@ impl Shared {
                 kind.because("there is no endpoint at this path")
             }
         })?;
-        match self.check_endpoint(head, &route, length, client) {
+        match self.check_endpoint(head, &route, declared_length, client) {
             Ok(()) => Ok(route),
             Err(problem) => Err(Refusal::at(&route, problem)),
         }
@@ -81,14 +81,14 @@ impl Shared {
                 "the header may have {fields} fields and {bytes} bytes"
             )));
         }
-        let target = head
+        let target_len = head
             .uri
             .path_and_query()
-            .map_or(0, |target| target.as_str().len());
-        if target > limits.target_bytes {
-            let most = limits.target_bytes;
+            .map_or(0, |target_len| target_len.as_str().len());
+        if target_len > limits.target_bytes {
+            let max = limits.target_bytes;
             return Err(
-                Kind::UriTooLong.because(format!("the request target may have {most} bytes"))
+                Kind::UriTooLong.because(format!("the request target may have {max} bytes"))
             );
         }
         Ok(())
@@ -108,7 +108,7 @@ impl Shared {
         &self,
         head: &Parts,
         route: &Route,
-        length: Option<u64>,
+        declared_length: Option<u64>,
         client: IpAddr,
     ) -> Result<(), Problem> {
         let endpoint = &route.endpoint;
@@ -122,7 +122,9 @@ impl Shared {
         media::check(endpoint, &head.headers)?;
         encoding::declared(&head.headers)?;
         let max = self.intake.max_body(route);
-        if length.is_some_and(|length| usize::try_from(length).unwrap_or(usize::MAX) > max) {
+        if declared_length.is_some_and(|declared_length| {
+            usize::try_from(declared_length).unwrap_or(usize::MAX) > max
+        }) {
             return Err(Problem::too_large(max));
         }
         Ok(())
@@ -166,23 +168,23 @@ pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Pr
 
 /// Reads the rest of a refused request's body, within limits of size and time. A sender that waits for `100
 /// Continue` isn't told to go on.
-pub(super) async fn discard_body<B>(mut body: B, head: &Parts, unread: &AtomicBool)
+pub(super) async fn discard_body<B>(mut body: B, head: &Parts, has_unread_body: &AtomicBool)
 where
     B: Body<Data = Bytes> + Unpin,
 {
     if body.is_end_stream() {
         return;
     }
-    let small = body
+    let is_small = body
         .size_hint()
         .exact()
         .is_some_and(|length| length <= MAX_DISCARDED);
-    if head.headers.contains_key(EXPECT) || !small {
-        unread.store(true, Ordering::Relaxed);
+    if head.headers.contains_key(EXPECT) || !is_small {
+        has_unread_body.store(true, Ordering::Relaxed);
         return;
     }
     let drained = async { while let Some(Ok(_)) = body.frame().await {} };
     if tokio::time::timeout(DISCARD_TIME, drained).await.is_err() {
-        unread.store(true, Ordering::Relaxed);
+        has_unread_body.store(true, Ordering::Relaxed);
     }
 }

@@ -32,8 +32,8 @@ impl Shared {
             .and_then(|()| check_framing(head, origin.framing))
             .and_then(|()| self.check_client(route, client));
         if checked.is_ok() {
-            pending.counted = true;
-            self.metrics.greeted.inc();
+            pending.is_counted = true;
+            self.metrics.handshakes_answered.inc();
         }
         let refusal = |problem| Refusal::at(route, problem);
         Some(checked.map(|()| greeting).map_err(refusal))
@@ -49,7 +49,7 @@ impl Shared {
         pending: &mut Pending<'_>,
     ) -> Option<Greeting> {
         let question = handshake::parse_question(route.endpoint.handshake?, &head.headers, body)?;
-        let signed = || {
+        let signed_answer = || {
             let State::Open {
                 verifiers,
                 security,
@@ -63,9 +63,9 @@ impl Shared {
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();
             question.answer(verifiers, requests.find(is_signed)?)
         };
-        let greeting = question.unsigned_answer().or_else(signed)?;
-        pending.counted = true;
-        self.metrics.greeted.inc();
+        let greeting = question.unsigned_answer().or_else(signed_answer)?;
+        pending.is_counted = true;
+        self.metrics.handshakes_answered.inc();
         Some(greeting)
     }
 }

@@ -29,8 +29,8 @@ const CONFIRMATION: Bounds = Bounds {
 /// Copies the host of an HTTP/2 request into the `Host` header, as in HTTP/1. Signatures may cover this header, and
 /// an Ingestor's expressions may read it.
 pub(super) fn copy_authority_to_host(head: &mut Parts) {
-    let is_named = head.version != Version::HTTP_2 || head.headers.contains_key(HOST);
-    let authority = head.uri.authority().filter(|_| !is_named);
+    let has_host = head.version != Version::HTTP_2 || head.headers.contains_key(HOST);
+    let authority = head.uri.authority().filter(|_| !has_host);
     let host = authority.and_then(|authority| HeaderValue::from_str(authority.as_str()).ok());
     if let Some(host) = host {
         head.headers.insert(HOST, host);
@@ -45,13 +45,15 @@ impl Shared {
         if !address::within(&self.options.trusted_proxies, peer.to_canonical()) {
             return;
         }
-        let name = self.options.client_cert_header.as_ref();
+        let cert_header = self.options.client_cert_header.as_ref();
         // Networks of proxies have senders, too, and these have certificates of their own.
-        if name.is_none() && !head.headers.contains_key(address::FORWARDED_FOR) {
+        if cert_header.is_none() && !head.headers.contains_key(address::FORWARDED_FOR) {
             return;
         }
         head.extensions.remove::<Chain>();
-        if let Some(chain) = name.and_then(|name| clients::forwarded(&head.headers, name)) {
+        if let Some(chain) =
+            cert_header.and_then(|cert_header| clients::forwarded(&head.headers, cert_header))
+        {
             head.extensions.insert(chain);
         }
     }
@@ -123,8 +125,8 @@ impl Shared {
                 warn!(ingestor = %route.ingestor, what, "somebody has ended this subscription: no events come any more");
             }
         }
-        pending.counted = true;
-        self.metrics.greeted.inc();
+        pending.is_counted = true;
+        self.metrics.handshakes_answered.inc();
         Ok(Some(Greeting::text("")))
     }
 
@@ -136,9 +138,12 @@ impl Shared {
         body: &'a [u8],
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
         let request = request::to_verify(head, body, self.clock.now());
-        let by_own = request::to_verify(head, body, self.clock.own());
-        [Some(request), (by_own.now != request.now).then_some(by_own)]
-            .into_iter()
-            .flatten()
+        let by_local_clock = request::to_verify(head, body, self.clock.own());
+        [
+            Some(request),
+            (by_local_clock.now != request.now).then_some(by_local_clock),
+        ]
+        .into_iter()
+        .flatten()
     }
 }

@@ -34,7 +34,7 @@ use verify::{Accepted, Rejected, Rejection};
 
 /// Maximum growth of a body that is unpacked before its signature has been verified, as a factor. JSON shrinks to a
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
-const UNSIGNED_GROWTH: usize = 100;
+const MAX_UNSIGNED_GROWTH: usize = 100;
 
 impl Intake {
     /// Verifies a request, applies the rate limits, and stores and answers the event (`docs/contract.md`).
@@ -50,32 +50,41 @@ impl Intake {
             return Err(closed_problem(Kind::Closed));
         };
         self.check_address_limit(route, client)?;
-        let long = is_large(head, &payload);
-        let mut work = || self.check_request(head, route, &mut payload, client, &pending.span);
-        let verified = if long { run_blocking(work)? } else { work()? };
+        let is_slow_to_verify = is_large(head, &payload);
+        let mut check = || self.check_request(head, route, &mut payload, client, &pending.span);
+        let verified = if is_slow_to_verify {
+            run_blocking(check)?
+        } else {
+            check()?
+        };
         if let Some(answer) = self.hand_over(head, route, spec, &verified).await? {
-            pending.counted = true;
+            pending.is_counted = true;
             return Ok(answer);
         }
-        let reads = verified.format;
-        let begun = self.clock.instant();
+        let format = verified.format;
+        let started_at = self.clock.instant();
         // From here on the append counts the request, even if the sender hangs up.
-        pending.counted = true;
+        pending.is_counted = true;
         let appending = self
             .store
             .deliver(head, route, spec, verified, payload.memory);
         let delivered = appending.instrument(context::append_span()).await;
-        let took = self.clock.instant().saturating_duration_since(begun);
-        self.metrics.append.observe(took.as_secs_f64());
-        let (record, id, location, replayed) = match delivered {
-            Ok(Delivered::Anew(record, id)) => {
+        let elapsed = self.clock.instant().saturating_duration_since(started_at);
+        self.metrics.append_seconds.observe(elapsed.as_secs_f64());
+        let (record, id, location, is_replay) = match delivered {
+            Ok(Delivered::Stored(record, id)) => {
                 self.clear_share_full(route);
                 let location = spec.location(&id);
                 (record, id, location, false)
             }
-            Ok(Delivered::Before(earlier)) => {
-                let named = earlier.named.then(|| spec.observation(&earlier.event_id));
-                (earlier.record, earlier.event_id, named.flatten(), true)
+            Ok(Delivered::Repeated(earlier)) => {
+                let observation = earlier.named.then(|| spec.observation(&earlier.event_id));
+                (
+                    earlier.record,
+                    earlier.event_id,
+                    observation.flatten(),
+                    true,
+                )
             }
             Err(error) => return Err(self.append_problem(route, error)),
         };
@@ -83,11 +92,11 @@ impl Intake {
             status: route.endpoint.accepted,
             id,
             location,
-            replayed,
-            waited: None,
-            format: reads,
+            is_replay,
+            wait_seconds: None,
+            format,
         };
-        let max = self.limits.wait.as_secs();
+        let max = self.limits.max_wait.as_secs();
         if let Some(seconds) = prefer::wait_seconds(&head.headers, max) {
             self.wait_until_processed(&mut answer, &route.endpoint.namespace, record, seconds)
                 .await;
@@ -106,11 +115,14 @@ impl Intake {
         span: &Span,
     ) -> Result<Verified, Problem> {
         let now = self.clock.now();
-        let sent = std::mem::take(&mut payload.bytes);
-        let mut verdict = self.verify(head, route, &sent, now);
-        let outcome = verdict.as_ref().map(drop).map_err(|refused| refused.why);
-        let unpacked = self.unpack(head, route, &sent, &mut payload.memory, outcome)?;
-        let body = unpacked.as_ref().unwrap_or(&sent);
+        let raw_body = std::mem::take(&mut payload.bytes);
+        let mut verdict = self.verify(head, route, &raw_body, now);
+        let outcome = verdict
+            .as_ref()
+            .map(drop)
+            .map_err(|rejection| rejection.why);
+        let unpacked = self.unpack(head, route, &raw_body, &mut payload.memory, outcome)?;
+        let body = unpacked.as_ref().unwrap_or(&raw_body);
         let content_type = media::media_type(&head.headers).unwrap_or_default();
         // What is signed is what was sent, or what it was before a library or a proxy compressed it, or
         // before it was put into a form, as by Gitea.
@@ -118,15 +130,15 @@ impl Intake {
             .is_err()
             .then(|| body::wrapped(content_type, body))
             .flatten();
-        let before = [unpacked.as_deref(), wrapped.as_deref().map(str::as_bytes)];
-        for plain in before.into_iter().flatten() {
+        let other_bodies = [unpacked.as_deref(), wrapped.as_deref().map(str::as_bytes)];
+        for other_body in other_bodies.into_iter().flatten() {
             if is_rejected_for(&verdict, Rejected::BadSignature) {
-                verdict = self.verify(head, route, plain, now);
+                verdict = self.verify(head, route, other_body, now);
             }
         }
-        let accepted = verdict.map_err(|refused| {
-            self.metrics.unverified(refused.why);
-            unverified_problem(head, route, refused)
+        let accepted = verdict.map_err(|rejection| {
+            self.metrics.unverified(rejection.why);
+            unverified_problem(head, route, rejection)
         })?;
         body::check(content_type, body)
             .map_err(|error| Kind::InvalidBody.because(error.to_string()))?;
@@ -145,13 +157,13 @@ impl Intake {
         Ok(Verified {
             on_changed_body: replay::changed(&route.endpoint.replay, &accepted, &delivery),
             delivery,
-            payload: digest,
-            at: now,
+            digest,
+            verified_at: now,
             client: Some(client),
             traceparent: traceparent.map(String::into_boxed_str),
             is_unpacked: unpacked.is_some(),
             format: ResponseFormat::for_sender(accepted.scheme, content_type),
-            body: unpacked.unwrap_or(sent),
+            body: unpacked.unwrap_or(raw_body),
         })
     }
 
@@ -194,11 +206,12 @@ impl Intake {
         &self,
         head: &Parts,
         route: &Route,
-        sent: &[u8],
+        raw_body: &[u8],
         memory: &mut Option<BodyMemory>,
         verdict: Result<(), Rejected>,
     ) -> Result<Option<Bytes>, Problem> {
-        let coding = encoding::declared(&head.headers)?.filter(|coding| coding.matches_magic(sent));
+        let coding =
+            encoding::declared(&head.headers)?.filter(|coding| coding.matches_magic(raw_body));
         let Some(coding) =
             coding.filter(|_| matches!(verdict, Ok(()) | Err(Rejected::BadSignature)))
         else {
@@ -206,13 +219,13 @@ impl Intake {
         };
         let mut max = self.max_body(route);
         if verdict.is_err() {
-            max = max.min(sent.len().saturating_mul(UNSIGNED_GROWTH));
+            max = max.min(raw_body.len().saturating_mul(MAX_UNSIGNED_GROWTH));
         }
-        let room = |bytes| match memory {
+        let reserve = |bytes| match memory {
             Some(memory) => memory.reserve_at_least(bytes),
             None => Ok(()),
         };
-        let unpacked = coding.unpack(sent, max, room);
+        let unpacked = coding.unpack(raw_body, max, reserve);
         match unpacked {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(problem) if verdict.is_ok() => Err(problem),
@@ -236,24 +249,24 @@ impl Intake {
         else {
             return Err(Rejected::MissingSignature.into());
         };
-        let begun = self.clock.instant();
-        let at = |now| request::to_verify(head, body, now);
-        let (request, by_own) = (at(now), at(self.clock.own()));
+        let started_at = self.clock.instant();
+        let request_at = |now| request::to_verify(head, body, now);
+        let (request, by_local_clock) = (request_at(now), request_at(self.clock.own()));
         let mut verdict = verify::judge(verifiers, security, request);
         // Where the machine's clock and the API server's differ, either may be the one that is right, and
         // no sender is to be refused for that.
-        if is_rejected_for(&verdict, Rejected::Stale) && by_own.now != request.now {
-            verdict = verify::judge(verifiers, security, by_own);
+        if is_rejected_for(&verdict, Rejected::Stale) && by_local_clock.now != request.now {
+            verdict = verify::judge(verifiers, security, by_local_clock);
         }
         // Measured before the verdict is looked at: forgeries cost time, too.
-        let took = self.clock.instant().saturating_duration_since(begun);
-        self.metrics.verify.observe(took.as_secs_f64());
+        let elapsed = self.clock.instant().saturating_duration_since(started_at);
+        self.metrics.verify_seconds.observe(elapsed.as_secs_f64());
         verdict
     }
 
     pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
         match error {
-            AppendError::Conflict(_) => Kind::KeyConflict.because(region::CONFLICT),
+            AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
             AppendError::ShareFull => {
                 if !route.share_full.swap(true, Ordering::Relaxed) {
                     self.facts.set_share_full(&route.ingestor, true);
@@ -299,7 +312,7 @@ impl Intake {
         let Ok(_permit) = self.limits.waiters.try_acquire() else {
             return;
         };
-        answer.waited = Some(seconds);
+        answer.wait_seconds = Some(seconds);
         let ended = tokio::select! {
             ended = self.store.log.ended(record) => ended,
             () = tokio::time::sleep(Duration::from_secs(seconds)) => None,
@@ -309,11 +322,11 @@ impl Intake {
             return;
         };
         let items = ended.items;
-        let all = u64::from(items.observed)
+        let item_count = u64::from(items.observed)
             + u64::from(items.filtered)
             + u64::from(items.deduplicated)
             + u64::from(items.dead_lettered);
-        if ended.end != End::Observed || items.observed != 1 || all != 1 {
+        if ended.end != End::Observed || items.observed != 1 || item_count != 1 {
             return;
         }
         if let Some(name) = &ended.observation {
@@ -331,8 +344,12 @@ const LARGE_BODY: usize = 256 * 1_024;
 
 /// Returns whether the body takes long to verify, or may do so once it is unpacked.
 fn is_large(head: &Parts, payload: &Payload) -> bool {
-    let packed = head.headers.contains_key(CONTENT_ENCODING);
-    let growth = if packed { UNSIGNED_GROWTH } else { 1 };
+    let is_compressed = head.headers.contains_key(CONTENT_ENCODING);
+    let growth = if is_compressed {
+        MAX_UNSIGNED_GROWTH
+    } else {
+        1
+    };
     payload.bytes.len().saturating_mul(growth) > LARGE_BODY
 }
 
@@ -348,17 +365,19 @@ fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 
 /// Returns whether a request was refused for this reason.
 fn is_rejected_for(verdict: &Result<Accepted<'_>, Rejection>, why: Rejected) -> bool {
-    verdict.as_ref().is_err_and(|refused| refused.why == why)
+    verdict
+        .as_ref()
+        .is_err_and(|rejection| rejection.why == why)
 }
 
 /// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
 /// accept it, the sender is asked to try again, because most senders give up after a 401.
-fn unverified_problem(head: &Parts, route: &Route, refused: Rejection) -> Problem {
+fn unverified_problem(head: &Parts, route: &Route, rejection: Rejection) -> Problem {
     let State::Open { absent, .. } = &route.state else {
-        return Problem::unverified(refused);
+        return Problem::unverified(rejection);
     };
     if !absent.may_verify(&head.headers, !certificates(head).is_empty()) {
-        return Problem::unverified(refused);
+        return Problem::unverified(rejection);
     }
     let problem = Kind::Closed.because("the endpoint is not ready; try again");
     problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why")

@@ -32,7 +32,7 @@ use ops::{admin::events::replay_event, recent::RecentEvent};
 const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// Index of a dead letter for a whole event, and not for one of the items into which `explode` splits an event.
-const WHOLE: u32 = decide::pipeline::WHOLE;
+const WHOLE_EVENT: u32 = decide::pipeline::WHOLE;
 
 /// Headers of a request, as names and values.
 type Headers<'a> = Vec<(&'a str, Cow<'a, str>)>;
@@ -44,8 +44,8 @@ pub(super) struct Verified {
     /// Meaning of this delivery if its id came before with another body: the same event, another event, or a
     /// sender's mistake.
     pub(super) on_changed_body: Changed,
-    pub(super) payload: PayloadDigest,
-    pub(super) at: Millis,
+    pub(super) digest: PayloadDigest,
+    pub(super) verified_at: Millis,
     /// Address of the client. `None`: another region has verified the request.
     pub(super) client: Option<IpAddr>,
     pub(super) traceparent: Option<Box<str>>,
@@ -59,9 +59,9 @@ pub(super) struct Verified {
 #[derive(Debug)]
 pub(super) enum Delivered {
     /// The event is stored and will be processed. Contains the id of its record in the journal, and the event's id.
-    Anew(RecordId, Arc<str>),
+    Stored(RecordId, Arc<str>),
     /// The same event was delivered before. Contains the event's id and the id of its record in the journal.
-    Before(EarlierDelivery),
+    Repeated(EarlierDelivery),
 }
 
 impl Verified {
@@ -96,8 +96,8 @@ impl Verified {
                 window: route.window(),
                 named: spec.named,
             }),
-            payload: self.payload,
-            accepted_at: self.at,
+            payload: self.digest,
+            accepted_at: self.verified_at,
             origin: Origin::Request,
             traceparent: self.traceparent.clone(),
             headers: Vec::new(),
@@ -128,8 +128,8 @@ impl EventStore {
         match (appended, verified.on_changed_body) {
             (Err(AppendError::Conflict(_)), Changed::Other) => {
                 let id = &verified.delivery.event_id;
-                let other = replay::with_body(&route.ingestor, id, &verified.payload);
-                let event = (verified.event(&other, head, route, spec), &*headers);
+                let by_body = replay::with_body(&route.ingestor, id, &verified.digest);
+                let event = (verified.event(&by_body, head, route, spec), &*headers);
                 let (appended, _) = self.append(event, memory, false, sender).await;
                 appended
             }
@@ -139,46 +139,46 @@ impl EventStore {
 
     /// Appends an event to the journal, even if the sender hangs up meanwhile, so that every stored event is
     /// counted. When that is done, returns `memory`, the part of the memory budget that the event's body takes.
-    /// `by_id`: an event whose id came before counts as the same event even if the body differs.
+    /// `ignores_body`: an event whose id came before counts as the same event even if the body differs.
     async fn append(
         self: &Arc<Self>,
         (event, headers): (Event, &[(&str, Cow<'_, str>)]),
         memory: Option<BodyMemory>,
-        by_id: bool,
+        ignores_body: bool,
         (ingestor, client): (Arc<str>, Option<IpAddr>),
     ) -> AppendOutcome {
         let store = Arc::clone(self);
         let (id, spec) = (Arc::clone(&event.event_id), event.spec);
-        let copy = self.recent.copy(&event).map(|(event, has_payload)| {
+        let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
             let headers = owned(headers);
             Box::new((Event { headers, ..event }, has_payload))
         });
         let storing = Arc::clone(&self.log).append_with(event, headers);
         let appending = Box::pin(async move {
             let appended = match storing.await {
-                Ok(Appended::Accepted(record)) => Ok(Delivered::Anew(record, id)),
+                Ok(Appended::Accepted(record)) => Ok(Delivered::Stored(record, id)),
                 // Boxed, because repeated deliveries are rare, and every event would need the memory.
                 Ok(Appended::Replayed(earlier)) => {
                     Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
-                Err(AppendError::Conflict(earlier)) if by_id => {
+                Err(AppendError::Conflict(earlier)) if ignores_body => {
                     Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
                 Err(error) => Err(error),
             };
             let record = match &appended {
-                Ok(Delivered::Anew(record, _)) => {
+                Ok(Delivered::Stored(record, _)) => {
                     store.metrics.accepted.inc();
                     Some((*record, false))
                 }
-                Ok(Delivered::Before(earlier)) => {
+                Ok(Delivered::Repeated(earlier)) => {
                     store.metrics.replayed.inc();
                     Some((earlier.record, true))
                 }
                 Err(_) => None,
             };
-            if let (Some(copy), Some((id, is_repeat))) = (copy, record) {
-                let (event, has_payload) = *copy;
+            if let (Some(recent_copy), Some((id, is_repeat))) = (recent_copy, record) {
+                let (event, has_payload) = *recent_copy;
                 store.recent.keep(RecentEvent {
                     record: Record { id, event },
                     ingestor,
@@ -205,33 +205,37 @@ impl EventStore {
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
         let letters = self.letters.unsettled(earlier.record);
-        let whole = letters.len() > MAX_SINGLE_REPLAYS;
-        let mut first = None;
-        for id in letters
-            .into_iter()
-            .take(if whole { 1 } else { MAX_SINGLE_REPLAYS })
-        {
+        let replays_whole_event = letters.len() > MAX_SINGLE_REPLAYS;
+        let mut first_record = None;
+        for id in letters.into_iter().take(if replays_whole_event {
+            1
+        } else {
+            MAX_SINGLE_REPLAYS
+        }) {
             let Some(letter) = self.letters.letter(id).await else {
                 continue;
             };
             let mut event = replay_event(&letter, spec);
-            if whole {
-                let letter = LetterId { index: WHOLE, ..id };
+            if replays_whole_event {
+                let letter = LetterId {
+                    index: WHOLE_EVENT,
+                    ..id
+                };
                 event.origin = Origin::Replay { letter };
             }
             match self.letters.replay(event, false).await {
-                Ok(record) => first = first.or(Some(record)),
+                Ok(record) => first_record = first_record.or(Some(record)),
                 // The same delivery came twice at once, and the other one has replayed the letter.
                 Err(AppendError::AlreadyReplayed) => {}
-                Err(error) if first.is_none() => return Err(error),
+                Err(error) if first_record.is_none() => return Err(error),
                 Err(error) => warn!(letter = ?id, %error, "a dead letter was not processed again"),
             }
         }
-        let Some(record) = first else {
-            return Ok(Delivered::Before(earlier));
+        let Some(record) = first_record else {
+            return Ok(Delivered::Repeated(earlier));
         };
         info!(event = %earlier.event_id, "a delivery that had ended as a dead letter is processed again");
-        Ok(Delivered::Anew(record, earlier.event_id))
+        Ok(Delivered::Stored(record, earlier.event_id))
     }
 }
 
@@ -268,7 +272,7 @@ impl Drop for DetachOnDrop<'_> {
             let tasks = &self.store.tasks;
             tasks.spawn_contained("gateway-append", async move {
                 if appending.await.0.is_err() {
-                    metrics.reject(Kind::Aborted);
+                    metrics.count_rejected(Kind::Aborted);
                 }
             });
         }
@@ -277,13 +281,13 @@ impl Drop for DetachOnDrop<'_> {
 
 /// Returns the headers of a request that are stored in the journal: all except those with credentials.
 fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Headers<'a> {
-    let mut kept = Vec::with_capacity(headers.len());
+    let mut stored = Vec::with_capacity(headers.len());
     for (name, value) in headers {
         if !route.endpoint.hidden.contains(name) && !route.repeats_secret(value.as_bytes()) {
-            kept.push((name.as_str(), String::from_utf8_lossy(value.as_bytes())));
+            stored.push((name.as_str(), String::from_utf8_lossy(value.as_bytes())));
         }
     }
-    kept
+    stored
 }
 
 /// Returns the query of a request's URL as it is stored in the journal, without parameters that contain a secret of
@@ -297,6 +301,6 @@ fn stored_query(query: &str, route: &Route) -> Box<str> {
         let mut texts = decoded.flat_map(|(name, value)| [name, value]);
         !texts.any(|text| route.repeats_secret(text.as_bytes()))
     };
-    let kept: Vec<_> = query.split('&').filter(is_kept).collect();
-    kept.join("&").into()
+    let stored: Vec<_> = query.split('&').filter(is_kept).collect();
+    stored.join("&").into()
 }

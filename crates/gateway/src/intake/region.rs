@@ -33,10 +33,10 @@ pub(crate) struct RegionTaker {
 
 impl Taker for RegionTaker {
     fn standing(&self) -> Availability {
-        let ended = self.intake.draining.is_cancelled();
+        let is_draining = self.intake.draining.is_cancelled();
         Availability {
-            refuses: ended.then(|| "the gateway is shutting down".to_owned()),
-            alone: ended || self.leaving.is_cancelled(),
+            refuses: is_draining.then(|| "the gateway is shutting down".to_owned()),
+            alone: is_draining || self.leaving.is_cancelled(),
         }
     }
 
@@ -66,12 +66,16 @@ impl Intake {
         };
         let plan = regions.way(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
-        let before = |key| self.store.log.remembers(&route.ingestor, &key, verified.at);
+        let is_stored_here = |key| {
+            self.store
+                .log
+                .remembers(&route.ingestor, &key, verified.verified_at)
+        };
         // A delivery that was stored here before its home changed stays here. With two copies that isn't
         // enough: the gateway of another region may have handed its copy over to this one, and died before it
         // stored its own.
-        let keeps_place = placement.copies == 1 && delivery.key.is_some_and(before);
-        if plan.is_here() || keeps_place {
+        let stays_here = placement.copies == 1 && delivery.key.is_some_and(is_stored_here);
+        if plan.is_here() || stays_here {
             return Ok(None);
         }
         let event = Event {
@@ -101,12 +105,12 @@ impl Intake {
                     status: endpoint.accepted,
                     id: event_id,
                     location: None,
-                    replayed: again,
-                    waited: None,
+                    is_replay: again,
+                    wait_seconds: None,
                     format: verified.format,
                 }))
             }
-            Placed::Conflict => Err(Kind::KeyConflict.because(CONFLICT)),
+            Placed::Conflict => Err(Kind::KeyConflict.because(KEY_CONFLICT_DETAIL)),
             Placed::Nowhere => {
                 let why = "no region that spec.placement names accepts events: `zen-fabric region status` says why";
                 Err(no_region_problem().told(NO_REGION, why))
@@ -120,10 +124,10 @@ impl Intake {
         route: &Route,
         placement: &Placement,
     ) -> Result<(), Problem> {
-        if !placement.names(&self.regions.region) {
+        if !placement.names(&self.regions.own_name) {
             let why = format!(
                 "spec.placement doesn't name this region, {}, and the gateway knows no other one: start it with --regions",
-                self.regions.region
+                self.regions.own_name
             );
             return Err(no_region_problem().told(NO_REGION, why));
         }
@@ -139,7 +143,7 @@ impl Intake {
         &self,
         route: &Route,
         has_all_copies: bool,
-        lacking: Duration,
+        shortage: Duration,
     ) -> Result<(), Problem> {
         let (copies, uid) = (&route.copies, &route.ingestor);
         if has_all_copies {
@@ -148,14 +152,14 @@ impl Intake {
             }
             return Ok(());
         }
-        let Some(first) = copies.lacks(self.uptime(), lacking) else {
+        let Some(is_first) = copies.lacks(self.uptime(), shortage) else {
             let why =
                 "only one region stores events at present, and this endpoint needs two; try again";
             let problem = Kind::JournalUnavailable.because(why);
             return Err(problem.told(NO_REGION, "fewer regions accept events than spec.placement.copies: `zen-fabric region status` says why"));
         };
         self.metrics.single_copies.inc();
-        if first {
+        if is_first {
             self.facts.set_single_copy(uid, true);
         }
         Ok(())
@@ -176,7 +180,7 @@ impl Intake {
             return refused("no Ingestor of this name is served that has spec.placement");
         };
         let placement = route.endpoint.placement.as_ref();
-        if !placement.is_some_and(|placement| placement.names(&self.regions.region)) {
+        if !placement.is_some_and(|placement| placement.names(&self.regions.own_name)) {
             return refused("spec.placement doesn't name this region");
         }
         let State::Open { spec, .. } = &route.state else {
@@ -193,16 +197,16 @@ impl Intake {
         };
         let payload = PayloadDigest(Sha256::digest(&event.body).into());
         let uid = &route.ingestor;
-        let changed = match (event.rewritten, event.apart) {
+        let on_changed_body = match (event.rewritten, event.apart) {
             (true, _) => Changed::Same,
             (false, true) => Changed::Other,
             (false, false) => Changed::Conflict,
         };
         let verified = Verified {
             delivery: replay::recognised(uid, &event.event_id, &head.headers),
-            on_changed_body: changed,
-            payload,
-            at: self.clock.now(),
+            on_changed_body,
+            digest: payload,
+            verified_at: self.clock.now(),
             client: None,
             traceparent: event.traceparent,
             is_unpacked: false,
@@ -215,15 +219,15 @@ impl Intake {
             .deliver(&head, &route, spec, verified, None)
             .await
         {
-            Ok(Delivered::Anew(_, event_id)) => {
+            Ok(Delivered::Stored(_, event_id)) => {
                 self.clear_share_full(&route);
                 Outcome::Stored {
                     event_id,
                     again: false,
                 }
             }
-            Ok(Delivered::Before(seen)) => Outcome::Stored {
-                event_id: seen.event_id,
+            Ok(Delivered::Repeated(earlier)) => Outcome::Stored {
+                event_id: earlier.event_id,
                 again: true,
             },
             Err(AppendError::Conflict(_)) => Outcome::Conflict,
@@ -242,17 +246,18 @@ fn no_region_problem() -> Problem {
 }
 
 /// Text for a sender whose idempotency key came before with another body.
-pub(super) const CONFLICT: &str = "this idempotency key came before with another payload";
+pub(super) const KEY_CONFLICT_DETAIL: &str =
+    "this idempotency key came before with another payload";
 
-/// Converts an event to the form in which gateways hand it over to another region. `changed` says how that region
+/// Converts an event to the form in which gateways hand it over to another region. `on_changed_body` says how that region
 /// treats the event if an earlier one had the same id but another body.
-fn to_handed(event: Event, route: &Route, changed: Changed) -> Handed {
+fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
     Handed {
         namespace: route.endpoint.namespace.clone(),
         name: route.endpoint.name.clone(),
         event_id: event.event_id,
-        apart: changed == Changed::Other,
-        rewritten: changed == Changed::Same,
+        apart: on_changed_body == Changed::Other,
+        rewritten: on_changed_body == Changed::Same,
         traceparent: event.traceparent,
         headers: event.headers,
         query: event.query,

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 /// Age at which keys from a URL are fetched again. Issuers publish a key hours before they sign with it. A
 /// withdrawn key is refused after this time.
-const REFRESH: Duration = Duration::from_mins(10);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Time for which keys from a URL stay valid if they can't be fetched again. The endpoints then still accept
 /// requests if the issuer is down for a night.
 const MAX_KEY_AGE: Duration = Duration::from_hours(24);
 
-/// Wait after the first failed attempt to fetch keys from a URL. It doubles up to [`REFRESH`].
-const RETRY: Duration = Duration::from_secs(5);
+/// Wait after the first failed attempt to fetch keys from a URL. It doubles up to [`REFRESH_INTERVAL`].
+const FIRST_RETRY: Duration = Duration::from_secs(5);
 
 /// Longest wait between attempts to fetch keys from a URL while there are no valid ones, because the endpoint is
 /// closed until there are.
@@ -20,14 +20,14 @@ const MAX_WAIT_WITHOUT_KEYS: Duration = Duration::from_secs(30);
 /// Time of the last successful request for the keys of one URL, and the number of failed attempts since.
 #[derive(Debug, Default)]
 pub(super) struct RefreshSchedule {
-    succeeded: Option<Instant>,
+    last_success: Option<Instant>,
     failures: u32,
 }
 
 impl RefreshSchedule {
     pub(super) const fn record_attempt(&mut self, now: Instant, succeeded: bool) {
         if succeeded {
-            self.succeeded = Some(now);
+            self.last_success = Some(now);
             self.failures = 0;
         } else {
             self.failures = self.failures.saturating_add(1);
@@ -36,20 +36,24 @@ impl RefreshSchedule {
 
     /// Returns how long to wait before the keys are fetched from their URL again.
     pub(super) fn next_fetch_in(&self, now: Instant) -> Duration {
-        let most = if self.keys_are_valid(now) {
-            REFRESH
+        let max_wait = if self.keys_are_valid(now) {
+            REFRESH_INTERVAL
         } else {
             MAX_WAIT_WITHOUT_KEYS
         };
         match self.failures {
-            0 => REFRESH,
-            failures => RETRY.saturating_mul(1 << (failures - 1).min(7)).min(most),
+            0 => REFRESH_INTERVAL,
+            failures => FIRST_RETRY
+                .saturating_mul(1 << (failures - 1).min(7))
+                .min(max_wait),
         }
     }
 
     /// Returns whether the keys that the URL returned last may still be used.
     pub(super) fn keys_are_valid(&self, now: Instant) -> bool {
-        let age = self.succeeded.map(|at| now.saturating_duration_since(at));
+        let age = self
+            .last_success
+            .map(|at| now.saturating_duration_since(at));
         age.is_some_and(|age| age < MAX_KEY_AGE)
     }
 }
@@ -65,18 +69,18 @@ mod tests {
         let mut plan = RefreshSchedule::default();
         plan.record_attempt(start, false);
         assert!(!plan.keys_are_valid(start), "there were none");
-        assert_eq!(plan.next_fetch_in(start), RETRY);
+        assert_eq!(plan.next_fetch_in(start), FIRST_RETRY);
         plan.record_attempt(start, true);
-        assert_eq!(plan.next_fetch_in(start), REFRESH);
+        assert_eq!(plan.next_fetch_in(start), REFRESH_INTERVAL);
         let mut now = start + plan.next_fetch_in(start);
         let mut requests = 0;
         while plan.keys_are_valid(now) {
             plan.record_attempt(now, false);
-            assert!((RETRY..=REFRESH).contains(&plan.next_fetch_in(now)));
+            assert!((FIRST_RETRY..=REFRESH_INTERVAL).contains(&plan.next_fetch_in(now)));
             now += plan.next_fetch_in(now);
             requests += 1;
         }
-        assert!(now >= start + MAX_KEY_AGE && now < start + MAX_KEY_AGE + REFRESH);
+        assert!(now >= start + MAX_KEY_AGE && now < start + MAX_KEY_AGE + REFRESH_INTERVAL);
         assert!((140..160).contains(&requests), "{requests}");
         plan.record_attempt(now, true);
         assert!(plan.keys_are_valid(now));
@@ -88,13 +92,13 @@ mod tests {
         let mut plan = RefreshSchedule::default();
         for _ in 0..100 {
             plan.record_attempt(now, false);
-            assert!((RETRY..=MAX_WAIT_WITHOUT_KEYS).contains(&plan.next_fetch_in(now)));
+            assert!((FIRST_RETRY..=MAX_WAIT_WITHOUT_KEYS).contains(&plan.next_fetch_in(now)));
         }
         plan.record_attempt(now, true);
         for _ in 0..100 {
             plan.record_attempt(now, false);
         }
-        assert_eq!(plan.next_fetch_in(now), REFRESH);
+        assert_eq!(plan.next_fetch_in(now), REFRESH_INTERVAL);
         assert_eq!(plan.next_fetch_in(now + MAX_KEY_AGE), MAX_WAIT_WITHOUT_KEYS);
     }
 }

@@ -48,12 +48,12 @@ impl DirectReads {
     /// number counts as new.
     pub(super) fn is_outdated(&mut self, reported: &ObjectMeta) -> bool {
         let name = reported.name.as_deref().unwrap_or_default();
-        let Some(read) = self.0.get(name) else {
+        let Some(read_version) = self.0.get(name) else {
             return false;
         };
         let version = reported.resource_version.as_deref();
         let version = version.and_then(|version| version.parse::<u64>().ok());
-        if version.is_some_and(|version| version <= *read) {
+        if version.is_some_and(|version| version <= *read_version) {
             return true;
         }
         self.0.remove(name);

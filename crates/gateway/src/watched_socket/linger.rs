@@ -28,15 +28,15 @@ const LINGER_READS: usize = 64;
 
 /// Reader of a refused sender's remaining body, which stops when one of two time limits is over.
 pub(super) struct Linger {
-    end: Pin<Box<Sleep>>,
-    silence: Pin<Box<Sleep>>,
+    deadline: Pin<Box<Sleep>>,
+    silence_deadline: Pin<Box<Sleep>>,
 }
 
 impl Linger {
     pub(super) fn new() -> Self {
         Self {
-            end: Box::pin(tokio::time::sleep(LINGER)),
-            silence: Box::pin(tokio::time::sleep(LINGER_SILENCE)),
+            deadline: Box::pin(tokio::time::sleep(LINGER)),
+            silence_deadline: Box::pin(tokio::time::sleep(LINGER_SILENCE)),
         }
     }
 
@@ -46,7 +46,7 @@ impl Linger {
         socket: &mut S,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.end.as_mut().poll(cx).is_ready() {
+        if self.deadline.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Ok(()));
         }
         let mut scratch = [0; 8_192];
@@ -58,9 +58,10 @@ impl Linger {
                 Poll::Ready(_) => return Poll::Ready(Ok(())),
                 Poll::Pending => {
                     if reads > 0 {
-                        self.silence.set(tokio::time::sleep(LINGER_SILENCE));
+                        self.silence_deadline
+                            .set(tokio::time::sleep(LINGER_SILENCE));
                     }
-                    return self.silence.as_mut().poll(cx).map(Ok);
+                    return self.silence_deadline.as_mut().poll(cx).map(Ok);
                 }
             }
         }

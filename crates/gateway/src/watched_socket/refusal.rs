@@ -9,7 +9,7 @@ use endpoint::problem::{Kind, MEDIA_TYPE};
 /// status line, and lacks the request id that every response of the gateway has.
 pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
     let status = bytes.strip_prefix(b"HTTP/1.1 ")?.get(..3)?;
-    let (kind, line, detail) = match status {
+    let (kind, status_line, detail) = match status {
         b"400" => (
             Kind::Malformed,
             "400 Bad Request",
@@ -27,15 +27,15 @@ pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
         ),
         _ => return None,
     };
-    let ours = bytes
+    let has_request_id = bytes
         .windows(12)
         .any(|window| window.eq_ignore_ascii_case(b"x-request-id"));
-    if ours {
+    if has_request_id {
         return None;
     }
     let body = kind.because(detail).to_json("");
     let mut document = format!(
-        "HTTP/1.1 {line}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {}\r\ncache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n",
+        "HTTP/1.1 {status_line}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {}\r\ncache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n",
         body.len()
     )
     .into_bytes();

@@ -55,7 +55,7 @@ fn pending_work(catalog: &Catalog) -> (bool, BTreeSet<Name>) {
     let journal = catalog.entries.values().any(Entry::waits_for_journal);
     let secrets = catalog.entries.values().flat_map(Entry::key_references);
     let secrets = secrets.map(|(_, name)| name);
-    let read = &catalog.key_objects.for_kind(Holder::Secret).read;
+    let read = &catalog.key_objects.for_kind(Holder::Secret).contents;
     (
         journal,
         secrets.filter(|name| !read.contains_key(name)).collect(),
