@@ -13,7 +13,6 @@ const MAX_HOPS: usize = 32;
 /// Name of the header in which proxies write the address of the client for whom they forward a request.
 pub const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// Returns whether `address` lies in one of `networks`.
 #[must_use]
 pub fn within(networks: &[IpNet], address: IpAddr) -> bool {
     networks.iter().any(|network| network.contains(&address))
@@ -40,7 +39,7 @@ pub fn unmapped(network: IpNet) -> IpNet {
 #[must_use]
 pub fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet]) -> IpAddr {
     let peer = peer.to_canonical();
-    if trusted.is_empty() || !within(trusted, peer) {
+    if !within(trusted, peer) {
         return peer;
     }
     let mut client = peer;
@@ -107,39 +106,23 @@ mod tests {
     }
 
     #[test]
-    fn untrusted_peer_cannot_forward() {
-        assert_eq!(client_of("192.0.2.1", &["203.0.113.9"]), "192.0.2.1");
-    }
-
-    #[test]
-    fn trusted_proxy_names_the_client() {
-        assert_eq!(client_of("10.0.0.1", &["203.0.113.9"]), "203.0.113.9");
-        assert_eq!(
-            client_of("::ffff:10.0.0.1", &["203.0.113.9:4711"]),
-            "203.0.113.9"
-        );
-        assert_eq!(client_of("10.0.0.1", &["[2001:db8::1]:99"]), "2001:db8::1");
-        assert_eq!(client_of("10.0.0.1", &[]), "10.0.0.1");
-    }
-
-    #[test]
-    fn invented_entries_are_ignored() {
-        assert_eq!(
-            client_of("10.0.0.1", &["198.51.100.7, 203.0.113.9, 10.0.0.2"]),
-            "203.0.113.9"
-        );
-        assert_eq!(
-            client_of("10.0.0.1", &["198.51.100.7", "203.0.113.9"]),
-            "203.0.113.9"
-        );
-    }
-
-    #[test]
-    fn unreadable_entry_ends_the_chain() {
-        assert_eq!(
-            client_of("10.0.0.1", &["203.0.113.9, unknown, 10.0.0.2"]),
-            "10.0.0.2"
-        );
+    fn client_is_first_untrusted_address_from_the_right() {
+        let (proxy, sender) = ("10.0.0.1", "203.0.113.9");
+        for (peer, forwarded, expected) in [
+            // A peer that isn't trusted can't forward.
+            ("192.0.2.1", &[sender][..], "192.0.2.1"),
+            (proxy, &[sender], sender),
+            ("::ffff:10.0.0.1", &["203.0.113.9:4711"], sender),
+            (proxy, &["[2001:db8::1]:99"], "2001:db8::1"),
+            (proxy, &[], proxy),
+            // The sender has invented the first entry.
+            (proxy, &["198.51.100.7, 203.0.113.9, 10.0.0.2"], sender),
+            (proxy, &["198.51.100.7", sender], sender),
+            // An entry that can't be read ends the chain.
+            (proxy, &["203.0.113.9, unknown, 10.0.0.2"], "10.0.0.2"),
+        ] {
+            assert_eq!(client_of(peer, forwarded), expected, "{forwarded:?}");
+        }
     }
 
     proptest! {
@@ -157,9 +140,7 @@ mod tests {
             let address = IpAddr::from(client_bits.to_be_bytes());
             prop_assume!(!within(&networks(), address));
             let text = format!("{junk},{address}, 10.1.1.1");
-            let mut headers = HeaderMap::new();
-            headers.insert("x-forwarded-for", HeaderValue::from_str(&text).unwrap());
-            prop_assert_eq!(client("10.0.0.1".parse().unwrap(), &headers, &networks()), address);
+            prop_assert_eq!(client_of("10.0.0.1", &[&text]), address.to_string());
         }
     }
 }

@@ -92,12 +92,10 @@ impl Coding {
             Self::Deflate if is_zlib(body) => read_bounded(ZlibDecoder::new(body), max, reserve),
             Self::Deflate => read_bounded(DeflateDecoder::new(body), max, reserve),
             Self::Zstd => {
-                if zstd_window_size(body)
-                    .is_none_or(|window| window > MAX_ZSTD_WINDOW.max(as_u64(max)))
-                {
-                    return Err(unpack_problem(
-                        "its window is larger than 8 MiB, or it is damaged",
-                    ));
+                let max_window = MAX_ZSTD_WINDOW.max(as_u64(max));
+                if zstd_window_size(body).is_none_or(|window| window > max_window) {
+                    let why = "its window is larger than 8 MiB, or it is damaged";
+                    return Err(unpack_problem(why));
                 }
                 let frame = StreamingDecoder::new(body).map_err(unpack_problem)?;
                 read_bounded(frame, max, reserve)
@@ -179,23 +177,17 @@ mod tests {
 
     use super::*;
 
-    fn gzip(text: &[u8]) -> Vec<u8> {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(text).unwrap();
-        encoder.finish().unwrap()
-    }
-
     fn packed(text: &[u8]) -> [(Coding, Vec<u8>); 4] {
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+        gzip.write_all(text).unwrap();
         let mut zlib = ZlibEncoder::new(Vec::new(), Compression::fast());
         zlib.write_all(text).unwrap();
         let mut bare = DeflateEncoder::new(Vec::new(), Compression::fast());
         bare.write_all(text).unwrap();
+        let zstd = compress_to_vec(text, CompressionLevel::Fastest);
         [
-            (Coding::Gzip, gzip(text)),
-            (
-                Coding::Zstd,
-                compress_to_vec(text, CompressionLevel::Fastest),
-            ),
+            (Coding::Gzip, gzip.finish().unwrap()),
+            (Coding::Zstd, zstd),
             (Coding::Deflate, zlib.finish().unwrap()),
             (Coding::Deflate, bare.finish().unwrap()),
         ]
@@ -206,59 +198,46 @@ mod tests {
         let text = br#"{"a":1}"#.repeat(30_000);
         for (coding, packed) in packed(&text) {
             assert!(coding.matches_magic(&packed), "{coding:?}");
-            let mut most = 0;
-            let room = |bytes| {
-                most = bytes;
+            let mut reserved = 0;
+            let reserve = |bytes| {
+                reserved = bytes;
                 Ok(())
             };
-            assert_eq!(
-                coding.unpack(&packed, text.len(), room).unwrap(),
-                text,
-                "{coding:?}"
-            );
-            assert!(most >= text.len());
-            let refused = coding
-                .unpack(&packed, text.len() - 1, |_| Ok(()))
-                .unwrap_err();
-            assert_eq!(refused.kind, Kind::TooLarge, "{coding:?}");
-            let full = |_| Err(Kind::Overloaded.because(""));
-            assert_eq!(
-                coding.unpack(&packed, text.len(), full).unwrap_err().kind,
-                Kind::Overloaded
-            );
+            let unpacked = coding.unpack(&packed, text.len(), reserve);
+            assert_eq!(unpacked.unwrap(), text, "{coding:?}");
+            assert!(reserved >= text.len());
+            let failure = |body, max| coding.unpack(body, max, |_| Ok(())).unwrap_err().kind;
+            assert_eq!(failure(&packed, text.len() - 1), Kind::TooLarge);
             let half = &packed[..packed.len() / 2];
-            let broken = coding.unpack(half, text.len(), |_| Ok(())).unwrap_err();
-            assert_eq!(broken.kind, Kind::InvalidBody, "{coding:?}");
+            assert_eq!(failure(half, text.len()), Kind::InvalidBody, "{coding:?}");
+            let no_memory = |_| Err(Kind::Overloaded.because(""));
+            let refused = coding.unpack(&packed, text.len(), no_memory);
+            assert_eq!(refused.unwrap_err().kind, Kind::Overloaded);
         }
     }
 
     #[test]
     fn header_names_one_coding_or_none() {
-        let of = |values: &[&str]| {
+        let unsupported = Err(Kind::UnsupportedEncoding);
+        for (values, expected) in [
+            (&[][..], Ok(None)),
+            (&["UTF-8"], Ok(None)),
+            (&[""], Ok(None)),
+            (&["identity", "none"], Ok(None)),
+            (&["GZIP"], Ok(Some(Coding::Gzip))),
+            (&["deflate"], Ok(Some(Coding::Deflate))),
+            (&["identity, zstd"], Ok(Some(Coding::Zstd))),
+            (&["br"], unsupported),
+            (&["gzip, gzip"], unsupported),
+            (&["gzip", "zstd"], unsupported),
+            (&["compress"], unsupported),
+        ] {
             let mut headers = HeaderMap::new();
             for value in values {
                 headers.append(CONTENT_ENCODING, HeaderValue::from_str(value).unwrap());
             }
-            declared(&headers).map_err(|problem| problem.kind)
-        };
-        for none in [
-            &[][..],
-            &["identity"],
-            &["UTF-8"],
-            &[""],
-            &["identity", "none"],
-        ] {
-            assert_eq!(of(none), Ok(None), "{none:?}");
-        }
-        assert_eq!(of(&["GZIP"]), Ok(Some(Coding::Gzip)));
-        assert_eq!(of(&["identity, zstd"]), Ok(Some(Coding::Zstd)));
-        for other in [
-            &["br"][..],
-            &["gzip, gzip"],
-            &["gzip", "zstd"],
-            &["compress"],
-        ] {
-            assert_eq!(of(other), Err(Kind::UnsupportedEncoding), "{other:?}");
+            let coding = declared(&headers).map_err(|problem| problem.kind);
+            assert_eq!(coding, expected, "{values:?}");
         }
     }
 

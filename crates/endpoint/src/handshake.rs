@@ -4,8 +4,6 @@
 //! A question is no event: it is answered and leaves nothing behind. Some come unsigned, since the
 //! provider doesn't trust the endpoint yet; their answer repeats what the question said, as plain text
 //! or JSON. The others are signed like events, and answered only when the signature is right.
-//!
-//! Also in what senders differ when an event is answered.
 
 use decide::body;
 use http::{HeaderMap, HeaderName, Method, request::Parts};
@@ -74,6 +72,7 @@ pub struct Habits {
     pub names_in_body: bool,
 }
 
+/// Returns how the provider with this handshake differs from other senders.
 pub const fn provider_habits(provider: Handshake) -> Habits {
     Habits {
         wants_200: matches!(
@@ -98,20 +97,17 @@ pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
 /// Answers a provider's validation request that comes without a signature. `rate` is the endpoint's rate limit,
 /// which the answer may name.
 pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
-    let query = || body::pairs(head.uri.query().unwrap_or_default()).unwrap_or_default();
     let parameter = |name: &str| {
-        let found = query().into_iter().find(|(known, _)| known == name);
-        found
-            .map(|(_, value)| value)
-            .filter(|value| is_safe_challenge(value))
+        let pairs = body::pairs(head.uri.query().unwrap_or_default())?;
+        let (_, value) = pairs.into_iter().find(|(key, _)| key == name)?;
+        is_safe_challenge(&value).then_some(value)
     };
     match handshake {
         // The verify token is not compared: what it would prove, each event's signature proves.
         Handshake::Meta if head.method == Method::GET => {
             let is_subscribe = parameter("hub.mode").as_deref() == Some("subscribe");
-            parameter("hub.challenge")
-                .filter(|_| is_subscribe)
-                .map(|challenge| Greeting::text(&challenge))
+            let challenge = parameter("hub.challenge")?;
+            is_subscribe.then(|| Greeting::text(&challenge))
         }
         Handshake::MicrosoftGraph if head.method == Method::POST => {
             parameter("validationToken").map(|token| Greeting::text(&token))
@@ -207,8 +203,8 @@ impl Question {
         Some(Greeting::json(&json!({ "validationResponse": code })))
     }
 
-    /// Returns the response to a signed request by which a provider tests the endpoint. `None`: the response must
-    /// be signed, too, and no entry of `auth` can do that.
+    /// Returns the response to a signed validation request. `None`: Zoom expects a signed token, and none of the
+    /// `verifiers` can sign it.
     pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<Greeting> {
         match self {
             Self::Ping => Some(Greeting::text("")),
@@ -217,9 +213,8 @@ impl Question {
             Self::Zoom(token) => {
                 let mut entries = verifiers.iter();
                 let encrypted = entries.find_map(|entry| entry.respond(request, token))?;
-                Some(Greeting::json(
-                    &json!({ "plainToken": token, "encryptedToken": encrypted }),
-                ))
+                let body = json!({ "plainToken": token, "encryptedToken": encrypted });
+                Some(Greeting::json(&body))
             }
         }
     }
@@ -273,94 +268,65 @@ fn is_safe_challenge(challenge: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use http::Request as Sent;
-
     use super::*;
+    use Handshake::*;
 
     const RATE: RateLimit = RateLimit {
         requests_per_second: 2,
         burst: 10,
     };
 
-    fn asked(
-        handshake: Handshake,
-        method: &str,
-        uri: &str,
-        headers: &[(&str, &str)],
-    ) -> Option<Greeting> {
-        let mut sent = Sent::builder().method(method).uri(uri);
+    /// Returns the answer to a request with this method and target, such as `GET /h`.
+    fn answer(handshake: Handshake, line: &str, headers: &[(&str, &str)]) -> Option<Greeting> {
+        let (method, target) = line.split_once(' ').unwrap();
+        let mut request = http::Request::builder().method(method).uri(target);
         for (name, value) in headers {
-            sent = sent.header(*name, *value);
+            request = request.header(*name, *value);
         }
-        answer_unsigned(handshake, &sent.body(()).unwrap().into_parts().0, RATE)
+        answer_unsigned(handshake, &request.body(()).unwrap().into_parts().0, RATE)
     }
 
     #[test]
     fn unsigned_challenge_is_echoed() {
-        let meta = "/h?hub.mode=subscribe&hub.verify_token=x&hub.challenge=1158201444";
-        let graph = "/h?validationToken=Validation%3A+Testing+client+application";
+        let meta = "GET /h?hub.mode=subscribe&hub.verify_token=x&hub.challenge=1158201444";
+        let graph = "POST /h?validationToken=Validation%3A+Testing+client";
         let okta = [("x-okta-verification-challenge", "Me_rShK8")];
         let ping = [("x-event-key", "diagnostics:ping")];
-        for (handshake, method, uri, headers, body) in [
-            (Handshake::Meta, "GET", meta, &[][..], "1158201444"),
-            (
-                Handshake::MicrosoftGraph,
-                "POST",
-                graph,
-                &[],
-                "Validation: Testing client application",
-            ),
-            (
-                Handshake::Okta,
-                "GET",
-                "/h",
-                &okta,
-                r#"{"verification":"Me_rShK8"}"#,
-            ),
-            (Handshake::Trello, "HEAD", "/h", &[], ""),
-            (Handshake::Bitbucket, "POST", "/h", &ping, ""),
+        for (handshake, line, headers, body) in [
+            (Meta, meta, &[][..], "1158201444"),
+            (MicrosoftGraph, graph, &[], "Validation: Testing client"),
+            (Okta, "GET /h", &okta, r#"{"verification":"Me_rShK8"}"#),
+            (Trello, "HEAD /h", &[], ""),
+            (Bitbucket, "POST /h", &ping, ""),
         ] {
-            let greeting = asked(handshake, method, uri, headers).unwrap();
-            assert_eq!(greeting.body, body);
+            assert_eq!(answer(handshake, line, headers).unwrap().body, body);
         }
     }
 
     #[test]
     fn other_requests_are_no_handshake() {
-        let long = format!("/h?validationToken={}", "x".repeat(MAX_CHALLENGE + 1));
-        for (handshake, method, uri) in [
-            (Handshake::Meta, "GET", "/h?hub.challenge=1"),
-            (
-                Handshake::Meta,
-                "POST",
-                "/h?hub.mode=subscribe&hub.challenge=1",
-            ),
-            (Handshake::MicrosoftGraph, "POST", "/h"),
-            (
-                Handshake::MicrosoftGraph,
-                "POST",
-                "/h?validationToken=a%0Ab",
-            ),
-            (Handshake::MicrosoftGraph, "POST", &long),
-            (Handshake::Okta, "GET", "/h"),
-            (Handshake::Trello, "GET", "/h"),
-            (Handshake::Bitbucket, "POST", "/h"),
-            (Handshake::CloudEvents, "OPTIONS", "/h"),
-            (
-                Handshake::Slack,
-                "POST",
-                "/h?hub.mode=subscribe&hub.challenge=1",
-            ),
+        let long = format!("POST /h?validationToken={}", "x".repeat(MAX_CHALLENGE + 1));
+        for (handshake, line) in [
+            (Meta, "GET /h?hub.challenge=1"),
+            (Meta, "POST /h?hub.mode=subscribe&hub.challenge=1"),
+            (MicrosoftGraph, "POST /h"),
+            (MicrosoftGraph, "POST /h?validationToken=a%0Ab"),
+            (MicrosoftGraph, &long),
+            (Okta, "GET /h"),
+            (Trello, "GET /h"),
+            (Bitbucket, "POST /h"),
+            (CloudEvents, "OPTIONS /h"),
+            (Slack, "POST /h?hub.mode=subscribe&hub.challenge=1"),
         ] {
-            assert_eq!(asked(handshake, method, uri, &[]), None, "{method} {uri}");
+            assert_eq!(answer(handshake, line, &[]), None, "{line}");
         }
     }
 
     #[test]
     fn cloudevents_handshake_reports_rate() {
         let origin = [("webhook-request-origin", "eventgrid.example.com")];
-        for handshake in [Handshake::CloudEvents, Handshake::EventGrid] {
-            let greeting = asked(handshake, "OPTIONS", "/h", &origin).unwrap();
+        for handshake in [CloudEvents, EventGrid] {
+            let greeting = answer(handshake, "OPTIONS /h", &origin).unwrap();
             let headers = greeting.headers.iter();
             let headers: Vec<_> = headers
                 .map(|(name, value)| (name.as_str(), &**value))
@@ -371,19 +337,19 @@ mod tests {
                 ("webhook-allowed-rate", "120"),
             ];
             assert_eq!(headers, expected);
-            assert_eq!(asked(handshake, "POST", "/h", &origin), None);
+            assert_eq!(answer(handshake, "POST /h", &origin), None);
         }
-        assert_eq!(asked(Handshake::Okta, "OPTIONS", "/h", &origin), None);
+        assert_eq!(answer(Okta, "OPTIONS /h", &origin), None);
     }
 
     #[test]
     fn event_grid_code_is_echoed() {
-        let asked = br#"[{"id":"1","eventType":"Microsoft.EventGrid.SubscriptionValidationEvent",
+        let body = br#"[{"id":"1","eventType":"Microsoft.EventGrid.SubscriptionValidationEvent",
             "data":{"validationCode":"512d38b6","validationUrl":"https://a.test"}}]"#;
         let mut headers = HeaderMap::new();
-        assert_eq!(parse_question(Handshake::EventGrid, &headers, asked), None);
+        assert_eq!(parse_question(EventGrid, &headers, body), None);
         headers.insert("aeg-event-type", "SubscriptionValidation".parse().unwrap());
-        let question = parse_question(Handshake::EventGrid, &headers, asked).unwrap();
+        let question = parse_question(EventGrid, &headers, body).unwrap();
         let answer = question.unsigned_answer().unwrap();
         assert_eq!(answer.body, r#"{"validationResponse":"512d38b6"}"#);
         assert_eq!(Question::Ping.unsigned_answer(), None);
@@ -394,8 +360,8 @@ mod tests {
         for (handshake, header, needed) in [
             (None, "x-amz-sns-message-type", true),
             (None, "x-hook-uuid", true),
-            (Some(Handshake::Okta), "accept", true),
-            (Some(Handshake::Zoom), "accept", false),
+            (Some(Okta), "accept", true),
+            (Some(Zoom), "accept", false),
             (None, "x-github-event", false),
         ] {
             let mut headers = HeaderMap::new();
@@ -406,26 +372,21 @@ mod tests {
 
     #[test]
     fn signed_handshakes_differ_from_events() {
-        let no_headers = HeaderMap::new();
-        let of = |handshake, body: &str| parse_question(handshake, &no_headers, body.as_bytes());
         let slack = r#"{"token":"t","challenge":"3eZbrw1a","type":"url_verification"}"#;
-        assert_eq!(
-            of(Handshake::Slack, slack),
-            Some(Question::Slack("3eZbrw1a".into()))
-        );
-        assert_eq!(of(Handshake::Slack, r#"{"type":"event_callback"}"#), None);
         let zoom = r#"{"event":"endpoint.url_validation","payload":{"plainToken":"qgg8vlvZRS6U"}}"#;
-        assert_eq!(
-            of(Handshake::Zoom, zoom),
-            Some(Question::Zoom("qgg8vlvZRS6U".into()))
-        );
-        assert_eq!(of(Handshake::Zoom, slack), None);
-        assert_eq!(of(Handshake::Github, "{}"), None);
-        let mut ping = HeaderMap::new();
-        ping.insert("x-github-event", "ping".parse().unwrap());
-        assert_eq!(
-            parse_question(Handshake::Github, &ping, b"{}"),
-            Some(Question::Ping)
-        );
+        let mut headers = HeaderMap::new();
+        for (handshake, body, question) in [
+            (Slack, slack, Some(Question::Slack("3eZbrw1a".into()))),
+            (Slack, r#"{"type":"event_callback"}"#, None),
+            (Zoom, zoom, Some(Question::Zoom("qgg8vlvZRS6U".into()))),
+            (Zoom, slack, None),
+            (Github, "{}", None),
+        ] {
+            let parsed = parse_question(handshake, &headers, body.as_bytes());
+            assert_eq!(parsed, question, "{body}");
+        }
+        headers.insert("x-github-event", "ping".parse().unwrap());
+        let parsed = parse_question(Github, &headers, b"{}");
+        assert_eq!(parsed, Some(Question::Ping));
     }
 }

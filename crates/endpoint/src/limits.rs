@@ -8,7 +8,7 @@ use core::net::IpAddr;
 use std::{
     collections::HashMap,
     hash::{BuildHasher as _, RandomState},
-    sync::atomic::{AtomicU64, AtomicUsize, Ordering},
+    sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -17,9 +17,9 @@ use parking_lot::Mutex;
 /// A rate limit: an average rate, and a burst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// Time between two requests that come exactly at the allowed average rate, in nanoseconds.
+    /// Time between two requests that come exactly at the allowed average rate.
     interval_nanos: u64,
-    /// Time after which a spent burst is available again, in nanoseconds.
+    /// Time after which a spent burst is available again.
     burst_nanos: u64,
 }
 
@@ -27,10 +27,10 @@ impl Quota {
     /// Creates a quota of `per_second` requests on average and `burst` at once. Both are at least 1.
     #[must_use]
     pub fn new(per_second: u32, burst: u32) -> Self {
-        let cost = 1_000_000_000 / u64::from(per_second.max(1));
+        let interval_nanos = (1_000_000_000 / u64::from(per_second.max(1))).max(1);
         Self {
-            interval_nanos: cost.max(1),
-            burst_nanos: cost.max(1).saturating_mul(u64::from(burst.max(1))),
+            interval_nanos,
+            burst_nanos: interval_nanos.saturating_mul(u64::from(burst.max(1))),
         }
     }
 
@@ -46,11 +46,6 @@ impl Quota {
         }
     }
 
-    /// Takes back one counted request. Returns the new `full_at`: when the whole burst will be available again.
-    const fn refund(self, full_at: u64) -> u64 {
-        full_at.saturating_sub(self.interval_nanos)
-    }
-
     /// Returns the time until the whole burst is available again after it was spent.
     #[must_use]
     pub const fn window(self) -> Duration {
@@ -62,6 +57,7 @@ impl Quota {
 #[derive(Debug)]
 pub struct TokenBucket {
     quota: Quota,
+    /// Time at which the whole burst is available again, in nanoseconds.
     full_at: AtomicU64,
 }
 
@@ -83,52 +79,34 @@ impl TokenBucket {
         self.quota
     }
 
-    /// Takes one token for a request at `now`, or returns how long to wait for one.
-    ///
-    /// # Errors
-    /// The token bucket is empty. The error says how long to wait, and no token was taken.
+    /// Takes one token for a request at `now`. If the bucket is empty, takes none and returns how long to wait.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
-        let now = nanos(now);
-        let mut old_full_at = self.full_at.load(Ordering::Relaxed);
-        loop {
-            let next = self.quota.admit(old_full_at, now)?;
-            match self.full_at.compare_exchange_weak(
-                old_full_at,
-                next,
-                Ordering::Relaxed,
-                Ordering::Relaxed,
-            ) {
-                Ok(_) => return Ok(()),
-                Err(current) => old_full_at = current,
-            }
+        let admit = |full_at| self.quota.admit(full_at, nanos(now));
+        let take = |full_at| admit(full_at).ok();
+        match self.full_at.try_update(Relaxed, Relaxed, take) {
+            Ok(_) => Ok(()),
+            Err(full_at) => admit(full_at).map(drop),
         }
     }
 
-    /// Checks whether a token could be taken at `now`, without taking it. If not, returns how long to wait for one.
-    ///
-    /// # Errors
-    /// The token bucket is empty. The error says how long to wait.
+    /// Checks whether a token could be taken at `now`, without taking it. If not, returns how long to wait.
     pub fn check(&self, now: Duration) -> Result<(), Duration> {
-        let full_at = self.full_at.load(Ordering::Relaxed);
+        let full_at = self.full_at.load(Relaxed);
         self.quota.admit(full_at, nanos(now)).map(|_| ())
     }
 
     /// Takes tokens for events that have already come, even if the bucket has too few. The next requests then wait
     /// until the missing tokens are made up for.
     pub fn owe(&self, tokens: u64, now: Duration) {
-        let (now, cost) = (nanos(now), self.quota.interval_nanos.saturating_mul(tokens));
-        self.full_at
-            .update(Ordering::Relaxed, Ordering::Relaxed, |old_full_at| {
-                old_full_at.max(now).saturating_add(cost)
-            });
+        let cost = self.quota.interval_nanos.saturating_mul(tokens);
+        let spend = |full_at: u64| full_at.max(nanos(now)).saturating_add(cost);
+        self.full_at.update(Relaxed, Relaxed, spend);
     }
 
     /// Gives back the token that [`TokenBucket::take`] took for a request, if another limit refuses the request.
     pub fn give_back(&self) {
-        self.full_at
-            .update(Ordering::Relaxed, Ordering::Relaxed, |old_full_at| {
-                self.quota.refund(old_full_at)
-            });
+        let refund = |full_at: u64| full_at.saturating_sub(self.quota.interval_nanos);
+        self.full_at.update(Relaxed, Relaxed, refund);
     }
 }
 
@@ -186,7 +164,7 @@ impl Addresses {
     /// Returns the number of entries. Each is for one client address with failed requests to one tenant.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.len.load(Ordering::Relaxed)
+        self.len.load(Relaxed)
     }
 
     #[must_use]
@@ -194,20 +172,14 @@ impl Addresses {
         self.len() == 0
     }
 
-    /// Checks whether an address has had so many failed requests that the endpoints of all tenants must refuse it.
-    /// Nothing is counted here.
-    ///
-    /// # Errors
-    /// Too many requests of the address have failed. The error says how long to wait.
+    /// Checks, without counting, that an address hasn't failed so often that the endpoints of all tenants must
+    /// refuse it. If it has, returns how long it must wait.
     pub fn check(&self, address: IpAddr, now: Duration) -> Result<(), Duration> {
         self.admit(address, NO_TENANT, now)
     }
 
-    /// Checks whether an address has had so many failed requests that the endpoints of `tenant` must refuse it.
-    /// Nothing is counted here.
-    ///
-    /// # Errors
-    /// Too many requests of the address have failed. The error says how long to wait.
+    /// Checks, without counting, that an address hasn't failed so often that the endpoints of `tenant` must refuse
+    /// it. If it has, returns how long it must wait.
     pub fn check_at(&self, tenant: &str, address: IpAddr, now: Duration) -> Result<(), Duration> {
         self.check(address, now)?;
         self.admit(address, tenant, now)
@@ -234,26 +206,19 @@ impl Addresses {
         let now = nanos(now);
         let mut shard = self.shard(key);
         if !shard.contains_key(&key) {
-            if shard.len() >= MAX_PER_SHARD {
-                let leaves = shard
-                    .iter()
-                    .take(EVICTION_SAMPLE)
-                    .min_by_key(|(_, full_at)| **full_at)
-                    .map(|(key, _)| *key);
-                if let Some(leaves) = leaves {
-                    shard.remove(&leaves);
-                    self.len.fetch_sub(1, Ordering::Relaxed);
-                }
+            let sample = shard.iter().take(EVICTION_SAMPLE);
+            if shard.len() >= MAX_PER_SHARD
+                && let Some((&evicted, _)) = sample.min_by_key(|(_, full_at)| **full_at)
+            {
+                shard.remove(&evicted);
+                self.len.fetch_sub(1, Relaxed);
             }
-            self.len.fetch_add(1, Ordering::Relaxed);
+            self.len.fetch_add(1, Relaxed);
         }
         let full_at = shard.entry(key).or_default();
-        let latest = now
-            .saturating_add(self.quota.burst_nanos)
-            .saturating_add(nanos(MAX_DEBT));
-        let next = (*full_at)
-            .max(now)
-            .saturating_add(self.quota.interval_nanos);
+        let max_backlog = self.quota.burst_nanos.saturating_add(nanos(MAX_DEBT));
+        let latest = now.saturating_add(max_backlog);
+        let next = now.max(*full_at).saturating_add(self.quota.interval_nanos);
         *full_at = next.min(latest);
     }
 
@@ -264,7 +229,7 @@ impl Addresses {
         }
         let key = self.key(address, NO_TENANT);
         if self.shard(key).remove(&key).is_some() {
-            self.len.fetch_sub(1, Ordering::Relaxed);
+            self.len.fetch_sub(1, Relaxed);
         }
     }
 
@@ -275,7 +240,7 @@ impl Addresses {
             let mut shard = shard.lock();
             let old_len = shard.len();
             shard.retain(|_, full_at| *full_at > now);
-            self.len.fetch_sub(old_len - shard.len(), Ordering::Relaxed);
+            self.len.fetch_sub(old_len - shard.len(), Relaxed);
         }
     }
 
@@ -287,8 +252,7 @@ impl Addresses {
     fn shard(&self, key: u64) -> parking_lot::MutexGuard<'_, HashMap<u64, u64>> {
         let index = usize::try_from(key % 16).unwrap_or_default();
         let [first, ..] = &self.shards;
-        let shard = self.shards.get(index).unwrap_or(first);
-        shard.lock()
+        self.shards.get(index).unwrap_or(first).lock()
     }
 }
 
@@ -306,11 +270,15 @@ pub fn network_of(address: IpAddr) -> IpAddr {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use proptest::prelude::*;
 
     use super::*;
 
     const T0: Duration = Duration::from_secs(100);
+    const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+    const OTHER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
 
     #[test]
     fn burst_passes_then_requests_wait() {
@@ -325,21 +293,16 @@ mod tests {
     #[test]
     fn address_limit_counts_failures_and_recovers() {
         let addresses = Addresses::new(Quota::new(2, 2));
-        let address: IpAddr = "192.0.2.1".parse().unwrap();
         for _ in 0..100 {
-            assert_eq!(addresses.check(address, T0), Ok(()));
+            assert_eq!(addresses.check(CLIENT, T0), Ok(()));
         }
         for _ in 0..3 {
-            addresses.charge(address, T0);
+            addresses.charge(CLIENT, T0);
         }
         // Two are the burst, and the third is owed.
-        assert!(addresses.check(address, T0).is_err());
-        assert!(addresses.check("192.0.2.2".parse().unwrap(), T0).is_ok());
-        assert!(
-            addresses
-                .check(address, T0 + Duration::from_secs(1))
-                .is_ok()
-        );
+        assert!(addresses.check(CLIENT, T0).is_err());
+        assert!(addresses.check(OTHER, T0).is_ok());
+        assert_eq!(addresses.check(CLIENT, T0 + Duration::from_secs(1)), Ok(()));
         addresses.sweep(T0 + Duration::from_secs(2));
         assert!(addresses.is_empty());
     }
@@ -347,57 +310,47 @@ mod tests {
     #[test]
     fn debt_lasts_at_most_a_minute() {
         let addresses = Addresses::new(Quota::new(2, 2));
-        let address: IpAddr = "192.0.2.1".parse().unwrap();
         for _ in 0..22 {
-            addresses.charge(address, T0);
+            addresses.charge(CLIENT, T0);
         }
-        let wait = addresses.check(address, T0).unwrap_err();
+        let wait = addresses.check(CLIENT, T0).unwrap_err();
         assert_eq!(wait, Duration::from_millis(10_500));
         for _ in 0..10_000 {
-            addresses.charge(address, T0);
+            addresses.charge(CLIENT, T0);
         }
-        let wait = addresses.check(address, T0).unwrap_err();
+        let wait = addresses.check(CLIENT, T0).unwrap_err();
         assert_eq!(wait, MAX_DEBT + Duration::from_millis(500));
-        assert!(addresses.check(address, T0 + wait).is_ok());
+        assert!(addresses.check(CLIENT, T0 + wait).is_ok());
     }
 
     #[test]
     fn ipv6_suffixes_share_one_limit() {
         let addresses = Addresses::new(Quota::new(1, 1));
         addresses.charge("2001:db8::1".parse().unwrap(), T0);
-        assert!(
-            addresses
-                .check("2001:db8::ffff".parse().unwrap(), T0)
-                .is_err()
-        );
-        assert!(
-            addresses
-                .check("2001:db8:0:1::1".parse().unwrap(), T0)
-                .is_ok()
-        );
+        let check = |address: &str| addresses.check(address.parse().unwrap(), T0);
+        assert!(check("2001:db8::ffff").is_err());
+        assert!(check("2001:db8:0:1::1").is_ok());
     }
 
     #[test]
     fn failures_count_per_tenant() {
         let addresses = Addresses::new(Quota::new(1, 1));
-        let address: IpAddr = "192.0.2.1".parse().unwrap();
-        addresses.charge_at("a", address, T0);
-        assert!(addresses.check_at("a", address, T0).is_err());
-        assert!(addresses.check_at("b", address, T0).is_ok());
-        addresses.charge(address, T0);
-        assert!(addresses.check_at("b", address, T0).is_err());
+        addresses.charge_at("a", CLIENT, T0);
+        assert!(addresses.check_at("a", CLIENT, T0).is_err());
+        assert!(addresses.check_at("b", CLIENT, T0).is_ok());
+        addresses.charge(CLIENT, T0);
+        assert!(addresses.check_at("b", CLIENT, T0).is_err());
     }
 
     #[test]
     fn forgiven_address_starts_anew() {
         let addresses = Addresses::new(Quota::new(1, 1));
-        let [one, other] = ["192.0.2.1", "192.0.2.2"].map(|text| text.parse().unwrap());
-        for address in [one, other, one] {
-            addresses.charge(address, T0);
+        for client in [CLIENT, OTHER, CLIENT] {
+            addresses.charge(client, T0);
         }
-        addresses.forgive(one);
-        assert!(addresses.check(one, T0).is_ok());
-        assert!(addresses.check(other, T0).is_err());
+        addresses.forgive(CLIENT);
+        assert!(addresses.check(CLIENT, T0).is_ok());
+        assert!(addresses.check(OTHER, T0).is_err());
         assert_eq!(addresses.len(), 1);
     }
 

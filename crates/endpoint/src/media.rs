@@ -41,12 +41,9 @@ pub fn media_type(headers: &HeaderMap) -> Option<&str> {
     };
     let first = first.to_str().ok()?;
     let same = |other: &HeaderValue| {
-        let (one, other) = (
-            media::essence(first),
-            other.to_str().ok().and_then(media::essence),
-        );
-        one.zip(other)
-            .is_some_and(|(one, other)| one.eq_ignore_ascii_case(other))
+        let other = other.to_str().ok().and_then(media::essence);
+        let essences = media::essence(first).zip(other);
+        essences.is_some_and(|(first, other)| first.eq_ignore_ascii_case(other))
     };
     values.all(same).then_some(first)
 }

@@ -18,16 +18,14 @@ pub fn wait_seconds(headers: &HeaderMap, max: u64) -> Option<u64> {
         .filter(|seconds| *seconds > 0)
 }
 
-/// Returns the seconds from a sender's wish such as `wait=10` in the header `Prefer`. `None`: it is another wish.
+/// Returns the seconds of a preference such as `wait=10`. `None`: it is another preference.
 fn parse_wait(preference: &str) -> Option<u64> {
     let token = preference.split(';').next()?;
     let (name, value) = token.split_once('=')?;
     let value = value.trim().trim_matches('"');
-    let digits =
-        !value.is_empty() && value.len() <= 10 && value.bytes().all(|b| b.is_ascii_digit());
-    (name.trim().eq_ignore_ascii_case("wait") && digits)
-        .then(|| value.parse().ok())
-        .flatten()
+    let is_number = value.len() <= 10 && value.bytes().all(|byte| byte.is_ascii_digit());
+    let is_wait = name.trim().eq_ignore_ascii_case("wait");
+    value.parse().ok().filter(|_| is_wait && is_number)
 }
 
 #[cfg(test)]
@@ -54,17 +52,11 @@ mod tests {
 
     #[test]
     fn ignores_what_is_no_number() {
-        for text in [
-            "wait",
-            "wait=",
-            "wait=-1",
-            "wait=1.5",
-            "wait=0",
-            "waiter=3",
-            "wait=99999999999",
-            "",
-        ] {
+        for text in ["", "wait", "waiter=3"] {
             assert_eq!(wait(text), None, "{text:?}");
+        }
+        for value in ["", "-1", "1.5", "0", "99999999999"] {
+            assert_eq!(wait(&format!("wait={value}")), None, "{value:?}");
         }
     }
 

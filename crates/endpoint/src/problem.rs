@@ -30,25 +30,18 @@ pub enum Kind {
     TenantRefused,
     /// There is no endpoint at this path: the path is unknown, or the Ingestor that owns it is disabled.
     NotFound,
-    /// The endpoint doesn't serve this method.
     MethodNotAllowed,
     /// The request's body came too slowly.
     Timeout,
     /// The request's idempotency key came before with another body.
     KeyConflict,
-    /// The request's body is too large.
     TooLarge,
-    /// The request target is too long.
     UriTooLong,
-    /// The endpoint doesn't accept the media type of the request's body.
     UnsupportedMediaType,
-    /// The body's `Content-Encoding` is not supported.
     UnsupportedEncoding,
-    /// The request's header has too many fields or bytes.
     HeadersTooLarge,
     /// Too many requests of the client's address have failed.
     AddressLimited,
-    /// The endpoint's rate limit is reached.
     EndpointLimited,
     /// The rate limit of the endpoint's namespace is reached.
     TenantLimited,
@@ -158,192 +151,133 @@ impl Kind {
         Self::Aborted,
     ];
 
-    /// Returns the HTTP status and the metric's label for this reason, and the `type` and the `title` of the
-    /// document that the sender gets.
-    #[expect(clippy::too_many_lines, reason = "a table, a row per kind")]
-    const fn row(self) -> (u16, &'static str, &'static str, &'static str) {
+    /// Returns the usual HTTP status of the response.
+    #[must_use]
+    pub const fn status(self) -> StatusCode {
         match self {
-            Self::Malformed => (
-                400,
-                "malformed",
-                "urn:zen-fabric:problem:malformed",
-                "Bad request",
-            ),
-            Self::InvalidBody => (
-                400,
-                "invalid_body",
-                "urn:zen-fabric:problem:invalid-body",
-                "The body can't be read",
-            ),
-            Self::Unauthorized => (
-                401,
-                "unauthorized",
-                "urn:zen-fabric:problem:unauthorized",
-                "Not verified",
-            ),
-            Self::AddressRefused => (
-                403,
-                "address_refused",
-                "urn:zen-fabric:problem:forbidden",
-                "Not allowed",
-            ),
-            Self::TenantRefused => (
-                403,
-                "tenant_refused",
-                "urn:zen-fabric:problem:forbidden",
-                "Not allowed",
-            ),
-            Self::NotFound => (
-                404,
-                "not_found",
-                "urn:zen-fabric:problem:not-found",
-                "No such endpoint",
-            ),
-            Self::MethodNotAllowed => (
-                405,
-                "method_not_allowed",
-                "urn:zen-fabric:problem:method-not-allowed",
-                "Method not allowed",
-            ),
-            Self::Timeout => (
-                408,
-                "timeout",
-                "urn:zen-fabric:problem:timeout",
-                "The body came too slowly",
-            ),
-            Self::KeyConflict => (
-                409,
-                "key_conflict",
-                "urn:zen-fabric:problem:key-conflict",
-                "Key used with another payload",
-            ),
-            Self::TooLarge => (
-                413,
-                "too_large",
-                "urn:zen-fabric:problem:too-large",
-                "The body is too large",
-            ),
-            Self::UriTooLong => (
-                414,
-                "uri_too_long",
-                "urn:zen-fabric:problem:uri-too-long",
-                "The request target is too long",
-            ),
-            Self::UnsupportedMediaType => (
-                415,
-                "media_type",
-                "urn:zen-fabric:problem:media-type",
-                "Media type not accepted",
-            ),
-            Self::UnsupportedEncoding => (
-                415,
-                "encoding",
-                "urn:zen-fabric:problem:encoding",
-                "Content encoding not accepted",
-            ),
-            Self::HeadersTooLarge => (
-                431,
-                "headers_too_large",
-                "urn:zen-fabric:problem:headers-too-large",
-                "The header is too large",
-            ),
-            Self::AddressLimited => (
-                429,
-                "address_limited",
-                "urn:zen-fabric:problem:rate-limited",
-                "Too many failed requests",
-            ),
-            Self::EndpointLimited => (
-                429,
-                "endpoint_limited",
-                "urn:zen-fabric:problem:rate-limited",
-                "Too many requests",
-            ),
-            Self::TenantLimited => (
-                429,
-                "tenant_limited",
-                "urn:zen-fabric:problem:rate-limited",
-                "Too many requests",
-            ),
-            Self::BacklogFull => (
-                429,
-                "backlog_full",
-                "urn:zen-fabric:problem:backlog-full",
-                "The endpoint's backlog is full",
-            ),
-            Self::Overloaded => (
-                503,
-                "overloaded",
-                "urn:zen-fabric:problem:unavailable",
-                "Overloaded",
-            ),
-            Self::Draining => (
-                503,
-                "draining",
-                "urn:zen-fabric:problem:unavailable",
-                "Shutting down",
-            ),
-            Self::JournalUnavailable => (
-                503,
-                "journal_unavailable",
-                "urn:zen-fabric:problem:unavailable",
-                "Not able to store events",
-            ),
-            Self::NotInSync => (
-                503,
-                "not_in_sync",
-                "urn:zen-fabric:problem:unavailable",
-                "Starting",
-            ),
-            Self::Blind => (
-                503,
-                "blind",
-                "urn:zen-fabric:problem:unavailable",
-                "Not able to look up endpoints",
-            ),
-            Self::Closed => (
-                503,
-                "closed",
-                "urn:zen-fabric:problem:unavailable",
-                "The endpoint is closed",
-            ),
-            Self::Aborted => (
-                400,
-                "aborted",
-                "urn:zen-fabric:problem:malformed",
-                "The request is incomplete",
-            ),
+            Self::Malformed | Self::InvalidBody | Self::Aborted => StatusCode::BAD_REQUEST,
+            Self::Unauthorized => StatusCode::UNAUTHORIZED,
+            Self::AddressRefused | Self::TenantRefused => StatusCode::FORBIDDEN,
+            Self::NotFound => StatusCode::NOT_FOUND,
+            Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
+            Self::Timeout => StatusCode::REQUEST_TIMEOUT,
+            Self::KeyConflict => StatusCode::CONFLICT,
+            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::UriTooLong => StatusCode::URI_TOO_LONG,
+            Self::UnsupportedMediaType | Self::UnsupportedEncoding => {
+                StatusCode::UNSUPPORTED_MEDIA_TYPE
+            }
+            Self::HeadersTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            Self::AddressLimited
+            | Self::EndpointLimited
+            | Self::TenantLimited
+            | Self::BacklogFull => StatusCode::TOO_MANY_REQUESTS,
+            Self::Overloaded
+            | Self::Draining
+            | Self::JournalUnavailable
+            | Self::NotInSync
+            | Self::Blind
+            | Self::Closed => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
-    #[must_use]
-    pub fn status(self) -> StatusCode {
-        StatusCode::from_u16(self.row().0).unwrap_or(StatusCode::BAD_REQUEST)
-    }
-
+    /// Returns the word for this reason in metrics, the log and the Ingestor's status.
     #[must_use]
     pub const fn label(self) -> &'static str {
-        self.row().1
+        match self {
+            Self::Malformed => "malformed",
+            Self::InvalidBody => "invalid_body",
+            Self::Unauthorized => "unauthorized",
+            Self::AddressRefused => "address_refused",
+            Self::TenantRefused => "tenant_refused",
+            Self::NotFound => "not_found",
+            Self::MethodNotAllowed => "method_not_allowed",
+            Self::Timeout => "timeout",
+            Self::KeyConflict => "key_conflict",
+            Self::TooLarge => "too_large",
+            Self::UriTooLong => "uri_too_long",
+            Self::UnsupportedMediaType => "media_type",
+            Self::UnsupportedEncoding => "encoding",
+            Self::HeadersTooLarge => "headers_too_large",
+            Self::AddressLimited => "address_limited",
+            Self::EndpointLimited => "endpoint_limited",
+            Self::TenantLimited => "tenant_limited",
+            Self::BacklogFull => "backlog_full",
+            Self::Overloaded => "overloaded",
+            Self::Draining => "draining",
+            Self::JournalUnavailable => "journal_unavailable",
+            Self::NotInSync => "not_in_sync",
+            Self::Blind => "blind",
+            Self::Closed => "closed",
+            Self::Aborted => "aborted",
+        }
     }
 
     /// Returns the `type` in the JSON document that tells the sender why its request was refused.
     #[must_use]
     pub const fn urn(self) -> &'static str {
-        self.row().2
+        match self {
+            Self::Malformed | Self::Aborted => "urn:zen-fabric:problem:malformed",
+            Self::InvalidBody => "urn:zen-fabric:problem:invalid-body",
+            Self::Unauthorized => "urn:zen-fabric:problem:unauthorized",
+            Self::AddressRefused | Self::TenantRefused => "urn:zen-fabric:problem:forbidden",
+            Self::NotFound => "urn:zen-fabric:problem:not-found",
+            Self::MethodNotAllowed => "urn:zen-fabric:problem:method-not-allowed",
+            Self::Timeout => "urn:zen-fabric:problem:timeout",
+            Self::KeyConflict => "urn:zen-fabric:problem:key-conflict",
+            Self::TooLarge => "urn:zen-fabric:problem:too-large",
+            Self::UriTooLong => "urn:zen-fabric:problem:uri-too-long",
+            Self::UnsupportedMediaType => "urn:zen-fabric:problem:media-type",
+            Self::UnsupportedEncoding => "urn:zen-fabric:problem:encoding",
+            Self::HeadersTooLarge => "urn:zen-fabric:problem:headers-too-large",
+            Self::AddressLimited | Self::EndpointLimited | Self::TenantLimited => {
+                "urn:zen-fabric:problem:rate-limited"
+            }
+            Self::BacklogFull => "urn:zen-fabric:problem:backlog-full",
+            Self::Overloaded
+            | Self::Draining
+            | Self::JournalUnavailable
+            | Self::NotInSync
+            | Self::Blind
+            | Self::Closed => "urn:zen-fabric:problem:unavailable",
+        }
     }
 
     /// Returns the `title` in the JSON document that tells the sender why its request was refused.
     #[must_use]
     pub const fn title(self) -> &'static str {
-        self.row().3
+        match self {
+            Self::Malformed => "Bad request",
+            Self::InvalidBody => "The body can't be read",
+            Self::Unauthorized => "Not verified",
+            Self::AddressRefused | Self::TenantRefused => "Not allowed",
+            Self::NotFound => "No such endpoint",
+            Self::MethodNotAllowed => "Method not allowed",
+            Self::Timeout => "The body came too slowly",
+            Self::KeyConflict => "Key used with another payload",
+            Self::TooLarge => "The body is too large",
+            Self::UriTooLong => "The request target is too long",
+            Self::UnsupportedMediaType => "Media type not accepted",
+            Self::UnsupportedEncoding => "Content encoding not accepted",
+            Self::HeadersTooLarge => "The header is too large",
+            Self::AddressLimited => "Too many failed requests",
+            Self::EndpointLimited | Self::TenantLimited => "Too many requests",
+            Self::BacklogFull => "The endpoint's backlog is full",
+            Self::Overloaded => "Overloaded",
+            Self::Draining => "Shutting down",
+            Self::JournalUnavailable => "Not able to store events",
+            Self::NotInSync => "Starting",
+            Self::Blind => "Not able to look up endpoints",
+            Self::Closed => "The endpoint is closed",
+            Self::Aborted => "The request is incomplete",
+        }
     }
 
-    /// Returns whether a request that was refused for this reason counts as failed for the client's address. It
-    /// does if the request failed a check that a correct sender passes. Rate limits and the gateway's own troubles
-    /// don't count.
+    /// Returns whether this refusal counts against the limit for failed requests of the client's address. Rate
+    /// limits and the gateway's own troubles don't count, because a correct sender meets them, too.
     #[must_use]
     pub const fn charges_address(self) -> bool {
-        !matches!(self.row().0, 409 | 429 | 503)
+        !matches!(self.status().as_u16(), 409 | 429 | 503)
     }
 
     /// Creates the refusal of a request for this reason, with an explanation for the sender. If a retry can usually
@@ -380,7 +314,6 @@ impl Kind {
 }
 
 impl Problem {
-    /// Creates the refusal of a body that has more than `max` bytes.
     #[must_use]
     pub fn too_large(max: usize) -> Self {
         Kind::TooLarge.because(format!("the body has more than {max} bytes"))
@@ -421,15 +354,15 @@ impl Problem {
         self
     }
 
-    /// Adds details for the operator of the endpoint, which the sender doesn't get.
+    /// Adds an explanation that only the operator sees, in the log and in the Ingestor's status.
     #[must_use]
     pub fn inside(self, detail: impl Into<Cow<'static, str>>) -> Self {
         let reason = self.kind.label();
         self.told(reason, detail)
     }
 
-    /// Adds details for the operator of the endpoint. `reason` replaces the usual word for the reason in the log
-    /// and in the Ingestor's status, if that word would suggest the wrong remedy.
+    /// Adds an explanation that only the operator sees, under another `reason` than the label of the problem's
+    /// kind. This is for cases in which that label would suggest the wrong remedy.
     #[must_use]
     pub fn told(mut self, reason: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         self.inside = Some(Box::new(Inside {
@@ -439,12 +372,12 @@ impl Problem {
         self
     }
 
-    /// Returns why the request was refused, for the operator of the endpoint: a word for the reason, and the
-    /// details.
+    /// Returns the reason and the explanation for the operator, or the sender's if the operator has none of its
+    /// own.
     #[must_use]
     pub fn explained(&self) -> (&'static str, &str) {
         match &self.inside {
-            Some(inside) => (inside.reason, &inside.detail),
+            Some(note) => (note.reason, &note.detail),
             None => (self.kind.label(), &self.detail),
         }
     }
@@ -488,25 +421,19 @@ mod tests {
         assert_eq!(labels.len(), Kind::ALL.len());
         for kind in Kind::ALL {
             let text = kind.because("why").to_json("the-id");
-            let read: serde_json::Value = serde_json::from_slice(&text).unwrap();
-            assert_eq!(read["status"], kind.status().as_u16());
-            assert_eq!(read["request_id"], "the-id");
-            assert_eq!(read["contract_version"], CONTRACT_VERSION);
+            let document: serde_json::Value = serde_json::from_slice(&text).unwrap();
+            let status = kind.status().as_u16();
+            assert_eq!(document["status"], status);
+            assert_eq!(document["request_id"], "the-id");
+            assert_eq!(document["contract_version"], CONTRACT_VERSION);
+            // These compute their own wait.
+            let is_rate_limit = matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
+            let has_wait = document.get("retry_after").is_some();
             assert_eq!(
-                read.get("retry_after").is_some(),
-                kind.default_retry().is_some()
+                has_wait,
+                matches!(status, 429 | 503) && !is_rate_limit,
+                "{kind:?}"
             );
-        }
-    }
-
-    #[test]
-    fn temporary_problems_have_retry_after() {
-        for kind in Kind::ALL {
-            let code = kind.status().as_u16();
-            // These say themselves how long it takes.
-            let limits = [Kind::EndpointLimited, Kind::TenantLimited];
-            let told = limits.contains(&kind) || kind.default_retry().is_some();
-            assert_eq!(matches!(code, 429 | 503), told, "{kind:?}");
         }
     }
 

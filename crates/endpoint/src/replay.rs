@@ -4,7 +4,7 @@
 //! it. Ids carry their origin, and keys are scoped by Ingestor and origin: nobody can burn a signed
 //! id with a header.
 
-use std::{fmt::Write as _, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use http::{HeaderMap, HeaderName};
 use uuid::Uuid;
@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::problem::{Kind, Problem};
 use base::{IngestorUid, KeyHash, PayloadDigest};
 use decide::names;
-use verify::{Accepted, twice, zen};
+use verify::{Accepted, sign::hex, twice, zen};
 
 /// Maximum length of an idempotency key in a header, in bytes.
 pub const MAX_KEY: usize = 255;
@@ -55,6 +55,10 @@ pub fn delivery(
     payload: &PayloadDigest,
     generated_id: Uuid,
 ) -> Result<Delivery, Problem> {
+    let scheme_header = |name: Option<&'static str>| match name {
+        Some(name) => id_header(headers, &HeaderName::from_static(name)),
+        None => Ok(None),
+    };
     let (origin, id) = if let Some(signed) = &accepted.signed_id {
         (accepted.scheme, signed.clone().into_owned())
     } else if let Some(time) = accepted.signed_time {
@@ -63,7 +67,7 @@ pub fn delivery(
         (accepted.scheme, hex(&names::digest(&[time, payload])))
     } else if let Some(key) = id_header(headers, &policy.header)? {
         ("header", key.to_owned())
-    } else if let Some(id) = unsigned_id(headers, accepted)? {
+    } else if let Some(id) = scheme_header(accepted.unsigned_id)? {
         (accepted.scheme, id.to_owned())
     } else if policy.by_content {
         ("content", hex(&payload.0))
@@ -75,17 +79,10 @@ pub fn delivery(
         });
     };
     let key = key_for_id(ingestor, origin, &id);
-    let name = accepted.event_name.map(HeaderName::from_static);
-    let name = name.map(|name| id_header(headers, &name)).transpose()?;
-    let (origin, id) = name
-        .flatten()
-        .map_or((origin, &*id), |name| (EVENT_ORIGIN, name));
-    let mut event_id = String::with_capacity(origin.len() + 1 + id.len());
-    event_id.push_str(origin);
-    event_id.push('/');
-    event_id.push_str(id);
+    let event_name = scheme_header(accepted.event_name)?;
+    let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_ORIGIN, name));
     Ok(Delivery {
-        event_id: event_id.into(),
+        event_id: [origin, "/", id].concat().into(),
         key: Some(key),
     })
 }
@@ -95,18 +92,15 @@ pub fn delivery(
 /// Ingestor.
 #[must_use]
 pub fn recognised(ingestor: &IngestorUid, event_id: &Arc<str>, headers: &HeaderMap) -> Delivery {
-    let signed_nonce = headers
-        .get(zen::NONCE)
-        .and_then(|value| value.to_str().ok());
-    let parts = event_id
-        .split_once('/')
-        .map(|parts| match (parts, signed_nonce) {
-            ((EVENT_ORIGIN, _), Some(nonce)) => (zen::NAME, nonce),
-            (parts, _) => parts,
-        });
+    let nonce = headers.get(zen::NONCE).and_then(|id| id.to_str().ok());
+    let key = match (event_id.split_once('/'), nonce) {
+        (Some((EVENT_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
+        (Some((origin, id)), _) => Some(key_for_id(ingestor, origin, id)),
+        (None, _) => None,
+    };
     Delivery {
         event_id: Arc::clone(event_id),
-        key: parts.map(|(origin, id)| key_for_id(ingestor, origin, id)),
+        key,
     }
 }
 
@@ -156,34 +150,23 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
         event_id.as_bytes(),
         &payload.0,
     ];
-    let key = Some(digest_key(&fields));
     Delivery {
+        key: Some(digest_key(&fields)),
         event_id: event_id.into(),
-        key,
     }
 }
 
-/// Returns the key by which a repeated delivery is recognized, for an id from this origin, such as a header.
 fn key_for_id(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
     digest_key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
 }
 
-/// Returns half of the digest of `fields`, such as a delivery's id. A repeated delivery is recognized by this key.
+/// Returns the first half of the digest of `fields`.
 fn digest_key(fields: &[&[u8]]) -> KeyHash {
     let digest = names::digest(fields);
     KeyHash(digest.first_chunk().copied().unwrap_or_default())
 }
 
-fn unsigned_id<'a>(
-    headers: &'a HeaderMap,
-    accepted: &Accepted<'_>,
-) -> Result<Option<&'a str>, Problem> {
-    match accepted.unsigned_id {
-        None => Ok(None),
-        Some(name) => id_header(headers, &HeaderName::from_static(name)),
-    }
-}
-
+/// Returns the id in a header. Refuses a header that comes twice or has no valid id.
 fn id_header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Problem> {
     let Some(value) = headers.get(name) else {
         return Ok(None);
@@ -199,21 +182,14 @@ fn id_header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        // Writing into a String can't fail.
-        write!(text, "{byte:02x}").unwrap_or_default();
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use http::HeaderValue;
     use proptest::prelude::*;
 
     use super::*;
+
+    type Headers<'a> = &'a [(&'static str, &'a str)];
 
     fn policy(by_content: bool) -> Policy {
         Policy {
@@ -235,42 +211,50 @@ mod tests {
         }
     }
 
-    fn delivery_for(
-        accepted: &Accepted<'_>,
-        by_content: bool,
-        headers: &[(&'static str, &str)],
-    ) -> Result<Delivery, Problem> {
+    fn uid() -> IngestorUid {
+        IngestorUid("uid-1".into())
+    }
+
+    fn header_map(headers: Headers<'_>) -> HeaderMap {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.append(*name, HeaderValue::from_str(value).unwrap());
         }
-        let uid = IngestorUid("uid-1".into());
-        delivery(
-            &uid,
-            &policy(by_content),
-            accepted,
-            &map,
-            &PayloadDigest([7; 32]),
-            Uuid::nil(),
-        )
+        map
+    }
+
+    fn identify_by(
+        by_content: bool,
+        accepted: &Accepted<'_>,
+        headers: &HeaderMap,
+    ) -> Result<Delivery, Problem> {
+        let (policy, payload) = (policy(by_content), PayloadDigest([7; 32]));
+        delivery(&uid(), &policy, accepted, headers, &payload, Uuid::nil())
+    }
+
+    /// Returns the identity of a valid request at an endpoint that recognizes equal bodies.
+    fn identify(accepted: &Accepted<'_>, headers: Headers<'_>) -> Delivery {
+        identify_by(true, accepted, &header_map(headers)).unwrap()
     }
 
     #[test]
-    fn signed_id_beats_headers() {
-        let headers = [("idempotency-key", "mine"), ("webhook-id", "msg_1")];
-        let delivery =
-            delivery_for(&accepted("standardWebhooks", Some("msg_1")), true, &headers).unwrap();
-        assert_eq!(&*delivery.event_id, "standardWebhooks/msg_1");
+    fn header_neither_replaces_nor_burns_signed_id() {
+        let headers = [("idempotency-key", "msg_1")];
+        let signed = identify(&accepted("standardWebhooks", Some("msg_1")), &headers);
+        assert_eq!(&*signed.event_id, "standardWebhooks/msg_1");
+        let unsigned = identify(&accepted("apiKey", None), &headers);
+        assert_ne!(signed.key, unsigned.key);
+        assert_ne!(signed.event_id, unsigned.event_id);
     }
 
     #[test]
     fn signed_time_and_body_identify_delivery() {
-        let at = |time, headers: &[(&'static str, &str)]| {
+        let at = |time, headers: Headers<'_>| {
             let accepted = Accepted {
                 signed_time: Some(time),
                 ..accepted("slack", None)
             };
-            delivery_for(&accepted, false, headers).unwrap()
+            identify(&accepted, headers)
         };
         let first = at("1900000000", &[]);
         assert!(first.event_id.starts_with("slack/"));
@@ -282,41 +266,19 @@ mod tests {
     fn id_sources_have_an_order() {
         let github = accepted("github", None);
         let both = [("idempotency-key", "mine"), ("x-github-delivery", "d1")];
-        assert_eq!(
-            &*delivery_for(&github, true, &both).unwrap().event_id,
-            "header/mine"
-        );
-        assert_eq!(
-            &*delivery_for(&github, true, &both[1..]).unwrap().event_id,
-            "github/d1"
-        );
-        let content = delivery_for(&github, true, &[]).unwrap();
+        assert_eq!(&*identify(&github, &both).event_id, "header/mine");
+        assert_eq!(&*identify(&github, &both[1..]).event_id, "github/d1");
+        let content = identify(&github, &[]);
         assert_eq!(&*content.event_id, format!("content/{}", "07".repeat(32)));
-        let made = delivery_for(&github, false, &[]).unwrap();
-        assert_eq!(&*made.event_id, "00000000-0000-0000-0000-000000000000");
-        assert_eq!(made.key, None);
-    }
-
-    #[test]
-    fn header_cannot_burn_signed_id() {
-        let signed =
-            delivery_for(&accepted("standardWebhooks", Some("msg_1")), false, &[]).unwrap();
-        let header = delivery_for(
-            &accepted("apiKey", None),
-            false,
-            &[("idempotency-key", "msg_1")],
-        )
-        .unwrap();
-        assert_ne!(signed.key, header.key);
-        assert_ne!(signed.event_id, header.event_id);
+        let generated = identify_by(false, &github, &HeaderMap::new()).unwrap();
+        assert_eq!(&*generated.event_id, "00000000-0000-0000-0000-000000000000");
+        assert_eq!(generated.key, None);
     }
 
     #[test]
     fn event_name_may_differ_from_signed_id() {
-        let named = |nonce, name| {
-            let headers = [("x-idempotency-key", name), ("x-zen-nonce", nonce)];
-            delivery_for(&accepted("zen", Some(nonce)), true, &headers).unwrap()
-        };
+        let zen = |nonce| accepted("zen", Some(nonce));
+        let named = |nonce, name| identify(&zen(nonce), &[("x-idempotency-key", name)]);
         let first = named("nonce-1", "order-7");
         assert_eq!(&*first.event_id, "event/order-7");
         let again = named("nonce-2", "order-7");
@@ -324,68 +286,51 @@ mod tests {
         assert_ne!(again.key, first.key);
         // An attacker who captured a request can change the name, which isn't signed, and not the nonce.
         assert_eq!(named("nonce-1", "order-8").key, first.key);
-        let bare = delivery_for(&accepted("zen", Some("nonce-1")), true, &[]).unwrap();
+        let bare = identify(&zen("nonce-1"), &[]);
         assert_eq!((&*bare.event_id, bare.key), ("zen/nonce-1", first.key));
-        let uid = IngestorUid("uid-1".into());
-        let headers = HeaderMap::from_iter([(
-            HeaderName::from_static("x-zen-nonce"),
-            HeaderValue::from_static("nonce-1"),
-        )]);
-        assert_eq!(recognised(&uid, &first.event_id, &headers), first);
-        let twice = [("x-idempotency-key", "a"), ("x-idempotency-key", "a")];
-        assert!(delivery_for(&accepted("zen", Some("nonce-1")), true, &twice).is_err());
+        let nonce = header_map(&[("x-zen-nonce", "nonce-1")]);
+        assert_eq!(recognised(&uid(), &first.event_id, &nonce), first);
+        let twice = header_map(&[("x-idempotency-key", "a"); 2]);
+        assert!(identify_by(true, &zen("nonce-1"), &twice).is_err());
     }
 
     #[test]
     fn other_body_under_unsigned_id_is_new_event() {
-        let uid = IngestorUid("uid-1".into());
-        let apart = |accepted: &Accepted<'_>, headers: &[(&'static str, &str)], payload| {
-            let first = delivery_for(accepted, true, headers).unwrap();
-            let payload = PayloadDigest([payload; 32]);
-            let other = with_body(&uid, &first.event_id, &payload);
-            (
-                first.clone(),
-                changed(&policy(true), accepted, &first),
-                other,
-            )
+        let on_change = |accepted: &Accepted<'_>, headers: Headers<'_>| {
+            changed(&policy(true), accepted, &identify(accepted, headers))
         };
-        let github = accepted("github", None);
-        let (first, kind, one) = apart(&github, &[("x-github-delivery", "d1")], 1);
-        let (_, _, two) = apart(&github, &[("x-github-delivery", "d1")], 2);
-        assert_eq!(kind, Changed::Other);
-        assert_eq!(&*one.event_id, "github/d1~01010101");
-        assert_ne!(one.key, two.key);
-        assert_ne!(one.key, first.key);
+        let (github, id) = (accepted("github", None), [("x-github-delivery", "d1")]);
+        assert_eq!(on_change(&github, &id), Changed::Other);
+        let first = identify(&github, &id);
+        let with = |byte| with_body(&uid(), &first.event_id, &PayloadDigest([byte; 32]));
+        assert_eq!(&*with(1).event_id, "github/d1~01010101");
+        assert_ne!(with(1).key, with(2).key);
+        assert_ne!(with(1).key, first.key);
         // A sender that names deliveries, or signs their ids, means one delivery by one id.
         let key = [("idempotency-key", "d1")];
-        assert_eq!(apart(&github, &key, 1).1, Changed::Conflict);
-        assert_eq!(apart(&github, &[], 1).1, Changed::Conflict);
-        let signed = accepted("standardWebhooks", Some("msg_1"));
-        assert_eq!(apart(&signed, &[], 1).1, Changed::Conflict);
+        assert_eq!(on_change(&github, &key), Changed::Conflict);
+        assert_eq!(on_change(&github, &[]), Changed::Conflict);
+        let mut signed = accepted("stripe", Some("evt_1"));
+        assert_eq!(on_change(&signed, &[]), Changed::Conflict);
         // Stripe signs the id, GitLab sends it in the header of others.
-        let rewritten = |accepted| Accepted {
-            is_rewritten: true,
-            ..accepted
-        };
-        let stripe = rewritten(accepted("stripe", Some("evt_1")));
-        assert_eq!(apart(&stripe, &[], 1).1, Changed::Same);
-        let gitlab = rewritten(Accepted {
+        signed.is_rewritten = true;
+        assert_eq!(on_change(&signed, &[]), Changed::Same);
+        let gitlab = Accepted {
             unsigned_id: Some("idempotency-key"),
+            is_rewritten: true,
             ..accepted("gitlabToken", None)
-        });
-        assert_eq!(apart(&gitlab, &key, 1).1, Changed::Same);
+        };
+        assert_eq!(on_change(&gitlab, &key), Changed::Same);
     }
 
     #[test]
     fn other_region_derives_same_identity() {
-        let uid = IngestorUid("uid-1".into());
-        let github = accepted("github", None);
-        let signed = accepted("standardWebhooks", Some("a/b"));
-        let named = delivery_for(&github, false, &[("x-github-delivery", "d/1")]).unwrap();
-        let made = delivery_for(&github, false, &[]).unwrap();
-        let none = HeaderMap::new();
-        for delivery in [&named, &made, &delivery_for(&signed, false, &[]).unwrap()] {
-            assert_eq!(recognised(&uid, &delivery.event_id, &none), *delivery);
+        let (github, none) = (accepted("github", None), HeaderMap::new());
+        let signed = identify(&accepted("standardWebhooks", Some("a/b")), &[]);
+        let named = identify(&github, &[("x-github-delivery", "d/1")]);
+        let generated = identify_by(false, &github, &none).unwrap();
+        for delivery in [&named, &generated, &signed] {
+            assert_eq!(recognised(&uid(), &delivery.event_id, &none), *delivery);
         }
         let elsewhere = recognised(&IngestorUid("uid-2".into()), &named.event_id, &none);
         assert_ne!(elsewhere.key, named.key, "an Ingestor has its own keys");
@@ -396,19 +341,17 @@ mod tests {
         let github = accepted("github", None);
         let long = "x".repeat(256);
         for headers in [
-            vec![("idempotency-key", "")],
-            vec![("idempotency-key", "a b")],
-            vec![("idempotency-key", long.as_str())],
-            vec![("idempotency-key", "a"), ("idempotency-key", "a")],
-            vec![("x-github-delivery", "a"), ("x-github-delivery", "b")],
+            &[("idempotency-key", "")][..],
+            &[("idempotency-key", "a b")],
+            &[("idempotency-key", &long)],
+            &[("idempotency-key", "a"), ("idempotency-key", "a")],
+            &[("x-github-delivery", "a"), ("x-github-delivery", "b")],
         ] {
-            assert_eq!(
-                delivery_for(&github, false, &headers).unwrap_err().kind,
-                Kind::Malformed
-            );
+            let refused = identify_by(false, &github, &header_map(headers));
+            assert_eq!(refused.unwrap_err().kind, Kind::Malformed);
         }
-        let longest = "x".repeat(255);
-        assert!(delivery_for(&github, false, &[("idempotency-key", &longest)]).is_ok());
+        let longest = identify(&github, &[("idempotency-key", &long[1..])]);
+        assert!(longest.event_id.starts_with("header/"));
     }
 
     proptest! {
@@ -417,8 +360,7 @@ mod tests {
             if let Ok(value) = HeaderValue::from_bytes(&bytes) {
                 let mut headers = HeaderMap::new();
                 headers.insert("idempotency-key", value);
-                let uid = IngestorUid("uid-1".into());
-                let made = delivery(&uid, &policy(false), &accepted("none", None), &headers, &PayloadDigest([0; 32]), Uuid::nil());
+                let made = identify_by(false, &accepted("none", None), &headers);
                 prop_assert_eq!(made.is_ok(), !bytes.is_empty() && bytes.len() <= 255 && bytes.iter().all(u8::is_ascii_graphic));
             }
         }

@@ -32,9 +32,8 @@ use base::{IngestorUid, SpecDigest};
 use decide::names;
 use verify::{Descriptor, Verifier};
 
-/// Number of parts into which the gateway's routing table is divided, as many as a byte has values. A change copies
-/// one part and shares the others. With 10,000 routes, that is 40 routes and 255 pointers, and takes some
-/// microseconds.
+/// Number of shards of the routing table, as many as a byte has values. A change copies one shard and shares the
+/// others. With 10,000 routes, that is 40 routes and 255 pointers, and takes some microseconds.
 const SHARDS: usize = 256;
 
 type RouteShard = HashMap<Arc<str>, Arc<Route>>;
@@ -43,10 +42,8 @@ type RouteShard = HashMap<Arc<str>, Arc<Route>>;
 #[derive(Clone, Debug)]
 pub struct Table {
     shards: Vec<Arc<RouteShard>>,
-    /// Hashes a path to find its part of the routing table.
     hasher: RandomState,
     len: usize,
-    /// Number of routes to endpoints that need a client certificate.
     mtls_routes: usize,
     is_synced: bool,
 }
@@ -89,20 +86,17 @@ pub enum State {
 pub struct Absent {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
     headers: Vec<HeaderName>,
-    /// True if an entry of `auth` that needs a client certificate has no usable keys at present.
     has_mtls: bool,
 }
 
 impl Absent {
     /// Adds an entry of `auth` whose keys can't be used now, to recognize requests that only it could verify.
     pub fn add(&mut self, auth: &Auth) {
-        let headers = Descriptor::find(auth).map(|scheme| scheme.headers(auth));
-        let credentials = headers
-            .into_iter()
-            .flatten()
-            .filter(|header| !header.stored);
-        self.headers
-            .extend(credentials.filter_map(|header| header.to_name()));
+        if let Some(scheme) = Descriptor::find(auth) {
+            let credentials = scheme.headers(auth).filter(|header| !header.stored);
+            let names = credentials.filter_map(|header| header.to_name());
+            self.headers.extend(names);
+        }
         self.has_mtls |= auth.mtls.is_some();
     }
 
@@ -143,10 +137,7 @@ impl Table {
     /// has not been read yet.
     #[must_use]
     pub fn new(routes: impl IntoIterator<Item = (Arc<str>, Arc<Route>)>, synced: bool) -> Self {
-        let mut table = Self {
-            is_synced: synced,
-            ..Self::default()
-        };
+        let mut table = Self::default().synced(synced);
         for (path, route) in routes {
             table.put(path, route);
         }
@@ -159,8 +150,7 @@ impl Table {
         self.is_synced
     }
 
-    /// Returns a routing table with the same routes. `synced` says whether the table has the endpoints of all
-    /// Ingestors.
+    /// Returns a copy of the table whose [`Table::is_synced`] is `synced`.
     #[must_use]
     pub fn synced(&self, synced: bool) -> Self {
         Self {
@@ -179,7 +169,8 @@ impl Table {
         self.shards.get_mut(index).map(Arc::make_mut)
     }
 
-    /// Adds the route to an endpoint to the routing table. It replaces any other route of the same path.
+    /// Adds a route, or replaces the one at the same path. With `spec.placement`, the route gets a second entry
+    /// under its Ingestor's name, by which events from other regions find it.
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
         self.mtls_routes += usize::from(route.endpoint.mutual);
         let by_name = Arc::clone(&route);
@@ -199,8 +190,7 @@ impl Table {
         }
     }
 
-    /// Removes the second entry of a route, by which events from other regions find the endpoint, if it is still in
-    /// the routing table.
+    /// Removes the entry under the name of a route's Ingestor, unless another Ingestor has taken it.
     fn remove_name_entry(&mut self, route: &Route) {
         let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
         let entry = self.get(&name);
@@ -213,13 +203,10 @@ impl Table {
 
     /// Removes the route of a path from the routing table if it still belongs to this Ingestor.
     pub fn remove(&mut self, path: &str, ingestor: &IngestorUid) {
-        if self
-            .get(path)
-            .is_none_or(|route| route.ingestor != *ingestor)
+        let route = self.get(path);
+        if route.is_some_and(|route| route.ingestor == *ingestor)
+            && let Some(route) = self.shard_mut(path).and_then(|shard| shard.remove(path))
         {
-            return;
-        }
-        if let Some(route) = self.shard_mut(path).and_then(|shard| shard.remove(path)) {
             self.len -= 1;
             self.mtls_routes -= usize::from(route.endpoint.mutual);
             self.remove_name_entry(&route);
@@ -230,17 +217,14 @@ impl Table {
         self.shards.get(self.shard_index(path))?.get(path)
     }
 
-    /// Returns the route to the endpoint at this path, or the reason why a request to it is refused.
-    ///
-    /// # Errors
-    /// The routing table has no endpoint at this path: [`Kind::NotFound`], or [`Kind::NotInSync`] while the
-    /// Ingestors have not all been read.
+    /// Returns the route at this path. Without one, the error is [`Kind::NotFound`], or [`Kind::NotInSync`] while
+    /// the Ingestors have not all been read.
     pub fn find(&self, path: &str) -> Result<&Arc<Route>, Kind> {
-        self.get(path).ok_or(if self.is_synced {
-            Kind::NotFound
-        } else {
-            Kind::NotInSync
-        })
+        match self.get(path) {
+            Some(route) => Ok(route),
+            None if self.is_synced => Err(Kind::NotFound),
+            None => Err(Kind::NotInSync),
+        }
     }
 
     /// Returns the route of an Ingestor with `spec.placement`, to which other regions may hand over events.
@@ -278,19 +262,15 @@ impl Route {
     /// Returns whether an entry of `auth` may accept the request, as far as its headers tell.
     #[must_use]
     pub fn may_verify(&self, headers: &HeaderMap) -> bool {
-        let State::Open { verifiers, .. } = &self.state else {
-            return false;
-        };
-        verifiers.iter().any(|entry| entry.may_accept(headers))
+        matches!(&self.state, State::Open { verifiers, .. }
+            if verifiers.iter().any(|verifier| verifier.may_accept(headers)))
     }
 
     /// Returns whether a text from a sender contains a secret of the endpoint.
     #[must_use]
     pub fn repeats_secret(&self, text: &[u8]) -> bool {
-        let State::Open { verifiers, .. } = &self.state else {
-            return false;
-        };
-        verifiers.iter().any(|entry| entry.repeats(text))
+        matches!(&self.state, State::Open { verifiers, .. }
+            if verifiers.iter().any(|verifier| verifier.repeats(text)))
     }
 
     /// Returns how long a delivery is remembered, so that a repeated one is recognized: as long as the Ingestor
@@ -325,15 +305,14 @@ impl Spec {
     #[must_use]
     pub fn observation(&self, event_id: &str) -> Option<String> {
         let identity = self.identity.as_ref()?;
-        Some(location(
-            &identity.namespace,
-            &names::event(identity, event_id, 0),
-        ))
+        let name = names::event(identity, event_id, 0);
+        Some(location(&identity.namespace, &name))
     }
 }
 
 /// Prefix of the URL path of every endpoint. The namespace follows it.
 const HOOKS: &str = "/hooks/";
+
 /// Returns the key by which events from other regions find an endpoint in the routing table. It contains a space,
 /// so it never equals a path.
 fn name_key(namespace: &str, name: &str) -> Arc<str> {

@@ -46,33 +46,23 @@ impl Tenant {
         &self.allowance
     }
 
-    /// Counts one request against the rate limit that all endpoints of the namespace share.
-    ///
-    /// # Errors
-    /// The namespace's rate limit is reached. The error says how long to wait, and the request doesn't count.
+    /// Counts one request against the rate limit that all endpoints of the namespace share. If the limit is
+    /// reached, counts nothing and returns how long to wait.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
-        self.request_bucket
-            .as_ref()
-            .map_or(Ok(()), |bucket| bucket.take(now))
+        let bucket = self.request_bucket.as_ref();
+        bucket.map_or(Ok(()), |bucket| bucket.take(now))
     }
 
-    /// Checks whether the namespace's sources inside the cluster may bring more events at this time.
-    ///
-    /// # Errors
-    /// The rate limit for the namespace's sources is reached. The error explains this to readers of an Ingestor's
-    /// status.
+    /// Checks whether the namespace's sources inside the cluster may bring more events now. The error is a text for
+    /// the Ingestor's status.
     pub fn check_sources(&self, now: Duration) -> Result<(), String> {
-        let checked = self
-            .source_bucket
-            .as_ref()
-            .map_or(Ok(()), |bucket| bucket.check(now));
-        checked.map_err(|_wait| {
-            let rate = self.allowance.rate.map(|rate| rate.requests_per_second);
-            format!(
+        match (&self.source_bucket, self.allowance.rate) {
+            (Some(bucket), Some(rate)) if bucket.check(now).is_err() => Err(format!(
                 "the sources of this namespace bring more than the {} events a second that its operator allows",
-                rate.unwrap_or_default()
-            )
-        })
+                rate.requests_per_second
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Counts events from inside the cluster, such as changed objects, towards the namespace's rate limit.
@@ -120,11 +110,8 @@ mod tests {
         // A batch is stored whole; what it has too much is waited out.
         tenant.spend_sources(50, T0);
         let later = |seconds| T0 + Duration::from_secs(seconds);
-        assert!(
-            tenant
-                .check_sources(later(4))
-                .is_err_and(|why| why.contains("10 events a second"))
-        );
+        let why = tenant.check_sources(later(4)).unwrap_err();
+        assert!(why.contains("10 events a second"), "{why}");
         assert_eq!(tenant.check_sources(later(5)), Ok(()));
         assert_eq!(tenant.take(T0), Ok(()));
         let same = tenant.with(allowing(10, 2));

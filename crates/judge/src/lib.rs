@@ -39,16 +39,11 @@ pub struct Step {
 #[must_use]
 pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
     let unpacked = unpack_body(endpoint, request);
+    let content_type = media::media_type(request.headers).unwrap_or_default();
+    let accepted_type = media::check(endpoint, request.headers).map(|()| content_type.to_owned());
     let mut steps = vec![
         step("method", check_method(endpoint, request)),
-        step(
-            "contentType",
-            media::check(endpoint, request.headers).map(|()| {
-                media::media_type(request.headers)
-                    .unwrap_or_default()
-                    .to_owned()
-            }),
-        ),
+        step("contentType", accepted_type),
         step("size", check_size(endpoint, request)),
     ];
     let unpacked_body = match &unpacked {
@@ -63,15 +58,12 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
         steps.push(step("signature", Ok(what.to_owned())));
         return steps;
     }
-    let content_type = media::media_type(request.headers).unwrap_or_default();
     let body = unpacked_body.unwrap_or(request.body);
     let wrapped = decide::body::wrapped(content_type, body);
     let other_bodies = [unpacked_body, wrapped.as_deref().map(str::as_bytes)];
     let verdict = verify_any_body(verifiers, request, &other_bodies);
-    let id = verdict
-        .as_ref()
-        .ok()
-        .map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
+    let accepted = verdict.as_ref().ok();
+    let id = accepted.map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
     let verdict =
         verdict.map(|accepted| format!("it is accepted by the entry {}", accepted.scheme));
     steps.push(step("signature", verdict.map_err(Problem::unverified)));
@@ -85,11 +77,9 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     steps
 }
 
-/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `other_bodies`: the body in
-/// other forms that the sender may have signed, such as unpacked.
-///
-/// # Errors
-/// No entry of `auth` accepts the request. The error is that of the first entry whose signature the request has.
+/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `other_bodies`: forms
+/// that the sender may have signed, such as unpacked. The error is that of the first entry whose signature the
+/// request has.
 pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
@@ -101,20 +91,14 @@ pub fn verify_any_body<'a>(
         .collect();
     let mut verdict = verify::judge(verifiers, &security_headers, *request);
     for body in other_bodies.iter().flatten() {
-        if verdict
-            .as_ref()
-            .is_err_and(|rejection| rejection.why == Rejected::BadSignature)
-        {
+        if matches!(&verdict, Err(rejection) if rejection.why == Rejected::BadSignature) {
             verdict = verify::judge(verifiers, &security_headers, Request { body, ..*request });
         }
     }
     verdict
 }
 
-/// Returns the headers and the body of an accepted request, as they become a part of its event.
-///
-/// # Errors
-/// The body can't be decompressed.
+/// Returns the headers and the unpacked body of an accepted request, as they become a part of its event.
 pub fn stored_parts(
     endpoint: &Endpoint,
     request: &Request<'_>,

@@ -34,9 +34,9 @@ impl Copies {
         self.is_single.swap(false, Ordering::Relaxed)
     }
 
-    /// Decides about an event that only one region can store although the endpoint asks for two. `known_shortage` is the
-    /// time for which the gateway has known that a region is missing. Returns `None` to refuse the event,
-    /// `Some(true)` for the first one that is accepted, and `Some(false)` for later ones.
+    /// Decides about an event that only one of two regions can store. `known_shortage` is for how long the gateway
+    /// has known that a region is missing. Returns `None` to refuse the event, or else whether it is the first one
+    /// that is accepted with a single copy.
     pub fn lacks(&self, now: Duration, known_shortage: Duration) -> Option<bool> {
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX - 1);
         let order = Ordering::Relaxed;
@@ -65,10 +65,6 @@ mod tests {
         assert!(!copies.found());
         assert_eq!(lacks(12), None, "it begins anew");
         let known = copies.lacks(Duration::from_secs(12), GRACE_PERIOD);
-        assert_eq!(
-            known,
-            Some(true),
-            "whoever sends rarely isn't refused first"
-        );
+        assert_eq!(known, Some(true), "a rare sender isn't refused first");
     }
 }

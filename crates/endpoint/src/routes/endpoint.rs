@@ -24,7 +24,6 @@ pub struct Endpoint {
     pub namespace: String,
     /// Namespace and name of the Ingestor, for the log.
     pub title: Arc<str>,
-    /// The Ingestor's name.
     pub name: String,
     /// Regions that store the endpoint's events. `None`: the region that receives them.
     pub placement: Option<Placement>,
@@ -61,36 +60,27 @@ pub struct InvalidEndpoint {
 }
 
 impl Endpoint {
-    /// Reads the endpoint's settings from the webhook source of an Ingestor.
-    ///
-    /// # Errors
-    /// A setting of the endpoint is invalid. The error names the field and the mistake.
+    /// Reads the endpoint's settings from the webhook source of an Ingestor, or names the field that is invalid.
     pub fn of(ingestor: &Ingestor) -> Result<Self, InvalidEndpoint> {
         let webhook = ingestor.spec.source.webhook.as_ref();
         let webhook = webhook.ok_or_else(|| invalid_field("source", &"no webhook"))?;
         if webhook.auth.is_empty() {
-            return Err(invalid_field(
-                "auth",
-                &"at least one entry; `none: {}` must be written out",
-            ));
+            let why = "at least one entry; `none: {}` must be written out";
+            return Err(invalid_field("auth", &why));
         }
         let networks = webhook.allowed_cidrs.iter().map(|text| {
             let parsed: Result<IpNet, _> = text.parse();
             let parsed = parsed.map(address::unmapped);
             parsed.map_err(|error| invalid_field("allowedCIDRs", &format!("{text:?}: {error}")))
         });
-        let methods: Vec<_> = webhook
-            .methods
-            .iter()
-            .copied()
-            .map(to_http_method)
-            .collect();
+        let methods: Vec<_> = webhook.methods.iter().copied().map(http_method).collect();
         let names: Vec<_> = methods.iter().map(Method::as_str).collect();
         let hidden = hidden_headers(&webhook.auth);
         let provider = webhook.handshake.map(handshake::provider_habits);
         let provider = provider.unwrap_or_default();
         let namespace = ingestor.metadata.namespace.clone().unwrap_or_default();
         let name = ingestor.metadata.name.as_deref().unwrap_or_default();
+        let content_types = webhook.content_types.iter();
         Ok(Self {
             title: format!("{namespace}/{name}").into(),
             namespace,
@@ -99,10 +89,8 @@ impl Endpoint {
             allow: HeaderValue::from_str(&names.join(", "))
                 .map_err(|error| invalid_field("methods", &error))?,
             methods,
-            content_types: webhook
-                .content_types
-                .iter()
-                .map(|media_type| media_type.to_ascii_lowercase())
+            content_types: content_types
+                .map(|name| name.to_ascii_lowercase())
                 .collect(),
             max_body: usize::try_from(webhook.max_body_bytes).unwrap_or(usize::MAX),
             networks: networks.collect::<Result<_, _>>()?,
@@ -166,7 +154,7 @@ const CLOUD_EVENTS: [&str; 2] = [
 ];
 
 /// Reads from the Ingestor how repeated deliveries are recognized. The header with the delivery's id can't be one
-/// of the `hidden_headers` headers, which contain credentials.
+/// of the `hidden` headers, which contain credentials.
 fn replay_policy(
     webhook: &Webhook,
     hidden: &[HeaderName],
@@ -214,7 +202,7 @@ pub fn secret_ref(auth: &Auth) -> Option<&SecretRef> {
     Descriptor::find(auth)?.secret(auth)
 }
 
-const fn to_http_method(method: AllowedMethod) -> Method {
+const fn http_method(method: AllowedMethod) -> Method {
     match method {
         AllowedMethod::Post => Method::POST,
         AllowedMethod::Put => Method::PUT,
