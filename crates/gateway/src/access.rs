@@ -6,7 +6,13 @@
 //! that were rotated out. It then says so to senders of paths that it doesn't know, and after a while it
 //! isn't ready any more, so that others are asked, which see more.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use kube::{Api, Client, api::ListParams, runtime::watcher};
 use tokio::sync::watch;
@@ -36,15 +42,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct WatchHealth {
     refusal: watch::Sender<Option<String>>,
-    /// True if the gateway has listed Ingestors at least once.
-    has_listed: watch::Sender<bool>,
+    has_listed: AtomicBool,
 }
 
 impl WatchHealth {
     /// Records that the gateway's watch of Ingestors works, because the API server has answered it.
     pub(super) fn record_success(&self) {
-        self.has_listed
-            .send_if_modified(|has_listed| !std::mem::replace(has_listed, true));
+        self.has_listed.store(true, Ordering::Relaxed);
         self.refusal
             .send_if_modified(|refusal| refusal.take().is_some());
     }
@@ -88,6 +92,7 @@ impl WatchHealth {
         });
     }
 
+    /// Shuts `gate` while the API server's refusal lasts longer than the grace period, and keeps it open otherwise.
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
         let mut refusal = self.refusal.subscribe();
         loop {
@@ -95,7 +100,7 @@ impl WatchHealth {
             if refusal.wait_for(Option::is_some).await.is_err() {
                 return;
             }
-            let grace = if *self.has_listed.borrow() {
+            let grace = if self.has_listed.load(Ordering::Relaxed) {
                 REFUSAL_GRACE
             } else {
                 Duration::ZERO
@@ -116,7 +121,6 @@ impl WatchHealth {
         }
     }
 
-    /// Asks the API server for Ingestors again and again, until it shows them.
     async fn poll_until_allowed(&self, api: &Api<Ingestor>) {
         let first_item = ListParams::default().limit(1);
         loop {
@@ -131,7 +135,6 @@ impl WatchHealth {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
 
     use http::{Request, Response};
     use kube::{client::Body, core::Status};

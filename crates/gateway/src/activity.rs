@@ -3,14 +3,13 @@
 
 use std::{
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
-use rustls::pki_types::CertificateDer;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -40,12 +39,11 @@ pub(super) struct Activity {
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
     requests: AtomicUsize,
-    /// True if the gateway has left the body of a request on this connection unread.
     pub(super) has_unread_body: AtomicBool,
     /// Cancelled when the first request of the connection was answered.
     first_response: CancellationToken,
-    /// TLS certificates that the client has sent. Empty if the client has none or wasn't asked for them.
-    certificates: OnceLock<Chain>,
+    /// TLS certificates that the client has sent. `None` if it has none or wasn't asked for them.
+    pub(super) certificates: Option<Chain>,
     /// Raw bytes that were read since the last request began, kept to check the next header for request smuggling.
     /// `None` for HTTP/2.
     raw_header: Option<Mutex<Vec<u8>>>,
@@ -62,56 +60,29 @@ pub(super) enum Protocol {
 }
 
 impl Activity {
-    /// Creates the state of a connection on which nothing was read yet.
-    pub(super) fn new(clock: Arc<dyn Clock>, protocol: Protocol) -> Arc<Self> {
-        let opened = clock.instant();
+    /// Creates the state of a connection. If its first byte has come, the time limit of the header counts from then.
+    pub(super) fn new(
+        clock: Arc<dyn Clock>,
+        protocol: Protocol,
+        first_byte_at: Option<Instant>,
+    ) -> Self {
         // HTTP/2 begins with a preface that is due at once.
-        Self::starting_at(clock, protocol, opened, protocol == Protocol::Http2)
-    }
-
-    /// Creates the state of a connection whose first byte came at `first_byte_at`. The time limit of its header counts from
-    /// then.
-    pub(super) fn since_first_byte(
-        clock: Arc<dyn Clock>,
-        protocol: Protocol,
-        first_byte_at: Instant,
-    ) -> Arc<Self> {
-        Self::starting_at(clock, protocol, first_byte_at, true)
-    }
-
-    fn starting_at(
-        clock: Arc<dyn Clock>,
-        protocol: Protocol,
-        opened_at: Instant,
-        is_reading_header: bool,
-    ) -> Arc<Self> {
-        Arc::new(Self {
-            opened_at,
+        let is_reading_header = first_byte_at.is_some() || protocol == Protocol::Http2;
+        Self {
+            opened_at: first_byte_at.unwrap_or_else(|| clock.instant()),
             clock,
             phase_start_millis: AtomicU64::new(0),
             is_reading_header: AtomicBool::new(is_reading_header),
             requests: AtomicUsize::new(0),
             has_unread_body: AtomicBool::new(false),
             first_response: CancellationToken::new(),
-            certificates: OnceLock::new(),
+            certificates: None,
             raw_header: (protocol == Protocol::Http1).then(Mutex::default),
-        })
-    }
-
-    /// Waits until the first request of this connection was answered.
-    pub(super) async fn first_response_sent(&self) {
-        self.first_response.cancelled().await;
-    }
-
-    /// Stores the client certificates of the TLS handshake.
-    pub(super) fn set_certificates(&self, certificates: Option<&[CertificateDer<'static>]>) {
-        if let Some(certificates) = certificates {
-            self.certificates.get_or_init(|| certificates.into());
         }
     }
 
-    pub(super) fn certificates(&self) -> Option<Chain> {
-        self.certificates.get().cloned()
+    pub(super) async fn first_response_sent(&self) {
+        self.first_response.cancelled().await;
     }
 
     fn elapsed_millis(&self) -> u64 {
@@ -122,6 +93,12 @@ impl Activity {
         u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// Restarts the time limit, because the connection becomes idle or begins to receive a header.
+    fn start_phase(&self) {
+        let now = self.elapsed_millis();
+        self.phase_start_millis.store(now, Ordering::Relaxed);
+    }
+
     /// Records that a request begins on the connection. If the request is `chunked`, also checks its raw header for
     /// request smuggling.
     pub(super) fn begin_request(
@@ -130,10 +107,8 @@ impl Activity {
         chunked: bool,
     ) -> (InFlight, Option<Framing>) {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        if self.raw_header.is_some() {
-            self.is_reading_header.store(false, Ordering::Relaxed);
-        }
         let framing = self.raw_header.as_ref().and_then(|raw_header| {
+            self.is_reading_header.store(false, Ordering::Relaxed);
             let mut raw_header = raw_header.lock();
             let framing = chunked.then(|| framing::check(&raw_header, method));
             raw_header.clear();
@@ -147,28 +122,23 @@ impl Activity {
     /// Records that the client has sent bytes, to know whether it has begun a request's header and not finished it.
     /// `frames` parses the bytes of an HTTP/2 connection.
     pub(super) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
-        if self.raw_header.is_some() {
-            self.record_http1_read(bytes);
+        if let Some(raw_header) = &self.raw_header {
+            self.record_http1_read(bytes, raw_header);
             return;
         }
         frames.scan(bytes);
         let is_in_header = frames.is_within_header();
         if self.is_reading_header.swap(is_in_header, Ordering::Relaxed) != is_in_header {
-            self.phase_start_millis
-                .store(self.elapsed_millis(), Ordering::Relaxed);
+            self.start_phase();
         }
     }
 
-    fn record_http1_read(&self, bytes: &[u8]) {
-        let Some(raw_header) = &self.raw_header else {
-            return;
-        };
+    fn record_http1_read(&self, bytes: &[u8], raw_header: &Mutex<Vec<u8>>) {
         if bytes.is_empty() || self.requests.load(Ordering::Relaxed) > 0 {
             return;
         }
         if !self.is_reading_header.swap(true, Ordering::Relaxed) {
-            self.phase_start_millis
-                .store(self.elapsed_millis(), Ordering::Relaxed);
+            self.start_phase();
         }
         let mut raw_header = raw_header.lock();
         let room = MAX_RAW_HEADER.saturating_sub(raw_header.len());
@@ -198,9 +168,8 @@ impl Activity {
         } else {
             idle_timeout
         };
-        let spent_millis = self
-            .elapsed_millis()
-            .saturating_sub(self.phase_start_millis.load(Ordering::Relaxed));
+        let phase_start = self.phase_start_millis.load(Ordering::Relaxed);
+        let spent_millis = self.elapsed_millis().saturating_sub(phase_start);
         limit
             .checked_sub(Duration::from_millis(spent_millis))
             .filter(|remaining| !remaining.is_zero())
@@ -212,9 +181,7 @@ impl Activity {
 impl Drop for InFlight {
     fn drop(&mut self) {
         let activity = &self.0;
-        activity
-            .phase_start_millis
-            .store(activity.elapsed_millis(), Ordering::Relaxed);
+        activity.start_phase();
         activity.requests.fetch_sub(1, Ordering::Relaxed);
         // Only HTTP/2 connections wait for it.
         if activity.raw_header.is_none() {
@@ -226,101 +193,98 @@ impl Drop for InFlight {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::frames::PREFACE;
     use base::{Millis, testing::clock::ManualClock};
 
-    const HEADER: Duration = Duration::from_secs(5);
-    const IDLE: Duration = Duration::from_secs(60);
+    const ONE_SECOND: Option<Duration> = Some(Duration::from_secs(1));
+
+    /// A connection that has 5 seconds for a header, and may idle for 60.
+    struct Connection {
+        clock: ManualClock,
+        activity: Arc<Activity>,
+        frames: FrameScanner,
+    }
+
+    impl Connection {
+        fn open(protocol: Protocol) -> Self {
+            let clock = ManualClock::at(Millis(0));
+            let activity = Activity::new(Arc::new(clock.clone()), protocol, None);
+            Self {
+                clock,
+                activity: Arc::new(activity),
+                frames: FrameScanner::default(),
+            }
+        }
+
+        fn receive(&mut self, bytes: &[u8]) {
+            self.activity.record_read(bytes, &mut self.frames);
+        }
+
+        /// Lets time pass, and returns the time until the next check. `None`: the connection has timed out.
+        fn wait(&self, seconds: u64) -> Option<Duration> {
+            self.clock.advance(Duration::from_secs(seconds));
+            let [header, idle] = [5, 60].map(Duration::from_secs);
+            self.activity.next_check_in(header, idle)
+        }
+    }
 
     #[test]
     fn header_timeout_is_shorter_than_idle_timeout() {
-        let clock = ManualClock::at(Millis(0));
-        let frames = &mut FrameScanner::default();
-        let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http1);
-        clock.advance(Duration::from_secs(59));
-        assert!(activity.next_check_in(HEADER, IDLE).is_some());
-        activity.record_read(b"POST", frames);
-        clock.advance(Duration::from_secs(4));
-        activity.record_read(b" /", frames);
-        assert_eq!(
-            activity.next_check_in(HEADER, IDLE),
-            Some(Duration::from_secs(1))
-        );
-        clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
+        let mut connection = Connection::open(Protocol::Http1);
+        assert!(connection.wait(59).is_some());
+        connection.receive(b"POST");
+        assert_eq!(connection.wait(4), ONE_SECOND);
+        connection.receive(b" /");
+        assert_eq!(connection.wait(1), None);
     }
 
     #[test]
     fn header_timeout_counts_from_first_byte() {
-        let clock = ManualClock::at(Millis(0));
-        let begun = clock.instant();
-        clock.advance(Duration::from_secs(4));
-        let frames = &mut FrameScanner::default();
-        let activity = Activity::since_first_byte(Arc::new(clock.clone()), Protocol::Http1, begun);
-        activity.record_read(b"P", frames);
-        assert_eq!(
-            activity.next_check_in(HEADER, IDLE),
-            Some(Duration::from_secs(1))
-        );
-        clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
+        let mut connection = Connection::open(Protocol::Http1);
+        let clock = Arc::new(connection.clock.clone());
+        let first_byte_at = Some(clock.instant());
+        connection.wait(4);
+        connection.activity = Arc::new(Activity::new(clock, Protocol::Http1, first_byte_at));
+        connection.receive(b"P");
+        assert_eq!(connection.wait(0), ONE_SECOND);
+        assert_eq!(connection.wait(1), None);
     }
 
     #[test]
     fn header_buffer_shrinks_after_large_request() {
-        let clock = ManualClock::at(Millis(0));
-        let activity = Activity::new(Arc::new(clock), Protocol::Http1);
-        let frames = &mut FrameScanner::default();
-        let held = || activity.raw_header.as_ref().unwrap().lock().capacity();
-        activity.record_read(&vec![b'x'; 2 * MAX_RAW_HEADER], frames);
-        assert_eq!(held(), MAX_RAW_HEADER);
-        drop(activity.begin_request("POST", false));
-        assert_eq!(held(), IDLE_CAPACITY);
+        let mut connection = Connection::open(Protocol::Http1);
+        connection.receive(&vec![b'x'; 2 * MAX_RAW_HEADER]);
+        let buffer = connection.activity.raw_header.as_ref().unwrap();
+        assert_eq!(buffer.lock().capacity(), MAX_RAW_HEADER);
+        drop(connection.activity.begin_request("POST", false));
+        assert_eq!(buffer.lock().capacity(), IDLE_CAPACITY);
     }
 
     #[test]
     fn idle_time_starts_when_request_ends() {
-        let clock = ManualClock::at(Millis(0));
-        let frames = &mut FrameScanner::default();
-        let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http1);
-        activity.record_read(b"POST", frames);
-        let (request, _) = activity.begin_request("POST", false);
-        clock.advance(Duration::from_secs(300));
-        assert!(activity.next_check_in(HEADER, IDLE).is_some());
+        let mut connection = Connection::open(Protocol::Http1);
+        connection.receive(b"POST");
+        let (request, _) = connection.activity.begin_request("POST", false);
+        assert!(connection.wait(300).is_some());
         drop(request);
-        clock.advance(Duration::from_secs(59));
-        assert!(activity.next_check_in(HEADER, IDLE).is_some());
-        clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
+        assert!(connection.wait(59).is_some());
+        assert_eq!(connection.wait(1), None);
     }
 
     #[test]
     fn only_header_frames_start_http2_header_timeout() {
-        let clock = ManualClock::at(Millis(0));
-        let frames = &mut FrameScanner::default();
-        let activity = Activity::new(Arc::new(clock.clone()), Protocol::Http2);
+        let mut connection = Connection::open(Protocol::Http2);
         // The preface is due at once; behind it, the connection may idle.
-        clock.advance(Duration::from_secs(4));
-        assert_eq!(
-            activity.next_check_in(HEADER, IDLE),
-            Some(Duration::from_secs(1))
-        );
-        activity.record_read(super::super::frames::PREFACE, frames);
-        clock.advance(Duration::from_secs(59));
+        assert_eq!(connection.wait(4), ONE_SECOND);
+        connection.receive(PREFACE);
+        connection.wait(59);
         let pong = [0, 0, 8, 6, 1, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8];
-        activity.record_read(&pong, frames);
-        assert_eq!(
-            activity.next_check_in(HEADER, IDLE),
-            Some(Duration::from_secs(1))
-        );
+        connection.receive(&pong);
+        assert_eq!(connection.wait(0), ONE_SECOND);
         // HEADERS without END_HEADERS, and a CONTINUATION that goes on and on.
-        activity.record_read(&[0, 0, 1, 1, 0, 0, 0, 0, 1, 0x82], frames);
-        clock.advance(Duration::from_secs(4));
-        activity.record_read(&[0, 0, 1, 9, 0, 0, 0, 0, 1, 0x82], frames);
-        assert_eq!(
-            activity.next_check_in(HEADER, IDLE),
-            Some(Duration::from_secs(1))
-        );
-        clock.advance(Duration::from_secs(1));
-        assert_eq!(activity.next_check_in(HEADER, IDLE), None);
+        connection.receive(&[0, 0, 1, 1, 0, 0, 0, 0, 1, 0x82]);
+        assert_eq!(connection.wait(4), ONE_SECOND);
+        connection.receive(&[0, 0, 1, 9, 0, 0, 0, 0, 1, 0x82]);
+        assert_eq!(connection.wait(1), None);
     }
 }

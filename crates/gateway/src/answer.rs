@@ -54,11 +54,9 @@ pub(super) enum ResponseFormat {
 impl ResponseFormat {
     /// Returns which kind of body the sender of a verified request expects in the response.
     pub(super) fn for_sender(scheme: &str, content_type: &str) -> Self {
-        let is_form = || {
-            media::essence(content_type).is_some_and(|essence| {
-                essence.eq_ignore_ascii_case("application/x-www-form-urlencoded")
-            })
-        };
+        let form = "application/x-www-form-urlencoded";
+        let is_form =
+            || media::essence(content_type).is_some_and(|name| name.eq_ignore_ascii_case(form));
         // Their other requests are events, and come as JSON.
         match scheme {
             "slack" if is_form() => Self::Chat,
@@ -68,20 +66,19 @@ impl ResponseFormat {
     }
 }
 
-/// Fate of the connection after the response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Connection {
-    Keep,
-    Close,
+/// Headers that differ between responses, but don't depend on their content.
+#[derive(Debug)]
+pub(super) struct Envelope {
+    request_id: HeaderValue,
+    closes_connection: bool,
 }
 
-impl Connection {
-    /// Closes an HTTP/1 connection if it `ends` with this response. HTTP/2 has no header for that.
-    pub(super) fn close_if(is_last: bool, version: http::Version) -> Self {
-        if is_last && version < http::Version::HTTP_2 {
-            Self::Close
-        } else {
-            Self::Keep
+impl Envelope {
+    /// Makes an HTTP/1 response say `Connection: close` if it `is_last`. HTTP/2 has no header for that.
+    pub(super) fn new(request_id: HeaderValue, is_last: bool, version: http::Version) -> Self {
+        Self {
+            request_id,
+            closes_connection: is_last && version < http::Version::HTTP_2,
         }
     }
 }
@@ -101,12 +98,10 @@ impl Responder {
     /// only https for two years.
     pub(super) fn new(over_tls: bool) -> Self {
         let mut headers = HeaderMap::with_capacity(12);
+        let content_policy = "default-src 'none'; frame-ancestors 'none'";
         let fixed = [
             ("cache-control", "no-store"),
-            (
-                "content-security-policy",
-                "default-src 'none'; frame-ancestors 'none'",
-            ),
+            ("content-security-policy", content_policy),
             ("referrer-policy", "no-referrer"),
             ("x-content-type-options", "nosniff"),
         ];
@@ -124,79 +119,56 @@ impl Responder {
     }
 
     /// Creates the response to an accepted request.
-    pub(super) fn accepted(
-        &self,
-        answer: &Answer,
-        request_id: HeaderValue,
-        connection: Connection,
-    ) -> Response<Full<Bytes>> {
-        let (status, content): (StatusCode, Content) = match answer.format {
-            _ if answer.status == StatusCode::NO_CONTENT => (answer.status, (None, Bytes::new())),
+    pub(super) fn accepted(&self, answer: &Answer, envelope: Envelope) -> Response<Full<Bytes>> {
+        let (status, content_type, body) = match answer.format {
+            _ if answer.status == StatusCode::NO_CONTENT => (answer.status, None, Bytes::new()),
             ResponseFormat::Document => {
-                let content = (Some("application/json"), accepted_document(&answer.id));
-                (answer.status, content)
+                let document = accepted_document(&answer.id);
+                (answer.status, Some("application/json"), document)
             }
-            ResponseFormat::Chat => (StatusCode::OK, (None, Bytes::new())),
-            ResponseFormat::TwiMl => (
-                StatusCode::OK,
-                (Some("text/xml"), Bytes::from_static(TWIML)),
-            ),
+            ResponseFormat::Chat => (StatusCode::OK, None, Bytes::new()),
+            ResponseFormat::TwiMl => (StatusCode::OK, Some("text/xml"), TWIML.into()),
         };
         let location = answer.location.as_deref();
-        let mut response = self.response(status, content, location, request_id, connection);
+        let mut response = self.response(status, (content_type, body), location, envelope);
         let headers = response.headers_mut();
         if answer.is_replay {
             headers.insert(REPLAYED, HeaderValue::from_static("true"));
         }
-        if let Some(seconds) = answer.wait_seconds
-            && let Ok(value) = HeaderValue::from_str(&format!("wait={seconds}"))
-        {
-            headers.insert(PREFERENCE_APPLIED, value);
+        if let Some(seconds) = answer.wait_seconds {
+            insert_text(headers, PREFERENCE_APPLIED, &format!("wait={seconds}"));
         }
         response
     }
 
     /// Creates the response to a provider's validation request, which is not an event.
-    pub(super) fn greeting(
-        &self,
-        greeting: Greeting,
-        request_id: HeaderValue,
-        connection: Connection,
-    ) -> Response<Full<Bytes>> {
+    pub(super) fn greeting(&self, greeting: Greeting, envelope: Envelope) -> Response<Full<Bytes>> {
         let content = (Some(greeting.content_type), greeting.body.into());
-        let mut response = self.response(StatusCode::OK, content, None, request_id, connection);
-        let headers = response.headers_mut();
+        let mut response = self.response(StatusCode::OK, content, None, envelope);
         for (name, value) in greeting.headers {
-            if let Ok(value) = HeaderValue::from_str(&value) {
-                headers.insert(name, value);
-            }
+            insert_text(response.headers_mut(), name, &value);
         }
         response
     }
 
     /// Creates the response to a load balancer's health check.
-    pub(super) fn healthy(
-        &self,
-        request_id: HeaderValue,
-        connection: Connection,
-    ) -> Response<Full<Bytes>> {
+    pub(super) fn healthy(&self, envelope: Envelope) -> Response<Full<Bytes>> {
         let body = Bytes::from_static(b"ok\n");
         let content = (Some("text/plain; charset=utf-8"), body);
-        self.response(StatusCode::OK, content, None, request_id, connection)
+        self.response(StatusCode::OK, content, None, envelope)
     }
 
     /// Creates the response to a refused request.
     pub(super) fn problem(
         &self,
         problem: &Problem,
-        request_id: HeaderValue,
         allow: Option<&HeaderValue>,
-        connection: Connection,
+        envelope: Envelope,
     ) -> Response<Full<Bytes>> {
         let status = problem.status;
-        let body = problem.to_json(request_id.to_str().unwrap_or_default());
+        let body = problem.to_json(envelope.request_id.to_str().unwrap_or_default());
         let content = (Some(problem::MEDIA_TYPE), body.into());
-        let mut response = self.response(status, content, None, request_id, connection);
+        let mut response = self.response(status, content, None, envelope);
         let headers = response.headers_mut();
         if let Some(seconds) = problem.retry_seconds() {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
@@ -206,10 +178,7 @@ impl Responder {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Webhook"));
         }
         if problem.kind == Kind::UnsupportedEncoding {
-            headers.insert(
-                ACCEPT_ENCODING,
-                HeaderValue::from_static(encoding::ACCEPTED),
-            );
+            insert_text(headers, ACCEPT_ENCODING, encoding::ACCEPTED);
         }
         if status == StatusCode::METHOD_NOT_ALLOWED
             && let Some(allow) = allow
@@ -221,11 +190,8 @@ impl Responder {
             let policy = format!("\"{}\";q={};w={}", limit.of, limit.burst, limit.window);
             let reset_seconds = problem.retry_seconds().unwrap_or(1);
             let state = format!("\"{}\";r=0;t={reset_seconds}", limit.of);
-            for (name, text) in [(RATE_LIMIT_POLICY, policy), (RATE_LIMIT, state)] {
-                if let Ok(value) = HeaderValue::from_str(&text) {
-                    headers.insert(name, value);
-                }
-            }
+            insert_text(headers, RATE_LIMIT_POLICY, &policy);
+            insert_text(headers, RATE_LIMIT, &state);
         }
         response
     }
@@ -235,14 +201,13 @@ impl Responder {
         status: StatusCode,
         (content_type, body): Content,
         location: Option<&str>,
-        request_id: HeaderValue,
-        connection: Connection,
+        envelope: Envelope,
     ) -> Response<Full<Bytes>> {
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = status;
         let headers = response.headers_mut();
         headers.clone_from(&self.headers);
-        headers.insert(REQUEST_ID, request_id);
+        headers.insert(REQUEST_ID, envelope.request_id);
         let content_type = content_type.map(HeaderValue::from_static);
         let location = location.and_then(|location| HeaderValue::from_str(location).ok());
         for (name, value) in [(CONTENT_TYPE, content_type), (LOCATION, location)] {
@@ -251,10 +216,17 @@ impl Responder {
                 None => headers.remove(name),
             };
         }
-        if connection == Connection::Close {
+        if envelope.closes_connection {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response
+    }
+}
+
+/// Sets a header, unless the text isn't a valid value.
+fn insert_text(headers: &mut HeaderMap, name: HeaderName, text: &str) {
+    if let Ok(value) = HeaderValue::from_str(text) {
+        headers.insert(name, value);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use core::net::IpAddr;
 use std::{
+    fmt::Display,
     hash::{BuildHasher as _, Hash, RandomState},
     sync::{
         Arc,
@@ -15,7 +16,6 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::Body;
 
-use super::options::Limits;
 use endpoint::{
     limits::network_of,
     problem::{Kind, Problem},
@@ -26,7 +26,7 @@ use endpoint::{
 const INITIAL_CAPACITY: usize = 64 * 1_024;
 
 /// Number of counters that limit how much memory the request bodies of each client take. Tenants have as many of
-/// their own; each set takes 32 KiB. A client's counter follows from its address and a random key, so nobody can
+/// their own; each set takes 64 KiB. A client's counter follows from its address and a random key, so nobody can
 /// choose to share another's, and the few that do share one have a common limit.
 const COUNTERS: usize = 4_096;
 
@@ -35,21 +35,15 @@ const COUNTERS: usize = 4_096;
 #[derive(Debug)]
 pub(super) struct BodyBudget {
     total: ByteCounter,
-    limit: usize,
-    clients: ByteCounters,
-    tenants: ByteCounters,
+    clients: Vec<ByteCounter>,
+    tenants: Vec<ByteCounter>,
     hasher: RandomState,
 }
 
-/// Number of bytes that request bodies take in memory: all of them, or those of one group of clients or tenants.
-#[derive(Debug, Default)]
-struct ByteCounter(AtomicUsize);
-
-/// Counters for the bytes of request bodies in memory, by client or by tenant.
+/// Number of bytes that some request bodies take in memory, and how many they may take.
 #[derive(Debug)]
-struct ByteCounters {
-    counters: Box<[ByteCounter]>,
-    /// Maximum number of bytes of request bodies in memory for one client or tenant.
+struct ByteCounter {
+    used: AtomicUsize,
     limit: usize,
 }
 
@@ -77,50 +71,32 @@ pub(super) struct Payload {
 }
 
 impl ByteCounter {
-    /// Adds `bytes` of a request's body to the counter, and returns the new number of bytes in memory.
-    fn take(&self, bytes: usize) -> usize {
-        let before = self.0.fetch_add(bytes, Ordering::Relaxed);
-        before.saturating_add(bytes)
+    const fn new(limit: usize) -> Self {
+        let used = AtomicUsize::new(0);
+        Self { used, limit }
     }
 
-    fn give_back(&self, bytes: usize) {
-        self.0.fetch_sub(bytes, Ordering::Relaxed);
-    }
-}
-
-impl ByteCounters {
-    fn new(limit: usize) -> Self {
-        let each = (0..COUNTERS).map(|_| ByteCounter::default()).collect();
-        Self {
-            counters: each,
-            limit,
-        }
+    /// Counts `bytes` more, even beyond the limit. Returns whether the limit is exceeded.
+    fn add(&self, bytes: usize) -> bool {
+        let before = self.used.fetch_add(bytes, Ordering::Relaxed);
+        before.saturating_add(bytes) > self.limit
     }
 }
 
 impl BodyBudget {
-    pub(super) fn from_limits(limits: &Limits) -> Self {
-        Self::new(
-            limits.bodies_bytes,
-            limits.bodies_bytes_per_address,
-            limits.bodies_bytes_per_tenant,
-        )
-    }
-
-    /// Creates a memory budget for the bodies of requests: `limit` bytes in all, `client` bytes for one client
-    /// address, and `tenant` bytes for the endpoints of one namespace.
-    fn new(limit: usize, client: usize, tenant: usize) -> Self {
+    /// Creates a budget of so many bytes in all, for one client address, and for the endpoints of one namespace.
+    pub(super) fn new(total: usize, per_client: usize, per_tenant: usize) -> Self {
+        let counters = |limit| (0..COUNTERS).map(|_| ByteCounter::new(limit)).collect();
         Self {
-            total: ByteCounter::default(),
-            limit,
-            clients: ByteCounters::new(client),
-            tenants: ByteCounters::new(tenant),
+            total: ByteCounter::new(total),
+            clients: counters(per_client),
+            tenants: counters(per_tenant),
             hasher: RandomState::new(),
         }
     }
 
     pub(super) fn used_bytes(&self) -> usize {
-        self.total.0.load(Ordering::Relaxed)
+        self.total.used.load(Ordering::Relaxed)
     }
 
     /// Begins to count the memory of a body that `client` sends to an endpoint of `tenant`. If `client` is `None`,
@@ -149,43 +125,33 @@ impl BodyMemory {
         }
     }
 
+    /// Counts `bytes` more for this body, and refuses the request if that exceeds one of the limits.
     fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
-        let all = self.budget.total.take(bytes);
-        let client = self.client_index().map(|share| share.take(bytes));
-        let tenant = self.tenant_index().map(|share| share.take(bytes));
         self.bytes += bytes;
-        if all > self.budget.limit {
-            return Err(Kind::Overloaded.because("too many bodies are being read; try again"));
-        }
-        if client.is_some_and(|ours| ours > self.budget.clients.limit) {
-            let why = "too many bodies of this address are being read; try again";
-            return Err(Kind::Overloaded.because(why));
-        }
-        if tenant.is_some_and(|ours| ours > self.budget.tenants.limit) {
-            let why = "too many bodies for this namespace are being read; try again";
-            return Err(Kind::Overloaded.because(why));
-        }
-        Ok(())
+        let add_to = |counter: &ByteCounter| counter.add(bytes);
+        let is_exceeded = self.counters().map(|counter| counter.is_some_and(add_to));
+        let why = match is_exceeded {
+            [true, _, _] => "too many bodies are being read; try again",
+            [_, true, _] => "too many bodies of this address are being read; try again",
+            [_, _, true] => "too many bodies for this namespace are being read; try again",
+            _ => return Ok(()),
+        };
+        Err(Kind::Overloaded.because(why))
     }
 
-    fn client_index(&self) -> Option<&ByteCounter> {
-        self.budget.clients.counters.get(self.client_index?)
-    }
-
-    fn tenant_index(&self) -> Option<&ByteCounter> {
-        self.budget.tenants.counters.get(self.tenant_index)
+    /// Returns the counters of all bodies, of this body's client, and of its tenant.
+    fn counters(&self) -> [Option<&ByteCounter>; 3] {
+        let budget = &*self.budget;
+        let client = self.client_index.and_then(|at| budget.clients.get(at));
+        let tenant = budget.tenants.get(self.tenant_index);
+        [Some(&budget.total), client, tenant]
     }
 }
 
 impl Drop for BodyMemory {
     fn drop(&mut self) {
-        let parts = [
-            Some(&self.budget.total),
-            self.client_index(),
-            self.tenant_index(),
-        ];
-        for share in parts.into_iter().flatten() {
-            share.give_back(self.bytes);
+        for counter in self.counters().into_iter().flatten() {
+            counter.used.fetch_sub(self.bytes, Ordering::Relaxed);
         }
     }
 }
@@ -198,38 +164,29 @@ impl Drop for BodyMemory {
 /// # Errors
 /// The body is too large (413), comes too slowly (408) or breaks off (400), or the gateway has no memory left for
 /// it (503).
-pub(super) async fn read<B>(
-    body: B,
+pub(super) async fn read(
+    body: impl Body<Data = Bytes, Error: Display> + Unpin,
     may_borrow: bool,
     max: usize,
     timeout: Duration,
     memory: Option<BodyMemory>,
-) -> Result<Payload, Problem>
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: std::fmt::Display,
-{
+) -> Result<Payload, Problem> {
     // The timer is armed only when the body isn't there yet.
     tokio::time::timeout(timeout, collect(body, may_borrow, max, memory))
         .await
         .unwrap_or_else(|_| Err(Kind::Timeout.because("the body did not come in time")))
 }
 
-async fn collect<B>(
-    mut body: B,
+/// Reads a body as [`read`] does, but without a time limit.
+async fn collect(
+    mut body: impl Body<Data = Bytes, Error: Display> + Unpin,
     may_borrow: bool,
     max: usize,
     mut memory: Option<BodyMemory>,
-) -> Result<Payload, Problem>
-where
-    B: Body<Data = Bytes> + Unpin,
-    B::Error: std::fmt::Display,
-{
+) -> Result<Payload, Problem> {
     // Where nothing is declared, it may be as long as allowed.
-    let expected_len = body
-        .size_hint()
-        .exact()
-        .and_then(|length| usize::try_from(length).ok());
+    let declared_len = body.size_hint().exact();
+    let expected_len = declared_len.and_then(|length| usize::try_from(length).ok());
     let expected_len = expected_len.unwrap_or(max);
     let (mut buffer, mut length): (Vec<u8>, usize) = (Vec::new(), 0);
     while let Some(frame) = body.frame().await {
@@ -265,9 +222,8 @@ where
     })
 }
 
-/// Returns how many bytes to add to the buffer of a request's body. `buffered` bytes are in it, and `incoming` more have
-/// arrived. The buffer doubles each time, so that the body is rarely copied, but only up to the expected length
-/// `expected_len`.
+/// Returns how many bytes to add to the buffer of a request's body when more bytes have arrived. The buffer doubles
+/// each time, so that the body is rarely copied, but only up to the expected length.
 fn additional_capacity(buffered: usize, incoming: usize, expected_len: usize) -> usize {
     let missing = expected_len.saturating_sub(buffered);
     buffered.max(INITIAL_CAPACITY).min(missing).max(incoming)
@@ -282,14 +238,20 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(10);
 
-    #[tokio::test]
-    async fn dropped_body_returns_its_memory() {
-        let budget = Arc::new(BodyBudget::new(100, 100, 100));
+    async fn read_hello(max: usize, memory: Option<BodyMemory>) -> Result<Payload, Kind> {
         let body = Full::new(Bytes::from_static(b"hello"));
-        let payload = read(body, false, 5, LONG, Some(budget.reserve(None, "")))
-            .await
-            .unwrap();
+        let payload = read(body, false, max, LONG, memory).await;
+        payload.map_err(|problem| problem.kind)
+    }
+
+    #[tokio::test]
+    async fn body_is_counted_until_dropped() {
+        let budget = Arc::new(BodyBudget::new(9, 9, 9));
+        let hello = async |max| read_hello(max, Some(budget.reserve(None, ""))).await;
+        let payload = hello(5).await.unwrap();
         assert_eq!(&payload.bytes[..], b"hello");
+        assert_eq!(hello(4).await.unwrap_err(), Kind::TooLarge);
+        assert_eq!(hello(5).await.unwrap_err(), Kind::Overloaded);
         assert_eq!(budget.used_bytes(), 5);
         drop(payload.memory);
         assert_eq!(budget.used_bytes(), 0);
@@ -297,11 +259,9 @@ mod tests {
 
     #[tokio::test]
     async fn discarded_body_is_still_size_checked() {
-        let body = || Full::new(Bytes::from_static(b"hello"));
-        let passed = read(body(), false, 5, LONG, None).await.unwrap();
-        assert_eq!((passed.bytes.len(), passed.length), (0, 5));
-        let refused = read(body(), false, 4, LONG, None).await.unwrap_err();
-        assert_eq!(refused.kind, Kind::TooLarge);
+        let payload = read_hello(5, None).await.unwrap();
+        assert_eq!((payload.bytes.len(), payload.length), (0, 5));
+        assert_eq!(read_hello(4, None).await.unwrap_err(), Kind::TooLarge);
     }
 
     #[test]
@@ -327,21 +287,6 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn oversized_body_and_exhausted_budget_are_refused() {
-        let body = || Full::new(Bytes::from_static(b"hello"));
-        let budget = Arc::new(BodyBudget::new(4, 4, 4));
-        let refused = read(body(), false, 4, LONG, Some(budget.reserve(None, "")))
-            .await
-            .unwrap_err();
-        assert_eq!(refused.kind, Kind::TooLarge);
-        let refused = read(body(), false, 5, LONG, Some(budget.reserve(None, "")))
-            .await
-            .unwrap_err();
-        assert_eq!(refused.kind, Kind::Overloaded);
-        assert_eq!(budget.used_bytes(), 0);
-    }
-
     #[tokio::test(start_paused = true)]
     async fn slow_body_times_out() {
         let frames =
@@ -349,10 +294,8 @@ mod tests {
         let never = futures::stream::pending();
         let body = StreamBody::new(Box::pin(futures::StreamExt::chain(frames, never)));
         let budget = Arc::new(BodyBudget::new(100, 100, 100));
-        let refused = read(body, false, 5, LONG, Some(budget.reserve(None, "")))
-            .await
-            .unwrap_err();
-        assert_eq!(refused.kind, Kind::Timeout);
+        let refused = read(body, false, 5, LONG, Some(budget.reserve(None, ""))).await;
+        assert_eq!(refused.unwrap_err().kind, Kind::Timeout);
         assert_eq!(budget.used_bytes(), 0);
     }
 
@@ -370,10 +313,8 @@ mod tests {
         let ours = budget.counter_index(network_of(client("2001:db8::1").unwrap()));
         let other = other.max_by_key(|address| budget.counter_index(address) != ours);
         assert!(budget.reserve(other, "a").grow(40).is_ok());
-        assert!(
-            budget.reserve(None, "a").grow(50).is_ok(),
-            "a trusted proxy has no share"
-        );
+        // A trusted proxy has no limit of its own.
+        assert!(budget.reserve(None, "a").grow(50).is_ok());
         drop((first, second));
         assert!(budget.reserve(client("2001:db8::3"), "a").grow(40).is_ok());
         assert_eq!(budget.used_bytes(), 0);
@@ -384,10 +325,8 @@ mod tests {
         let budget = Arc::new(BodyBudget::new(100, 100, 75));
         let mut first = budget.reserve(None, "a");
         assert!(first.grow(75).is_ok());
-        assert_eq!(
-            budget.reserve(None, "a").grow(1).unwrap_err().kind,
-            Kind::Overloaded
-        );
+        let refused = budget.reserve(None, "a").grow(1);
+        assert_eq!(refused.unwrap_err().kind, Kind::Overloaded);
         // Another one shares the counter once in 4,096 times; then the next one doesn't.
         let other = ["b", "c"].into_iter();
         let other = other.max_by_key(|it| budget.counter_index(it) != budget.counter_index("a"));

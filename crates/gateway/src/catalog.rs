@@ -45,7 +45,7 @@ struct Namespace {
 
 /// Catalog of the Ingestors, namespaces and Secrets that the gateway knows, and of the routes to endpoints that
 /// follow from them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Catalog {
     public_url: String,
     any_host: bool,
@@ -59,15 +59,14 @@ pub struct Catalog {
     namespaces: HashMap<String, Namespace>,
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     default_allowance: Allowance,
-    /// Secrets, `ConfigMap`s and URLs with keys that Ingestors reference in `auth`.
     key_objects: AllKeyObjects,
     /// Ingestors whose decision spec is being written to the journal.
     storing_spec: BTreeSet<Name>,
-    /// Routing table with the endpoints of all Ingestors. [`Catalog::settle`] updates it after changes.
     table: Table,
     /// Paths whose Ingestor has moved its endpoint elsewhere or was deleted, since the last [`Catalog::settle`].
     /// The routing table may still have their routes.
     vacated_paths: Vec<(Arc<str>, IngestorUid)>,
+    /// Ingestors whose route and facts the next [`Catalog::settle`] computes again.
     dirty: BTreeSet<Name>,
     deleted: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
@@ -86,23 +85,8 @@ impl Catalog {
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
             public_url: public_url.trim_end_matches('/').to_owned(),
-            any_host: false,
-            entries: BTreeMap::new(),
-            unreadable: BTreeMap::new(),
-            by_uid: HashMap::new(),
-            claims: BTreeMap::new(),
-            namespaces: HashMap::new(),
-            default_allowance: Allowance::default(),
-            key_objects: AllKeyObjects::default(),
-            storing_spec: BTreeSet::new(),
-            table: Table::default(),
-            vacated_paths: Vec::new(),
-            dirty: BTreeSet::new(),
-            deleted: Vec::new(),
-            to_forget: Vec::new(),
             unlisted: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
-            namespaces_listed: false,
-            published_synced: false,
+            ..Self::default()
         }
     }
 
@@ -121,8 +105,7 @@ impl Catalog {
         Self { any_host, ..self }
     }
 
-    /// Records one change of the cluster, such as a new Ingestor, or one answer of the journal. [`Catalog::settle`]
-    /// then returns what the gateway must do because of all recorded changes.
+    /// Records one change of the cluster, or one answer of the journal, for the next [`Catalog::settle`].
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::IngestorsListed(listed) => {
@@ -140,13 +123,10 @@ impl Catalog {
             Input::IngestorDeleted(name) => self.delete_ingestor(&name),
             Input::NamespacesListed(listed) => {
                 self.namespaces_listed = true;
-                let known: Vec<_> = self.namespaces.keys().cloned().collect();
                 let listed: HashMap<_, _> = listed.into_iter().collect();
-                for name in known.into_iter().filter(|name| !listed.contains_key(name)) {
-                    self.namespaces.remove(&name);
-                }
-                for (name, read) in listed {
-                    self.apply_namespace(name, read);
+                self.namespaces.retain(|name, _| listed.contains_key(name));
+                for (name, namespace) in listed {
+                    self.apply_namespace(name, namespace);
                 }
             }
             Input::NamespaceApplied(name, read) => self.apply_namespace(name, read),
@@ -163,11 +143,8 @@ impl Catalog {
             }
             Input::Url(name, read) => self.put_key_object(Holder::Url, name, read),
             Input::SecretsForbidden(key) => {
-                let users = self
-                    .key_objects
-                    .for_kind_mut(key.kind)
-                    .record_forbidden(key);
-                self.dirty.extend(users);
+                let objects = self.key_objects.get_mut(key.kind);
+                self.dirty.extend(objects.record_forbidden(key));
             }
             Input::SpecPut { ingestor, put } => {
                 if let Some(name) = self.by_uid.get(&ingestor)
@@ -186,8 +163,8 @@ impl Catalog {
         }
     }
 
-    /// Returns what the gateway must do, such as use a new routing table, because Ingestors, namespaces or keys
-    /// have changed since the last call.
+    /// Returns what the gateway must do, such as use a new routing table, because of the inputs since the last
+    /// call.
     #[must_use]
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
@@ -263,7 +240,7 @@ impl Catalog {
     /// Returns the watch that reports changes of this Secret or `ConfigMap`, or fetches this URL regularly.
     #[must_use]
     pub fn watch_of(&self, kind: Holder, (namespace, name): &Name) -> WatchKey {
-        let references = &self.key_objects.for_kind(kind).references;
+        let references = &self.key_objects.get(kind).references;
         references.watch_of(namespace, name)
     }
 
@@ -289,7 +266,7 @@ impl Catalog {
     }
 
     fn has_unread(&self, kind: Holder) -> bool {
-        !self.key_objects.for_kind(kind).unread.is_empty()
+        !self.key_objects.get(kind).unread.is_empty()
     }
 
     /// Returns whether an Ingestor with this UID exists, even if it can't be parsed.
@@ -302,23 +279,17 @@ impl Catalog {
         self.unlisted.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
-    fn list_ingestors(&mut self, namespace: Option<&str>, listing: Listing) {
-        let readable = listing
-            .found
-            .iter()
-            .map(|found| name_of(&found.ingestor.metadata));
-        let unreadable = listing
-            .unreadable
-            .iter()
-            .map(|ingestor| ingestor.name.clone());
-        let listed_names: BTreeSet<Name> = readable.chain(unreadable).collect();
+    /// Replaces the Ingestors of one namespace, or of all, by those of a new list.
+    fn list_ingestors(&mut self, scope: Option<&str>, listing: Listing) {
         let known = self.entries.keys().chain(self.unreadable.keys());
-        let deleted: BTreeSet<_> = known
-            .filter(|name| {
-                namespace.is_none_or(|scope| name.0 == scope) && !listed_names.contains(*name)
-            })
-            .cloned()
-            .collect();
+        let in_scope = known.filter(|(namespace, _)| scope.is_none_or(|scope| namespace == scope));
+        let mut deleted: BTreeSet<Name> = in_scope.cloned().collect();
+        for found in &listing.found {
+            deleted.remove(&name_of(&found.ingestor.metadata));
+        }
+        for unreadable in &listing.unreadable {
+            deleted.remove(&unreadable.name);
+        }
         for name in deleted {
             self.delete_ingestor(&name);
         }
@@ -330,6 +301,7 @@ impl Catalog {
         }
     }
 
+    /// Records that an Ingestor exists although it can't be parsed, so that its route and its data stay.
     fn keep_unreadable(&mut self, unreadable: Unreadable) {
         let Unreadable { name, uid } = unreadable;
         self.delete_if_replaced(&name, &uid);
@@ -346,6 +318,7 @@ impl Catalog {
         }
     }
 
+    /// Adds or updates an Ingestor, with its claim to a path and its references to objects with keys.
     fn apply_ingestor(&mut self, found: Found) {
         let name = name_of(&found.ingestor.metadata);
         let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
@@ -354,9 +327,9 @@ impl Catalog {
         self.unreadable.remove(&name);
         self.release_claim_and_references(&name);
         let entry = match self.entries.remove(&name) {
-            Some(entry) => {
+            Some(mut entry) => {
                 let served = entry.served_path();
-                let entry = entry.updated(found.ingestor);
+                entry.set_ingestor(found.ingestor);
                 self.vacated_paths
                     .extend(served.filter(|(path, _)| *path != entry.path));
                 entry
@@ -365,14 +338,12 @@ impl Catalog {
         };
         for (kind, object) in entry.key_references() {
             self.key_objects
-                .for_kind_mut(kind)
+                .get_mut(kind)
                 .add_reference(object, &name.1);
         }
         if let Some(path) = entry.claim() {
-            self.claims
-                .entry(path.clone())
-                .or_default()
-                .insert((entry.created_at, name.1.clone()));
+            let claimants = self.claims.entry(path.clone()).or_default();
+            claimants.insert((entry.created_at, name.1.clone()));
             self.mark_claimants_dirty(&path);
         }
         self.by_uid.insert(uid, name.clone());
@@ -382,40 +353,38 @@ impl Catalog {
 
     fn delete_ingestor(&mut self, name: &Name) {
         self.release_claim_and_references(name);
-        let entry = self.entries.remove(name).map(|entry| {
-            self.vacated_paths.extend(entry.served_path());
-            entry.uid
-        });
         self.storing_spec.remove(name);
-        let unreadable = self.unreadable.remove(name);
-        let deleted_uid = entry.or(unreadable);
-        if let Some(uid) = &deleted_uid {
-            self.by_uid.remove(uid);
+        let mut deleted_uid = self.unreadable.remove(name);
+        if let Some(entry) = self.entries.remove(name) {
+            self.vacated_paths.extend(entry.served_path());
+            deleted_uid = Some(entry.uid);
         }
-        self.deleted.extend(deleted_uid);
+        if let Some(uid) = deleted_uid {
+            self.by_uid.remove(&uid);
+            self.deleted.push(uid);
+        }
     }
 
-    /// Removes an Ingestor's claim to the path of its endpoint, and its references to the Secrets, `ConfigMap`s and
-    /// URLs with the keys of its senders.
+    /// Removes an Ingestor's claim to the path of its endpoint, and its references to objects with keys.
     fn release_claim_and_references(&mut self, name: &Name) {
         let Some(entry) = self.entries.get(name) else {
             return;
         };
-        let references: Vec<_> = entry.key_references().collect();
-        let claim = entry.claim().map(|path| (path, entry.created_at));
-        for (kind, object) in references {
+        let (_, ingestor) = name;
+        for (kind, object) in entry.key_references() {
             self.key_objects
-                .for_kind_mut(kind)
-                .remove_reference(object, &name.1);
+                .get_mut(kind)
+                .remove_reference(object, ingestor);
         }
-        if let Some((path, created)) = claim {
-            if let Some(claims) = self.claims.get_mut(&path) {
-                claims.remove(&(created, name.1.clone()));
+        if let Some(path) = entry.claim() {
+            if let Some(claimants) = self.claims.get_mut(&path) {
+                claimants.remove(&(entry.created_at, ingestor.clone()));
             }
             self.mark_claimants_dirty(&path);
         }
     }
 
+    /// Marks the Ingestors as dirty that may have won or lost this path, and forgets a path that none wants.
     fn mark_claimants_dirty(&mut self, path: &Name) {
         if let Some(claims) = self.claims.get(path) {
             // The first claimant owns the path. When a claim comes or goes, only the first two can have won or
@@ -436,6 +405,7 @@ impl Catalog {
             .is_some_and(|(_, owner)| *owner == name.1)
     }
 
+    /// Records a namespace's UID and limits, and marks its Ingestors as dirty if one of the two has changed.
     fn apply_namespace(&mut self, name: String, read: NamespaceRead) {
         let NamespaceRead { uid, allowance } = read;
         let unchanged = self.namespaces.get(&name).filter(|known| known.uid == uid);
@@ -444,19 +414,15 @@ impl Catalog {
             Some(known) => known.tenant.with(allowance),
             None => Tenant::new(allowance),
         };
-        let first_name = (name.clone(), String::new());
-        let ingestors = self.entries.range(first_name..).map(|(name, _)| name);
-        let ingestors: Vec<_> = ingestors
-            .take_while(|(namespace, _)| *namespace == name)
-            .cloned()
-            .collect();
-        self.dirty.extend(ingestors);
+        let following = self.entries.range((name.clone(), String::new())..);
+        let in_namespace = following.take_while(|((namespace, _), _)| *namespace == name);
+        self.dirty.extend(in_namespace.map(|(key, _)| key.clone()));
         let tenant = Arc::new(tenant);
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
 
     fn put_key_object(&mut self, kind: Holder, name: Name, read: SecretRead) {
-        let users = self.key_objects.for_kind_mut(kind).put(name, read);
+        let users = self.key_objects.get_mut(kind).put(name, read);
         self.dirty.extend(users);
     }
 
@@ -466,7 +432,7 @@ impl Catalog {
         namespace: &str,
         listed: BTreeMap<String, SecretRead>,
     ) {
-        let users = self.key_objects.for_kind_mut(kind).list(namespace, listed);
+        let users = self.key_objects.get_mut(kind).list(namespace, listed);
         self.dirty.extend(users);
     }
 }

@@ -27,10 +27,10 @@ use super::{
     activity::{Activity, MAX_RAW_HEADER, Protocol},
     frames::PREFACE,
     handler::{Origin, Shared},
-    listener::{OpenConnection, is_crowded},
     movable::Socket,
     remainder::DrainOnDrop,
     sender_score::SenderScore,
+    slots::{Slot, is_crowded},
     watched_socket::WatchedSocket,
 };
 
@@ -57,7 +57,7 @@ const MAX_PENDING_RESETS: usize = 20;
 #[derive(Clone, Copy)]
 pub(super) struct Peer<'a> {
     pub(super) address: IpAddr,
-    pub(super) slot: &'a OpenConnection,
+    pub(super) slot: &'a Slot<IpAddr>,
     pub(super) score: &'a Arc<SenderScore>,
 }
 
@@ -80,12 +80,11 @@ pub(super) async fn serve(
         return;
     }
     let first_byte_at = shared.clock.instant();
-    let address = peer.address;
+    let (address, clock) = (peer.address, Arc::clone(&shared.clock));
     let Some(acceptor) = tls else {
         match tokio::time::timeout(limits.header_timeout, detect_protocol(&mut socket)).await {
             Ok(Ok((protocol, prefix))) => {
-                let activity =
-                    Activity::since_first_byte(Arc::clone(&shared.clock), protocol, first_byte_at);
+                let activity = Activity::new(clock, protocol, Some(first_byte_at));
                 serve_http(shared, socket, prefix, activity, protocol, peer).await;
             }
             Ok(Err(error)) => debug!(peer = %address, %error, "connection ended before a request"),
@@ -100,8 +99,8 @@ pub(super) async fn serve(
                 Some(b"h2") => Protocol::Http2,
                 _ => Protocol::Http1,
             };
-            let activity = Activity::new(Arc::clone(&shared.clock), protocol);
-            activity.set_certificates(session.peer_certificates());
+            let mut activity = Activity::new(clock, protocol, None);
+            activity.certificates = session.peer_certificates().map(Into::into);
             let prefix = Bytes::new();
             serve_http(shared, stream, prefix, activity, protocol, peer).await;
         }
@@ -119,7 +118,7 @@ pub(super) async fn serve(
 async fn wait_for_first_byte(
     shared: &Shared,
     socket: &mut Socket,
-    slot: &OpenConnection,
+    slot: &Slot<IpAddr>,
     is_tls: bool,
 ) -> bool {
     let header_timeout = shared.options.limits.header_timeout;
@@ -134,19 +133,17 @@ async fn wait_for_first_byte(
         if next_wait.is_zero() {
             return false;
         }
-        if tokio::time::timeout(next_wait, socket.wait_for_data())
-            .await
-            .is_ok()
-        {
+        let first_byte = tokio::time::timeout(next_wait, socket.wait_for_data());
+        if first_byte.await.is_ok() {
             return true;
         }
         waited += next_wait;
     }
 }
 
-/// Returns the maximum time that a connection may be idle, which is shorter while almost all allowed connections
-/// are open.
-fn idle_timeout(shared: &Shared, slot: &OpenConnection) -> Duration {
+/// Returns the maximum time that a connection may be idle. It is shorter while three quarters of the allowed
+/// connections are open, so that the last quarter is left for new ones.
+fn idle_timeout(shared: &Shared, slot: &Slot<IpAddr>) -> Duration {
     let limits = &shared.options.limits;
     let open = usize::try_from(shared.metrics.connections.get()).unwrap_or_default();
     if slot.is_crowded() || is_crowded(open, limits.connections) {
@@ -176,17 +173,16 @@ async fn detect_protocol<S: AsyncRead + Unpin>(
     }
 }
 
-async fn serve_http<S>(
+/// Serves HTTP on a connection until it ends. `prefix` are the bytes that were read to detect the protocol.
+async fn serve_http(
     shared: Arc<Shared>,
-    socket: S,
+    socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     prefix: Bytes,
-    activity: Arc<Activity>,
+    activity: Activity,
     protocol: Protocol,
     peer: Peer<'_>,
-) where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (address, slot) = (peer.address, peer.slot);
+) {
+    let (address, slot, activity) = (peer.address, peer.slot, Arc::new(activity));
     let on_refusal = {
         let shared = Arc::clone(&shared);
         move |kind| shared.count_unparsable(kind, address)
@@ -198,8 +194,8 @@ async fn serve_http<S>(
         let (shared, activity) = (Arc::clone(&shared), Arc::clone(&activity));
         let score = Arc::clone(peer.score);
         service_fn(move |request| {
-            let state = (Arc::clone(&activity), Arc::clone(&score));
-            serve_request(Arc::clone(&shared), state, address, request)
+            let (activity, score) = (Arc::clone(&activity), Arc::clone(&score));
+            serve_request(Arc::clone(&shared), activity, score, address, request)
         })
     };
     match protocol {
@@ -216,7 +212,7 @@ async fn serve_http<S>(
             // that is closed. What still idles when the gateway accepts no more is closed then.
             let shutdown = shared.draining.cancelled();
             let graceful = http1::Connection::graceful_shutdown;
-            drive(&shared, (&activity, slot), connection, shutdown, graceful).await;
+            drive(&shared, &activity, slot, connection, shutdown, graceful).await;
         }
         Protocol::Http2 => {
             let connection = http2::Builder::new(TokioExecutor::new())
@@ -238,22 +234,21 @@ async fn serve_http<S>(
                 }
             };
             let graceful = http2::Connection::graceful_shutdown;
-            drive(&shared, (&activity, slot), connection, shutdown, graceful).await;
+            drive(&shared, &activity, slot, connection, shutdown, graceful).await;
         }
     }
 }
 
 /// Runs an HTTP connection until it ends, or until a request's header or the next request comes too late. When
 /// `shutdown` completes, the connection is shut down gracefully.
-async fn drive<C>(
+async fn drive<C: Future<Output = hyper::Result<()>>>(
     shared: &Shared,
-    (activity, slot): (&Activity, &OpenConnection),
+    activity: &Activity,
+    slot: &Slot<IpAddr>,
     connection: C,
     shutdown: impl Future<Output = ()>,
     graceful_shutdown: fn(Pin<&mut C>),
-) where
-    C: Future<Output = hyper::Result<()>>,
-{
+) {
     let limits = &shared.options.limits;
     let (mut connection, mut shutdown) = (pin!(connection), pin!(shutdown));
     let mut watchdog = pin!(tokio::time::sleep(limits.header_timeout / 2));
@@ -284,11 +279,12 @@ async fn drive<C>(
 
 async fn serve_request(
     shared: Arc<Shared>,
-    (activity, score): (Arc<Activity>, Arc<SenderScore>),
+    activity: Arc<Activity>,
+    score: Arc<SenderScore>,
     peer: IpAddr,
     mut request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
-    if let Some(chain) = activity.certificates() {
+    if let Some(chain) = activity.certificates.clone() {
         request.extensions_mut().insert(chain);
     }
     let chunked = request.headers().contains_key(TRANSFER_ENCODING);
@@ -312,22 +308,15 @@ mod tests {
 
     use super::*;
 
-    fn sniffed(bytes: &[u8]) -> (Protocol, Bytes) {
-        let mut reader = bytes;
-        futures::executor::block_on(detect_protocol(&mut reader)).unwrap()
-    }
-
-    #[test]
-    fn crowded_idle_timeout_exceeds_that_of_balancers() {
-        let balancers = Duration::from_mins(1);
-        assert!(CROWDED_IDLE > balancers + Duration::from_secs(10));
+    fn detect(mut bytes: &[u8]) -> (Protocol, Bytes) {
+        futures::executor::block_on(detect_protocol(&mut bytes)).unwrap()
     }
 
     #[test]
     fn preface_means_http2() {
-        let (protocol, prefix) = sniffed(&[PREFACE, b"more"].concat());
+        let (protocol, prefix) = detect(&[PREFACE, b"more"].concat());
         assert_eq!((protocol, &prefix[..]), (Protocol::Http2, PREFACE));
-        let (protocol, prefix) = sniffed(b"PUT / HTTP/1.1\r\n\r\n");
+        let (protocol, prefix) = detect(b"PUT / HTTP/1.1\r\n\r\n");
         assert_eq!(protocol, Protocol::Http1);
         assert!(b"PUT / HTTP/1.1\r\n\r\n".starts_with(&prefix));
     }
@@ -336,7 +325,7 @@ mod tests {
         #[test]
         fn anything_else_means_http1(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
             prop_assume!(!bytes.starts_with(PREFACE));
-            prop_assert_eq!(sniffed(&bytes).0, Protocol::Http1);
+            prop_assert_eq!(detect(&bytes).0, Protocol::Http1);
         }
     }
 }

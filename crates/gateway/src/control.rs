@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Client;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -106,35 +107,25 @@ impl ControlLoop {
                 Some(done) = self.journal_calls.next() => done,
                 input = self.inputs.recv() => input,
             };
-            self.apply(first);
+            if let Some(input) = first {
+                self.catalog.apply(input);
+            }
             for _ in 0..MAX_BATCH {
                 let journaled = self.journal_calls.next().now_or_never().flatten();
                 let Some(input) = journaled.flatten().or_else(|| self.inputs.try_recv().ok())
                 else {
                     break;
                 };
-                self.apply(Some(input));
+                self.catalog.apply(input);
             }
             self.publish_changes();
         }
     }
 
-    fn apply(&mut self, input: Option<Input>) {
-        if let Some(input) = input {
-            self.catalog.apply(input);
-        }
-    }
-
+    /// Starts the watches of Ingestors and of namespaces.
     fn watch_all(&self, stop: &CancellationToken) {
-        let tasks = &self.shared.tasks;
-        let mut scopes: Vec<Option<String>> = self
-            .shared
-            .options
-            .namespaces
-            .iter()
-            .cloned()
-            .map(Some)
-            .collect();
+        let (tasks, options) = (&self.shared.tasks, &self.shared.options);
+        let mut scopes: Vec<_> = options.namespaces.iter().cloned().map(Some).collect();
         if scopes.is_empty() {
             scopes.push(None);
         }
@@ -146,15 +137,8 @@ impl ControlLoop {
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.client.clone(), self.sender.clone());
-        tasks.spawn(
-            "gateway-namespaces",
-            watch::namespaces(
-                client,
-                self.shared.options.limits.tenant,
-                sender,
-                stop.clone(),
-            ),
-        );
+        let watching = watch::namespaces(client, options.limits.tenant, sender, stop.clone());
+        tasks.spawn("gateway-namespaces", watching);
     }
 
     /// Publishes the new routing table and the changed states of Ingestors. Also starts the calls to the journal
@@ -179,8 +163,7 @@ impl ControlLoop {
                 self.was_ready = true;
                 self.gate.open();
             }
-            // Once the gateway is ready, a spec on its way into the journal doesn't make it
-            // unready.
+            // Once the gateway is ready, a spec on its way into the journal doesn't make it unready.
             Some(why) if !self.was_ready => self.gate.shut(why),
             Some(_) => {}
         }
@@ -218,34 +201,39 @@ impl ControlLoop {
                 watch.stop.cancel();
             }
         }
-        for (kind, name) in unread {
-            if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, name)) {
-                watch.rereads.push(&name.1);
+        for (kind, object @ (_, name)) in unread {
+            if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, object)) {
+                watch.rereads.push(name);
             }
         }
         for (key, needed) in changed {
-            if !needed || self.key_watches.contains_key(&key) {
-                continue;
+            if needed && !self.key_watches.contains_key(&key) {
+                let watch = self.start_key_watch(key.clone());
+                self.key_watches.insert(key, watch);
             }
-            let stop = self.shared.tasks.token().child_token();
-            let rereads = Arc::<watch::RereadQueue>::default();
-            let sender = self.sender.clone();
-            if key.kind == Holder::Url {
-                let (fetched, rereads) =
-                    (Arc::clone(&self.shared.key_fetcher), Arc::clone(&rereads));
-                let following = fetched.refresh_regularly(key.clone(), sender, rereads);
-                let (following, stopping) = (Box::pin(following), stop.clone());
-                self.shared.tasks.spawn("gateway-keys", async move {
-                    stopping.run_until_cancelled(following).await;
-                });
-            } else {
-                let (client, stopping) = (self.client.clone(), stop.clone());
-                let watching =
-                    watch::key_objects(client, key.clone(), sender, stopping, Arc::clone(&rereads));
-                self.shared.tasks.spawn("gateway-secrets", watching);
-            }
-            self.key_watches.insert(key, KeyWatch { stop, rereads });
         }
+    }
+
+    /// Starts a task that watches Secrets or `ConfigMap`s, or that fetches a URL regularly.
+    fn start_key_watch(&self, key: WatchKey) -> KeyWatch {
+        let (tasks, fetcher) = (&self.shared.tasks, Arc::clone(&self.shared.key_fetcher));
+        let (client, sender) = (self.client.clone(), self.sender.clone());
+        let rereads = Arc::<watch::RereadQueue>::default();
+        let queue = Arc::clone(&rereads);
+        let task_name = match key.kind {
+            Holder::Secret | Holder::ConfigMap => "gateway-secrets",
+            Holder::Url => "gateway-keys",
+        };
+        let watching = match key.kind {
+            Holder::Secret => watch::keys::<Secret>(client, key, sender, queue).boxed(),
+            Holder::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
+            Holder::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
+        };
+        // It is stopped even while it sends: what it has read must not arrive after what its successor reads.
+        let stop = tasks.token().child_token();
+        let watching = stop.clone().run_until_cancelled_owned(watching).map(drop);
+        tasks.spawn(task_name, watching);
+        KeyWatch { stop, rereads }
     }
 
     /// Tells the journal, once after the start, which Ingestors were deleted while no gateway ran. A gateway that

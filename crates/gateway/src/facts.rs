@@ -1,6 +1,7 @@
 //! Collects the gateway's facts about each Ingestor, which the core that owns the Ingestor writes into its status.
 
 use std::{
+    cmp::Reverse,
     collections::{HashMap, HashSet},
     sync::Arc,
     time::{Duration, Instant},
@@ -9,12 +10,12 @@ use std::{
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::refusals::{RefusalLog, RefusedRequest};
+use super::refusals::{RefusalLog, RefusedRequest, Unlogged};
 use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{Changes, Cursor, Since},
-    facts::{FactSource, Facts, RefusedRequests},
+    facts::{FactSource, Facts},
     port::Endpoints,
 };
 
@@ -22,16 +23,15 @@ use journal::{
 /// keeps the cores' work small when very many requests are refused.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Limit for log lines about refused requests, over all endpoints: the average number per second, and the number at
-/// once.
-const LOG_QUOTA: (u32, u32) = (10, 100);
+/// Limit for log lines about refused requests, over all endpoints.
+const LOG_LINES_PER_SECOND: u32 = 10;
+const LOG_BURST: u32 = 100;
 
 #[derive(Debug)]
 pub(super) struct FactTable {
     endpoints: Arc<dyn Endpoints>,
     clock: Arc<dyn Clock>,
     state: RwLock<ReportedFacts>,
-    /// Limits the number of log lines about refused requests.
     log_limit: TokenBucket,
     changes: watch::Sender<u64>,
 }
@@ -46,58 +46,37 @@ struct ReportedFacts {
     refusals: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
     /// Refused requests whose path belongs to no endpoint.
     unrouted: RefusalLog,
-    /// Ingestors with refused requests that the cores haven't been told about yet. `last_report` is the time when the
-    /// cores were last told.
+    /// Ingestors with refused requests that the cores haven't been told about yet.
     unreported: HashSet<IngestorUid>,
     last_report: Option<Instant>,
     changes: Changes<IngestorUid>,
 }
 
-/// Refused requests that the log hasn't mentioned, because it already had a line about requests of the same kind.
-#[derive(Debug)]
-pub(super) struct UnloggedRefusals {
-    /// Name of the Ingestor whose endpoint refused the requests. `None`: their URL belongs to no endpoint.
-    pub(super) ingestor: Option<Arc<str>>,
-    /// Reason for the refusals, and details of the last refused request.
-    pub(super) requests: RefusedRequests,
-    pub(super) count: u64,
-}
-
 impl ReportedFacts {
+    /// Replaces an Ingestor's facts. `None`: the Ingestor was deleted.
     fn put(&mut self, ingestor: IngestorUid, facts: Option<Facts>) {
         self.changes.note(&ingestor);
-        if let Some(facts) = facts {
-            if facts.share_full {
-                self.full_shares.insert(ingestor.clone(), true);
-            } else {
-                self.full_shares.remove(&ingestor);
-            }
-            self.facts.insert(ingestor, facts);
-        } else {
-            self.full_shares.remove(&ingestor);
+        self.full_shares.remove(&ingestor);
+        let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
             self.unreported.remove(&ingestor);
             self.facts.remove(&ingestor);
+            return;
+        };
+        if facts.share_full {
+            self.full_shares.insert(ingestor.clone(), true);
         }
-    }
-
-    fn with_refusals(&self, ingestor: &IngestorUid, facts: &Facts) -> Facts {
-        let refused = self.refusals.get(ingestor);
-        Facts {
-            refused_requests: refused.map_or_else(Vec::new, |(_, refusals)| refusals.requests()),
-            ..facts.clone()
-        }
+        self.facts.insert(ingestor, facts);
     }
 }
 
 impl FactTable {
     pub(super) fn new(endpoints: Arc<dyn Endpoints>, clock: Arc<dyn Clock>) -> Self {
-        let (per_second, burst) = LOG_QUOTA;
         Self {
             endpoints,
             clock,
             state: RwLock::default(),
-            log_limit: TokenBucket::new(Quota::new(per_second, burst)),
+            log_limit: TokenBucket::new(Quota::new(LOG_LINES_PER_SECOND, LOG_BURST)),
             changes: watch::Sender::new(0),
         }
     }
@@ -135,7 +114,7 @@ impl FactTable {
     }
 
     /// Counts a refused request. `endpoint` is the UID and the name of the Ingestor whose endpoint refused it, and
-    /// `with_current_share` the time since the gateway's start. If the request should get a log line, returns how
+    /// `now` the time since the gateway's start. If the request should get a log line, returns how
     /// many similar requests were left out of the log since the last line.
     pub(super) fn record_refusal(
         &self,
@@ -166,39 +145,29 @@ impl FactTable {
     /// Returns the endpoints that refused the most requests since the start: the Ingestor's name, the number of
     /// refused requests, and the number of events that it has ever accepted.
     pub(super) fn most_refused(&self, limit: usize) -> Vec<(Arc<str>, u64, u64)> {
-        let state = self.state.read();
-        let refused = state.refusals.iter();
-        let mut endpoints: Vec<_> = refused
-            .map(|(uid, (name, refusals))| (Arc::clone(name), refusals.count(), uid.clone()))
-            .collect();
-        drop(state);
-        endpoints.sort_unstable_by(|(a, some, _), (b, more, _)| (more, a).cmp(&(some, b)));
-        endpoints.truncate(limit);
-        let accepted = |uid: &IngestorUid| self.endpoints.tally(uid).requests;
-        let endpoints = endpoints.into_iter();
-        endpoints
-            .map(|(name, refused, uid)| (name, refused, accepted(&uid)))
+        let mut ranking = Vec::new();
+        for (uid, (name, refusals)) in &self.state.read().refusals {
+            ranking.push((Reverse(refusals.count()), Arc::clone(name), uid.clone()));
+        }
+        ranking.sort_unstable();
+        let top = ranking.into_iter().take(limit);
+        let accepted = |uid| self.endpoints.tally(&uid).requests;
+        top.map(|(Reverse(refused), name, uid)| (name, refused, accepted(uid)))
             .collect()
     }
 
-    /// Returns refused requests that the log hasn't mentioned yet, if a log line about them is due.
-    pub(super) fn take_unlogged(&self, now: Duration) -> Vec<UnloggedRefusals> {
+    /// Returns the refused requests about which a log line is due, each with the name of the Ingestor, if any.
+    pub(super) fn take_unlogged(&self, now: Duration) -> Vec<(Option<Arc<str>>, Unlogged)> {
         let may_log = || self.log_limit.take(now).is_ok();
         let mut state = self.state.write();
-        let unrouted = state.unrouted.take_unlogged(now, may_log);
-        let mut unlogged: Vec<_> = unrouted.into_iter().map(|left| (None, left)).collect();
-        let owing = state.refusals.values_mut();
-        for (name, refusals) in owing.filter(|(_, refusals)| refusals.has_unlogged()) {
-            let left = refusals.take_unlogged(now, may_log).into_iter();
-            unlogged.extend(left.map(|left| (Some(Arc::clone(name)), left)));
+        let unrouted = state.unrouted.take_unlogged(now, may_log).into_iter();
+        let mut lines: Vec<_> = unrouted.map(|unlogged| (None, unlogged)).collect();
+        for (name, refusals) in state.refusals.values_mut() {
+            for unlogged in refusals.take_unlogged(now, may_log) {
+                lines.push((Some(Arc::clone(name)), unlogged));
+            }
         }
-        drop(state);
-        let left_out = |(ingestor, (requests, count))| UnloggedRefusals {
-            ingestor,
-            requests,
-            count,
-        };
-        unlogged.into_iter().map(left_out).collect()
+        lines
     }
 
     /// Tells the cores which Ingestors' endpoints have refused requests since the last time, so that they update
@@ -219,34 +188,22 @@ impl FactTable {
     /// Finds the Ingestors whose part of the journal's disk space has filled up or has room again since the last
     /// call. Marks them as changed, so that cores update their statuses.
     fn refresh_full_shares(&self) {
-        let state = self.state.read();
-        let full = state.full_shares.iter();
-        let was_full: Vec<_> = full.map(|(uid, full)| (uid.clone(), *full)).collect();
-        drop(state);
-        let changed = was_full.into_iter().filter_map(|(uid, was_full)| {
-            let is_full = self.is_share_full(&uid);
-            (is_full != was_full).then_some((uid, is_full))
-        });
-        let changed: Vec<_> = changed.collect();
-        if changed.is_empty() {
-            return;
-        }
-        let mut state = self.state.write();
-        for (uid, is_full) in changed {
-            if let Some(full) = state.full_shares.get_mut(&uid) {
-                *full = is_full;
+        // The journal is asked without the lock.
+        let full_shares = self.state.read().full_shares.clone();
+        for (uid, was_full) in full_shares {
+            if self.is_share_full(&uid) == was_full {
+                continue;
+            }
+            let mut state = self.state.write();
+            if let Some(is_full) = state.full_shares.get_mut(&uid) {
+                *is_full = !was_full;
                 state.changes.note(&uid);
             }
         }
     }
 
-    /// Returns the state of an Ingestor with an updated `share_full`. The Ingestor's part of the journal's disk
-    /// space counts as full from the first refused event until an eighth of the part is free again.
-    fn with_current_share(&self, ingestor: &IngestorUid, mut facts: Facts) -> Facts {
-        facts.share_full = facts.share_full && self.is_share_full(ingestor);
-        facts
-    }
-
+    /// Returns whether less than an eighth of the Ingestor's share of the journal is free. From the first refused
+    /// event on, the share counts as full for so long.
     fn is_share_full(&self, ingestor: &IngestorUid) -> bool {
         let share = self.endpoints.share(ingestor);
         share.used > share.limit / 8 * 7
@@ -260,24 +217,18 @@ impl FactTable {
 impl FactSource for FactTable {
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
         let state = self.state.read();
-        let facts = state.with_refusals(ingestor, state.facts.get(ingestor)?);
+        let mut facts = state.facts.get(ingestor)?.clone();
+        let refusals = state.refusals.get(ingestor);
+        facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         drop(state);
-        Some(self.with_current_share(ingestor, facts))
+        facts.share_full = facts.share_full && self.is_share_full(ingestor);
+        Some(facts)
     }
 
     fn all(&self) -> Vec<(IngestorUid, Facts)> {
-        let state = self.state.read();
-        let all = state.facts.iter();
-        let all: Vec<_> = all
-            .map(|(uid, facts)| (uid.clone(), state.with_refusals(uid, facts)))
-            .collect();
-        drop(state);
-        all.into_iter()
-            .map(|(uid, facts)| {
-                let facts = self.with_current_share(&uid, facts);
-                (uid, facts)
-            })
-            .collect()
+        let ingestors: Vec<_> = self.state.read().facts.keys().cloned().collect();
+        let with_facts = |uid| self.facts(&uid).map(|facts| (uid, facts));
+        ingestors.into_iter().filter_map(with_facts).collect()
     }
 
     fn since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {

@@ -15,58 +15,34 @@ const CONTINUATION: u8 = 0x9;
 const END_HEADERS: u8 = 0x4;
 
 /// Parser that finds the beginning and the end of requests' headers in the HTTP/2 frames that a client sends.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FrameScanner {
-    /// Number of bytes of the HTTP/2 preface that haven't arrived yet.
-    preface_remaining: usize,
-    /// Header of the current HTTP/2 frame, of which `scan` bytes have arrived.
+    /// Number of bytes of the preface that have arrived.
+    preface_len: usize,
+    /// Header of the current frame, and how many of its bytes have arrived.
     frame_header: [u8; FRAME_HEADER_LEN],
     frame_header_len: usize,
-    /// Number of bytes of the current HTTP/2 frame's payload that haven't arrived yet.
+    /// Number of bytes of the current frame's payload that haven't arrived yet.
     payload_remaining: usize,
-    /// Says whether the current frame is the last one of a request's header. `None`: no request's header is being
-    /// received.
-    header: Option<EndsHeader>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EndsHeader {
-    Yes,
-    No,
-}
-
-impl Default for FrameScanner {
-    fn default() -> Self {
-        Self {
-            preface_remaining: PREFACE.len(),
-            frame_header: [0; FRAME_HEADER_LEN],
-            frame_header_len: 0,
-            payload_remaining: 0,
-            header: None,
-        }
-    }
+    /// Flags of the latest frame of the request's header that is being received. `None`: none is.
+    header_flags: Option<u8>,
 }
 
 impl FrameScanner {
     /// Parses bytes from a client as HTTP/2 frames. Only frame headers are copied; payloads are skipped.
     pub(super) fn scan(&mut self, mut bytes: &[u8]) {
-        skip(&mut bytes, &mut self.preface_remaining);
+        self.preface_len += skip(&mut bytes, PREFACE.len() - self.preface_len);
         while !bytes.is_empty() {
             if self.payload_remaining > 0 {
-                skip(&mut bytes, &mut self.payload_remaining);
+                self.payload_remaining -= skip(&mut bytes, self.payload_remaining);
                 self.end_of_frame();
                 continue;
             }
-            let unfilled = self
-                .frame_header
-                .get_mut(self.frame_header_len..)
-                .unwrap_or_default();
-            let count = unfilled.len().min(bytes.len());
-            let (taken, rest) = bytes.split_at(count);
-            for (to, from) in unfilled.iter_mut().zip(taken) {
+            let unfilled = self.frame_header.iter_mut().skip(self.frame_header_len);
+            for (to, from) in unfilled.zip(bytes) {
                 *to = *from;
             }
-            bytes = rest;
+            let count = skip(&mut bytes, FRAME_HEADER_LEN - self.frame_header_len);
             self.frame_header_len += count;
             if self.frame_header_len == FRAME_HEADER_LEN {
                 self.frame_header_len = 0;
@@ -77,34 +53,31 @@ impl FrameScanner {
     }
 
     pub(super) const fn is_within_header(&self) -> bool {
-        self.preface_remaining > 0 || self.header.is_some()
+        self.preface_len < PREFACE.len() || self.header_flags.is_some()
     }
 
+    /// Reads the payload's length and the flags from a frame header that has just become complete.
     fn begin_frame(&mut self) {
         let [a, b, c, kind, flags, ..] = self.frame_header;
         self.payload_remaining = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
         if matches!(kind, HEADERS | CONTINUATION) {
-            let last = flags & END_HEADERS != 0;
-            self.header = Some(if last {
-                EndsHeader::Yes
-            } else {
-                EndsHeader::No
-            });
+            self.header_flags = Some(flags);
         }
     }
 
+    /// Ends the request's header if the current frame is complete, and is the header's last.
     fn end_of_frame(&mut self) {
-        if self.payload_remaining == 0 && self.header == Some(EndsHeader::Yes) {
-            self.header = None;
+        if self.payload_remaining == 0 {
+            self.header_flags.take_if(|flags| *flags & END_HEADERS != 0);
         }
     }
 }
 
-/// Removes `remaining` bytes from the front of `bytes`, or as many as there are, and subtracts their number from `remaining`.
-fn skip(bytes: &mut &[u8], remaining: &mut usize) {
-    let count = bytes.len().min(*remaining);
+/// Removes up to `max` bytes from the front of `bytes`, and returns how many.
+fn skip(bytes: &mut &[u8], max: usize) -> usize {
+    let count = bytes.len().min(max);
     *bytes = bytes.get(count..).unwrap_or_default();
-    *remaining -= count;
+    count
 }
 
 #[cfg(test)]

@@ -19,7 +19,6 @@ pub(super) struct LoadGauges {
     bodies: Arc<BodyBudget>,
     addresses: Arc<Addresses>,
     waiters: Arc<Semaphore>,
-    /// Maximum number of requests that may wait at once until their event is processed.
     max_waiters: usize,
     body_bytes: IntGauge,
     failing_addresses: IntGauge,
@@ -64,9 +63,8 @@ impl Collector for LoadGauges {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let waiting = self
-            .max_waiters
-            .saturating_sub(self.waiters.available_permits());
+        let free_permits = self.waiters.available_permits();
+        let waiting = self.max_waiters.saturating_sub(free_permits);
         let levels = [self.bodies.used_bytes(), self.addresses.len(), waiting];
         let gauges = self.gauges().into_iter().zip(levels);
         gauges
@@ -87,8 +85,7 @@ const MAX_ENDPOINT_SERIES: usize = 100;
 #[derive(Debug)]
 pub(super) struct RefusalCounters {
     facts: Arc<FactTable>,
-    /// Names and help texts of the metrics about refused requests, for the Prometheus registry. The values are
-    /// computed whenever they are collected.
+    /// Names and help texts for the Prometheus registry. The values are computed whenever they are collected.
     descriptions: [IntCounterVec; 2],
 }
 

@@ -16,9 +16,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use http_body_util::Full;
-use hyper::body::Body;
+use hyper::body::Body as _;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
@@ -26,13 +26,14 @@ use uuid::Uuid;
 
 use super::{
     access::WatchHealth,
-    answer::{Answer, Connection, REQUEST_ID, Responder},
+    answer::{Answer, Envelope, REQUEST_ID, Responder},
     body::{self, BodyBudget, Payload},
     framing::Framing,
     intake::Intake,
     key_fetcher::KeyFetcher,
     metrics::Metrics,
     options::Options,
+    remainder::DrainOnDrop,
     request::{Pending, random_uuid},
     sender_score::{Outcome, SenderScore},
     sources::SourceLimiter,
@@ -64,9 +65,7 @@ pub(super) struct Shared {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
     pub(super) watch_health: Arc<WatchHealth>,
-    /// Limits the rate of events that come from inside the cluster instead of from senders.
     pub(super) sources: Arc<SourceLimiter>,
-    /// Fetches keys to verify requests with from URLs, and remembers them.
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
@@ -79,7 +78,6 @@ pub(super) struct Shared {
     /// Cancelled when the gateway accepts no more events.
     pub(super) draining: CancellationToken,
     pub(super) tasks: Tasks,
-    /// Conditions under which `/readyz` reports the process as ready, and which of them fail.
     pub(super) readiness: Readiness,
     pub(super) responder: Responder,
 }
@@ -94,13 +92,11 @@ pub(super) struct Origin<'a> {
     pub(super) framing: Option<Framing>,
     /// Set when the request's body was not read to its end.
     pub(super) has_unread_body: &'a AtomicBool,
-    /// Record of whether the requests of this connection were accepted or refused.
     pub(super) score: &'a SenderScore,
 }
 
 /// Response to a request that isn't refused.
 enum Reply {
-    /// Response to an event that was verified and stored.
     Accepted(Answer),
     /// Response to a provider's validation request.
     Greeted(Greeting),
@@ -148,22 +144,17 @@ impl Shared {
     pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
         self.metrics.count_rejected(kind);
         if kind.charges_address() {
-            self.intake
-                .limits
-                .addresses
-                .charge(peer, self.intake.uptime());
+            let addresses = &self.intake.limits.addresses;
+            addresses.charge(peer, self.intake.uptime());
         }
     }
 
-    pub(super) async fn serve<B>(
+    /// Handles one request, and counts and logs a refusal.
+    pub(super) async fn serve(
         &self,
-        request: Request<B>,
+        request: Request<DrainOnDrop>,
         origin: Origin<'_>,
-    ) -> Response<Full<Bytes>>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
+    ) -> Response<Full<Bytes>> {
         let (mut head, body) = request.into_parts();
         if is_probe(&head) && body.is_end_stream() {
             return self.answer_probe(&head);
@@ -187,14 +178,10 @@ impl Shared {
         match outcome {
             Ok(reply) => {
                 let is_last = is_leaving || origin.has_unread_body.load(Ordering::Relaxed);
-                let connection = Connection::close_if(is_last, head.version);
+                let envelope = Envelope::new(request_id, is_last, head.version);
                 let response = match reply {
-                    Reply::Accepted(answer) => {
-                        self.responder.accepted(&answer, request_id, connection)
-                    }
-                    Reply::Greeted(greeting) => {
-                        self.responder.greeting(greeting, request_id, connection)
-                    }
+                    Reply::Accepted(answer) => self.responder.accepted(&answer, envelope),
+                    Reply::Greeted(greeting) => self.responder.greeting(greeting, envelope),
                 };
                 context::answered(&span, response.status(), None);
                 response
@@ -218,11 +205,9 @@ impl Shared {
                 let is_last = is_leaving
                     || origin.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
-                let connection = Connection::close_if(is_last, head.version);
+                let envelope = Envelope::new(request_id, is_last, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
-                let response =
-                    self.responder
-                        .problem(&refusal.problem, request_id, allow, connection);
+                let response = self.responder.problem(&refusal.problem, allow, envelope);
                 context::answered(&span, response.status(), Some(kind.label()));
                 response
             }
@@ -243,8 +228,7 @@ impl Shared {
         }
     }
 
-    /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait
-    /// already.
+    /// Waits for [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait already.
     async fn delay_response(&self) {
         if let Ok(_permit) = self.delay_permits.try_acquire() {
             let draining = self.draining.cancelled();
@@ -252,12 +236,10 @@ impl Shared {
         }
     }
 
-    /// Responds to a load balancer's health check on the port for senders: whether to send requests to this
-    /// gateway.
-    fn answer_probe(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
-        let request_id = request_id(&head.headers);
+    /// Responds to a load balancer's health check on the port for senders.
+    fn answer_probe(&self, head: &Parts) -> Response<Full<Bytes>> {
         let is_leaving = self.leaving.is_cancelled();
-        let connection = Connection::close_if(is_leaving, head.version);
+        let envelope = Envelope::new(request_id(&head.headers), is_leaving, head.version);
         let problem = if is_leaving {
             Kind::Draining.because("the gateway is shutting down: send no more here")
         } else if !self.intake.table.load().is_synced() {
@@ -265,30 +247,22 @@ impl Shared {
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
         } else {
-            return self.responder.healthy(request_id, connection);
+            return self.responder.healthy(envelope);
         };
-        self.responder
-            .problem(&problem, request_id, None, connection)
+        self.responder.problem(&problem, None, envelope)
     }
 
-    async fn process<B>(
+    /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an
+    /// event.
+    async fn process(
         &self,
-        head: &http::request::Parts,
-        body: B,
+        head: &Parts,
+        body: DrainOnDrop,
         client: IpAddr,
         origin: Origin<'_>,
         pending: &mut Pending<'_>,
-    ) -> Result<Reply, Refusal>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
-        let lookup = self
-            .intake
-            .table
-            .load()
-            .find(head.uri.path())
-            .map(Arc::clone);
+    ) -> Result<Reply, Refusal> {
+        let lookup = self.intake.table.load().find(head.uri.path()).cloned();
         if let Ok(route) = &lookup
             && let Some(greeting) =
                 self.answer_unsigned_handshake(head, route, client, origin, pending)
@@ -317,18 +291,14 @@ impl Shared {
     }
 
     /// Reads the request's body. It isn't kept if no entry of `auth` can verify the request.
-    async fn read_body<B>(
+    async fn read_body(
         &self,
-        head: &http::request::Parts,
-        body: B,
+        head: &Parts,
+        body: DrainOnDrop,
         client: IpAddr,
         origin: Origin<'_>,
         route: &Route,
-    ) -> Result<Payload, Problem>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
+    ) -> Result<Payload, Problem> {
         let max = self.intake.max_body(route);
         let timeout = self.options.limits.body_timeout;
         // Where even the client is a trusted proxy, the body counts only against the whole budget.
@@ -344,16 +314,15 @@ impl Shared {
         let payload = body::read(body, is_http1, max, timeout, memory)
             .await
             .inspect_err(|_problem| origin.has_unread_body.store(true, Ordering::Relaxed))?;
-        self.metrics
-            .body_bytes
-            .inc_by(u64::try_from(payload.length).unwrap_or_default());
+        let length = u64::try_from(payload.length).unwrap_or_default();
+        self.metrics.body_bytes.inc_by(length);
         Ok(payload)
     }
 
     /// Processes a request whose body has been read, and returns the response's content.
     async fn reply(
         &self,
-        head: &http::request::Parts,
+        head: &Parts,
         route: &Route,
         payload: Payload,
         client: IpAddr,
@@ -363,23 +332,18 @@ impl Shared {
         if let Some(greeting) = self.answer_body_handshake(head, route, &payload.bytes, pending) {
             return Ok(Reply::Greeted(greeting));
         }
-        if let Some(greeting) = self
-            .handle_subscription_message(head, route, &payload.bytes, pending)
-            .await?
-        {
+        let subscription = self.handle_subscription_message(head, route, &payload.bytes, pending);
+        if let Some(greeting) = subscription.await? {
             return Ok(Reply::Greeted(greeting));
         }
-        let answer = self
-            .intake
-            .accept(head, route, payload, client, pending)
-            .await;
-        answer.map(Reply::Accepted)
+        let accepting = self.intake.accept(head, route, payload, client, pending);
+        accepting.await.map(Reply::Accepted)
     }
 }
 
 /// Returns whether a request is a load balancer's health check. GKE sends it to the port for senders.
-fn is_probe(head: &http::request::Parts) -> bool {
-    head.uri.path() == "/healthz" && matches!(head.method, http::Method::GET | http::Method::HEAD)
+fn is_probe(head: &Parts) -> bool {
+    head.uri.path() == "/healthz" && matches!(head.method, Method::GET | Method::HEAD)
 }
 
 /// Returns the sender's request id if it is a UUID, or else a new one.

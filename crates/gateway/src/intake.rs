@@ -76,7 +76,6 @@ pub(crate) struct EventStore {
 #[derive(Clone, Debug)]
 pub(crate) struct KnownRegions {
     pub(crate) own_name: Arc<str>,
-    /// Other regions, if the gateway knows any.
     pub(crate) others: Option<Arc<Regions>>,
 }
 
@@ -97,10 +96,8 @@ impl Intake {
     /// the body is verified, because many more may have failed meanwhile.
     pub(crate) fn check_address_limit(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
         let tenant = &route.endpoint.namespace;
-        let checked = self
-            .limits
-            .addresses
-            .check_at(tenant, client, self.uptime());
+        let addresses = &self.limits.addresses;
+        let checked = addresses.check_at(tenant, client, self.uptime());
         checked.map_err(|wait| {
             let why = "too many requests of this address failed";
             let mut problem = Kind::AddressLimited.because(why);

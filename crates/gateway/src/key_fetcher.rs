@@ -1,7 +1,6 @@
 //! Fetches the keys to verify requests with from URLs: ahead of time, and again when a request names a key that is
 //! missing.
 
-mod quota;
 mod schedule;
 
 use std::{
@@ -17,16 +16,14 @@ use fetch::{Bounds, Guard};
 use parking_lot::Mutex;
 use secrecy::SecretSlice;
 use signatures::sns::Certificate;
-use tokio::sync::{Mutex as Turn, Notify, Semaphore, mpsc};
+use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore, mpsc};
 use tracing::warn;
 
-use self::{
-    quota::{UrlPermit, UrlQuota},
-    schedule::RefreshSchedule,
-};
+use self::schedule::RefreshSchedule;
 use super::{
     catalog::{Input, Name},
     secrets::{SecretRead, WatchKey},
+    slots::{Slot, Slots},
     watch::RereadQueue,
 };
 use base::time::Clock;
@@ -57,6 +54,10 @@ const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
 /// keys, and the Ingestor's condition says so.
 const MAX_URLS: usize = 1_024;
 
+/// Maximum number of URLs with keys for the Ingestors of one namespace, which leaves room for other namespaces. A
+/// team has a handful of issuers.
+const MAX_URLS_PER_NAMESPACE: usize = 64;
+
 /// Maximum number of certificates that the gateway fetches from one host within [`MIN_FETCH_INTERVAL`] for requests
 /// to one namespace. Such a request names the URL of its certificate, and anybody can send one, so each namespace
 /// has a limit of its own. Two would be enough: the host's new certificate and its old one.
@@ -67,7 +68,8 @@ pub(super) struct KeyFetcher {
     guard: Guard,
     clock: Arc<dyn Clock>,
     urls: Mutex<HashMap<Arc<str>, Arc<UrlState>>>,
-    quota: UrlQuota,
+    /// URLs that are fetched regularly, by the namespace of their Ingestors.
+    namespace_slots: Slots<String>,
     waiters: Semaphore,
 }
 
@@ -75,8 +77,7 @@ pub(super) struct KeyFetcher {
 /// for its response.
 #[derive(Debug, Default)]
 struct UrlState {
-    last_fetch: Turn<Option<FetchResult>>,
-    /// Notified when the URL has returned other keys than before.
+    last_fetch: AsyncMutex<Option<FetchResult>>,
     keys_changed: Notify,
     /// Namespace whose endpoint got a request that names this URL. `None`: an Ingestor's `auth` names it.
     requested_in: Option<Box<str>>,
@@ -88,9 +89,17 @@ struct UrlState {
 #[derive(Clone, Debug)]
 struct FetchResult {
     fetched_at: Instant,
-    /// Last response body that was received from the URL. `failed` says why there is no newer one.
+    /// Last response body that was received from the URL. `error` says why there is no newer one.
     body: Option<Bytes>,
     error: Option<String>,
+}
+
+impl FetchResult {
+    /// Returns the body if the last request succeeded, or else why it failed.
+    fn into_fresh_body(self) -> Result<Bytes, String> {
+        self.error
+            .map_or_else(|| Ok(self.body.unwrap_or_default()), Err)
+    }
 }
 
 impl fmt::Debug for KeyFetcher {
@@ -105,17 +114,14 @@ impl KeyFetcher {
             guard,
             clock,
             urls: Mutex::default(),
-            quota: UrlQuota::default(),
+            namespace_slots: Slots::new(),
             waiters: Semaphore::new(MAX_WAITERS),
         }
     }
 
     /// Returns the keys or the certificate at a URL, without which a request to an endpoint in `namespace` can't be
-    /// verified. Keys are at most [`MIN_FETCH_INTERVAL`] old.
-    ///
-    /// # Errors
-    /// The URL doesn't return the keys in time, or the gateway's own limits forbid a request to it now. The error
-    /// says why.
+    /// verified. Keys are at most [`MIN_FETCH_INTERVAL`] old. Fails if the URL doesn't return them in time, or the
+    /// gateway's own limits forbid a request to it now.
     pub(super) async fn fetch_for_request(
         &self,
         url: &str,
@@ -128,16 +134,10 @@ impl KeyFetcher {
         }
         let permit = self.waiters.try_acquire();
         let _permit = permit.map_err(|_full| "too many requests wait for keys")?;
-        let fetched = tokio::time::timeout(
-            MAX_REQUEST_WAIT,
-            self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL),
-        )
-        .await;
-        let result = fetched.map_err(|_late| "it did not answer in time")?;
-        if let Some(why) = result.error {
-            return Err(why);
-        }
-        let body = result.body.unwrap_or_default();
+        let fetching = self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL);
+        let result = tokio::time::timeout(MAX_REQUEST_WAIT, fetching).await;
+        let result = result.map_err(|_late| "it did not answer in time")?;
+        let body = result.into_fresh_body()?;
         if state.requested_in.is_some() && Certificate::read(&body).is_ok() {
             state.certificate.get_or_init(|| body.clone());
         }
@@ -225,27 +225,24 @@ impl KeyFetcher {
 
     /// Waits until the gateway has room for one more URL with an Ingestor's keys, and returns the URL's entry.
     /// Meanwhile, the Ingestor's condition says that there are too many URLs. `None`: the gateway is stopping.
-    async fn wait_for_room<'a>(
-        &'a self,
-        name: &'a Name,
+    async fn wait_for_room(
+        &self,
+        name: &Name,
         sender: &mpsc::Sender<Input>,
-    ) -> Option<(UrlPermit<'a>, Arc<UrlState>)> {
+    ) -> Option<(Slot<String>, Arc<UrlState>)> {
         let (namespace, url) = name;
+        let slots = &self.namespace_slots;
         loop {
-            let share = self.quota.try_acquire(namespace);
-            let found = share.and_then(|share| Some((share, self.url_state(url, None)?)));
-            if found.is_some() {
-                return found;
+            if let Some(slot) = slots.try_acquire(namespace.clone(), MAX_URLS_PER_NAMESPACE)
+                && let Some(state) = self.url_state(url, None)
+            {
+                return Some((slot, state));
             }
-            let many = format!(
-                "the Ingestors of a namespace may name {} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap",
-                quota::MAX_PER_NAMESPACE
+            let why = format!(
+                "the Ingestors of a namespace may name {MAX_URLS_PER_NAMESPACE} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap"
             );
-            let reported = Input::Url(
-                name.clone(),
-                FetchedKeys::Unavailable(many).to_secret_read(),
-            );
-            sender.send(reported).await.ok()?;
+            let input = Input::Url(name.clone(), SecretRead::Away(why));
+            sender.send(input).await.ok()?;
             tokio::time::sleep(MIN_FETCH_INTERVAL).await;
         }
     }
@@ -263,9 +260,7 @@ impl KeyFetcher {
         };
         let name = (key.namespace, url.clone());
         let sender = &sender;
-        let report = |reported: &FetchedKeys| {
-            sender.send(Input::Url(name.clone(), reported.to_secret_read()))
-        };
+        let report = |keys: &_| sender.send(Input::Url(name.clone(), to_secret_read(keys)));
         let Some((_permit, state)) = self.wait_for_room(&name, sender).await else {
             return;
         };
@@ -274,17 +269,15 @@ impl KeyFetcher {
         loop {
             // An answer that another namespace has just got will do. It must be younger than the wait, so that
             // the URL is really asked again after a failure.
-            let max_age = schedule
-                .next_fetch_in(self.clock.instant())
-                .min(MIN_FETCH_INTERVAL)
-                / 2;
+            let wait = schedule.next_fetch_in(self.clock.instant());
+            let max_age = wait.min(MIN_FETCH_INTERVAL) / 2;
             let mut fetching = pin!(self.fetch_if_older(&state, &url, max_age));
             let result = tokio::select! {
                 biased;
                 result = fetching.as_mut() => result,
                 // A host that is silent must not keep the gateway from being ready for others.
                 () = tokio::time::sleep(MAX_STARTUP_WAIT), if reported.is_none() => {
-                    let silent = FetchedKeys::Unavailable("it has not answered yet".to_owned());
+                    let silent = Err("it has not answered yet".to_owned());
                     if report(&silent).await.is_err() {
                         return;
                     }
@@ -295,18 +288,15 @@ impl KeyFetcher {
             let now = self.clock.instant();
             let keys = usable_keys(result);
             schedule.record_attempt(now, keys.is_ok());
-            let update = match keys {
-                Ok(body) => Some(FetchedKeys::Keys(body)),
-                Err(why) => {
-                    warn!(url, why, "keys not fetched; trying again");
-                    (!schedule.keys_are_valid(now)).then_some(FetchedKeys::Unavailable(why))
-                }
-            };
-            if let Some(update) = update.filter(|update| reported.as_ref() != Some(update)) {
-                if report(&update).await.is_err() {
+            if let Err(why) = &keys {
+                warn!(url, why, "keys not fetched; trying again");
+            }
+            let keeps_old_keys = keys.is_err() && schedule.keys_are_valid(now);
+            if !keeps_old_keys && reported.as_ref() != Some(&keys) {
+                if report(&keys).await.is_err() {
                     return;
                 }
-                reported = Some(update);
+                reported = Some(keys);
             }
             tokio::select! {
                 () = tokio::time::sleep(schedule.next_fetch_in(now)) => {}
@@ -325,31 +315,20 @@ impl KeyFetcher {
     }
 }
 
-/// Last result that the Ingestors which reference a URL were given: its keys, or why there are none.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum FetchedKeys {
-    Keys(Bytes),
-    Unavailable(String),
-}
-
-impl FetchedKeys {
-    fn to_secret_read(&self) -> SecretRead {
-        match self {
-            Self::Keys(body) => {
-                let value = Arc::new(SecretSlice::from(body.to_vec()));
-                SecretRead::Values([(String::new(), value)].into())
-            }
-            Self::Unavailable(why) => SecretRead::Away(why.clone()),
+/// Converts the keys at a URL, or why there are none, to the form in which the catalog keeps Secrets.
+fn to_secret_read(keys: &Result<Bytes, String>) -> SecretRead {
+    match keys {
+        Ok(body) => {
+            let value = Arc::new(SecretSlice::from(body.to_vec()));
+            SecretRead::Values([(String::new(), value)].into())
         }
+        Err(why) => SecretRead::Away(why.clone()),
     }
 }
 
 /// Returns the body of a response if it contains keys, so that an error page doesn't replace them.
 fn usable_keys(result: FetchResult) -> Result<Bytes, String> {
-    if let Some(why) = result.error {
-        return Err(why);
-    }
-    let body = result.body.unwrap_or_default();
+    let body = result.into_fresh_body()?;
     match signatures::keys::read(&body, None, signatures::keys::Source::Public) {
         Ok(_) => Ok(body),
         Err(error) => Err(format!("its answer can't be used: {error}")),

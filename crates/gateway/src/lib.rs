@@ -36,6 +36,7 @@ mod remainder;
 mod request;
 pub mod secrets;
 mod sender_score;
+mod slots;
 mod slow_lane;
 mod sources;
 pub mod tls;
@@ -65,7 +66,7 @@ use self::{
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
     key_fetcher::KeyFetcher,
-    listener::{Dispatcher, Listener},
+    listener::{Dispatcher, FRUITLESS_BURST, FRUITLESS_PER_SECOND, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
     sources::SourceLimiter,
@@ -211,12 +212,17 @@ impl Prepared {
     /// Creates the state that all requests share, and registers its metrics.
     fn into_shared(
         self,
-        surroundings: &Surroundings<'_>,
+        process: &Surroundings<'_>,
         journal: &Arc<Parts<dyn Journal>>,
     ) -> Result<Arc<Shared>, Error> {
-        let metrics = Metrics::register(surroundings.registry)?;
+        let (clock, tasks, registry) = (&process.clock, process.tasks, process.registry);
+        let metrics = Metrics::register(registry)?;
         let limits = &self.options.limits;
-        let bodies = Arc::new(BodyBudget::from_limits(limits));
+        let bodies = Arc::new(BodyBudget::new(
+            limits.bodies_bytes,
+            limits.bodies_bytes_per_address,
+            limits.bodies_bytes_per_tenant,
+        ));
         let addresses = Arc::new(Addresses::new(limits.address));
         let waiters = Arc::new(Semaphore::new(limits.waiters));
         let load_gauges = LoadGauges::new(
@@ -224,26 +230,23 @@ impl Prepared {
             Arc::clone(&addresses),
             Arc::clone(&waiters),
         )?;
-        surroundings.registry.register(Box::new(load_gauges))?;
-        let facts = FactTable::new(
-            Arc::<Parts<_>>::clone(journal),
-            Arc::clone(&surroundings.clock),
-        );
+        registry.register(Box::new(load_gauges))?;
+        let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
         let facts = Arc::new(facts);
         let refusal_counters = RefusalCounters::new(Arc::clone(&facts))?;
-        surroundings.registry.register(Box::new(refusal_counters))?;
+        registry.register(Box::new(refusal_counters))?;
         let draining = CancellationToken::new();
         if self.is_draining {
             draining.cancel();
         }
         let guard = fetch::Guard::new(self.options.fetch.clone());
-        let recent = ops::recent::Recent::new(self.options.recent_bytes, surroundings.clock.now());
+        let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
         let store = EventStore {
             log: Arc::<Parts<_>>::clone(journal),
             letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
             metrics: metrics.clone(),
-            tasks: surroundings.tasks.clone(),
+            tasks: tasks.clone(),
             runtime: Runtime::current(),
         };
         let intake = Intake {
@@ -256,30 +259,27 @@ impl Prepared {
                 addresses,
             },
             regions: self.regions,
-            clock: Arc::clone(&surroundings.clock),
-            started_at: surroundings.clock.instant(),
+            clock: Arc::clone(clock),
+            started_at: clock.instant(),
             facts,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            fruitless_addresses: Addresses::new(Quota::new(
-                listener::FRUITLESS_QUOTA.0,
-                listener::FRUITLESS_QUOTA.1,
-            )),
+            fruitless_addresses: Addresses::new(Quota::new(FRUITLESS_PER_SECOND, FRUITLESS_BURST)),
             bodies,
             delay_permits: Semaphore::new(handler::MAX_DELAYED),
             leaving: CancellationToken::new(),
             draining,
             responder: Responder::new(self.certificates.is_some()),
-            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(&surroundings.clock))),
-            sources: Arc::new(SourceLimiter::new(Arc::clone(&surroundings.clock))),
-            clock: Arc::clone(&surroundings.clock),
+            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(clock))),
+            sources: Arc::new(SourceLimiter::new(Arc::clone(clock))),
+            clock: Arc::clone(clock),
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
-            tasks: surroundings.tasks.clone(),
-            readiness: surroundings.readiness.clone(),
+            tasks: tasks.clone(),
+            readiness: process.readiness.clone(),
             options: self.options,
         }))
     }
@@ -290,8 +290,8 @@ impl Gateway {
     ///
     /// # Errors
     /// An option is invalid, or a file or socket can't be opened.
-    pub async fn start(options: Options, surroundings: Surroundings<'_>) -> Result<Handle, Error> {
-        Self::serve(Prepared::of(options).await?, surroundings).await
+    pub async fn start(options: Options, process: Surroundings<'_>) -> Result<Handle, Error> {
+        Self::serve(Prepared::of(options).await?, process).await
     }
 
     /// Binds the gateway's socket, starts its watches, and serves requests. The condition [`GATE`] of `/readyz` is
@@ -299,41 +299,35 @@ impl Gateway {
     ///
     /// # Errors
     /// The socket can't be bound, or the metrics can't be registered.
-    pub async fn serve(
-        prepared: Prepared,
-        surroundings: Surroundings<'_>,
-    ) -> Result<Handle, Error> {
+    pub async fn serve(prepared: Prepared, process: Surroundings<'_>) -> Result<Handle, Error> {
+        let (clock, tasks) = (&process.clock, process.tasks);
         let certificates = prepared.certificates.clone();
-        let journal = Arc::new(Parts(Arc::clone(&surroundings.journal)));
-        let shared = prepared.into_shared(&surroundings, &journal)?;
+        let journal = Arc::new(Parts(Arc::clone(&process.journal)));
+        let shared = prepared.into_shared(&process, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
         let slow_connections = shared.metrics.slow_connections.clone();
-        let slow_lane = SlowLane::start(Arc::clone(&surroundings.clock), slow_connections)
-            .map_err(Error::Thread)?;
+        let slow_lane =
+            SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
-        let (gate, access) = (
-            surroundings.readiness.gate(GATE),
-            surroundings.readiness.gate(ACCESS),
-        );
+        let (gate, access) = (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
         let outbound = Outbound::new(
-            surroundings.client.clone(),
-            Arc::clone(&surroundings.clock),
-            surroundings.tasks.clone(),
+            process.client.clone(),
+            Arc::clone(clock),
+            tasks.clone(),
             &shared.options.fetch,
             shared.options.receivers.clone(),
             Arc::clone(&shared.intake.regions.own_name),
         );
-        let (health, client) = (&shared.watch_health, surroundings.client.clone());
-        health.spawn_readiness_check(client, &shared.options, access, surroundings.tasks);
-        let (sharing, watched) = (Arc::clone(&shared), gate.clone());
-        let control = ControlLoop::new(sharing, journal, surroundings.client, watched, &url);
-        surroundings.tasks.spawn("gateway-control", control.run());
+        let (health, client) = (&shared.watch_health, process.client.clone());
+        health.spawn_readiness_check(client, &shared.options, access, tasks);
+        let client = process.client;
+        let control = ControlLoop::new(Arc::clone(&shared), journal, client, gate.clone(), &url);
+        tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {
             let reloading = Arc::clone(certificates);
-            let reloading =
-                reloading.reload_on_change(shared.metrics.clone(), surroundings.tasks.token());
-            surroundings.tasks.spawn("gateway-certificates", reloading);
+            let reloading = reloading.reload_on_change(shared.metrics.clone(), tasks.token());
+            tasks.spawn("gateway-certificates", reloading);
         }
         let ended = channel::Sender::new(false);
         let handle = Handle {
@@ -355,7 +349,7 @@ impl Gateway {
             ended,
             abort: handle.abort.clone(),
         };
-        surroundings.tasks.spawn("gateway-listener", listener.run());
+        tasks.spawn("gateway-listener", listener.run());
         Ok(handle)
     }
 }
@@ -439,10 +433,8 @@ impl Handle {
         self.shared.leaving.cancel();
         self.shared.draining.cancel();
         let mut ended = self.listener_ended.clone();
-        if tokio::time::timeout(deadline, ended.wait_for(|ended| *ended))
-            .await
-            .is_ok()
-        {
+        let waiting = tokio::time::timeout(deadline, ended.wait_for(|ended| *ended));
+        if waiting.await.is_ok() {
             return;
         }
         self.abort.cancel();

@@ -1,9 +1,8 @@
 //! Accepts the connections of senders, limits their number, and owns them until they end.
 
 use core::net::IpAddr;
-use std::{collections::HashMap, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -19,6 +18,7 @@ use super::{
     movable::{MovableConnection, Socket},
     options::Options,
     sender_score::SenderScore,
+    slots::{Slot, Slots},
     slow_lane::SlowLane,
     tls::Certificates,
 };
@@ -35,7 +35,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 /// How many connections without an accepted event an address may open: the average per second, and the number at
 /// once. Beyond that, its next connections start on a separate thread, to take no CPU time from other senders.
 /// Opening a connection costs more than a request, and failing clients open many.
-pub(super) const FRUITLESS_QUOTA: (u32, u32) = (5, 50);
+pub(super) const FRUITLESS_PER_SECOND: u32 = 5;
+pub(super) const FRUITLESS_BURST: u32 = 50;
 
 /// Accepts the connections of senders, and owns them until they end.
 pub(super) struct Listener {
@@ -68,7 +69,7 @@ impl Listener {
         let (dispatcher, shared) = (&self.dispatcher, &self.dispatcher.shared);
         let stop = shared.tasks.token();
         let mut connections = Connections::new();
-        let counts = ConnectionCounts::default();
+        let slots = Slots::new();
         let limits = shared.options.limits.clone();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         loop {
@@ -86,7 +87,7 @@ impl Listener {
                     let Some((socket, peer)) = configure_accepted(accepted).await else {
                         continue;
                     };
-                    let Some(slot) = counts.try_open(peer, connection_limit(&shared.options, peer)) else {
+                    let Some(slot) = try_admit(&slots, &shared.options, peer) else {
                         shared.metrics.connections_refused.inc();
                         debug!(%peer, "too many connections of one address");
                         continue;
@@ -123,13 +124,11 @@ impl Listener {
 
 impl Dispatcher {
     /// Prepares the accepted connection of a client to be served.
-    fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: OpenConnection) -> MovableConnection {
+    fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: Slot<IpAddr>) -> MovableConnection {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
-        let is_slow = shared
-            .fruitless_addresses
-            .check(peer, shared.intake.uptime())
-            .is_err();
+        let now = shared.intake.uptime();
+        let is_slow = shared.fruitless_addresses.check(peer, now).is_err();
         let score = Arc::new(SenderScore::new(!is_proxy, is_slow));
         let wants_certificate = shared.intake.table.load().asks_clients();
         let tls = self.certificates.as_ref();
@@ -145,9 +144,8 @@ impl Dispatcher {
             };
             connection::serve(Arc::clone(&shared), socket, client, tls).await;
             if task_score.was_fruitless() {
-                shared
-                    .fruitless_addresses
-                    .charge(peer, shared.intake.uptime());
+                let now = shared.intake.uptime();
+                shared.fruitless_addresses.charge(peer, now);
             }
         })
     }
@@ -162,6 +160,7 @@ impl Dispatcher {
         }
     }
 
+    /// Starts a new task for a connection that moves to another thread, and counts any other as closed.
     fn on_task_end(
         &self,
         result: Result<Option<MovableConnection>, tokio::task::JoinError>,
@@ -176,76 +175,15 @@ impl Dispatcher {
     }
 }
 
-/// Returns how many connections a peer may have. A trusted proxy speaks for many clients, so only the total limits
-/// it.
-fn connection_limit(options: &Options, peer: IpAddr) -> usize {
-    if address::within(&options.trusted_proxies, peer) {
+/// Counts another open connection of a peer, unless it has too many. An IPv6 host has 2^64 addresses, and counts as
+/// one peer. A trusted proxy speaks for many clients, so only the total limits it.
+fn try_admit(slots: &Slots<IpAddr>, options: &Options, peer: IpAddr) -> Option<Slot<IpAddr>> {
+    let limit = if address::within(&options.trusted_proxies, peer) {
         usize::MAX
     } else {
         options.limits.connections_per_address
-    }
-}
-
-/// Number of open connections of each client. An IPv6 host has 2^64 addresses, and counts as one client.
-#[derive(Clone, Debug, Default)]
-struct ConnectionCounts {
-    open: Arc<Mutex<HashMap<IpAddr, usize>>>,
-}
-
-/// An open connection of a client. It is counted until this value is dropped, which also happens when the
-/// connection's task panics.
-#[derive(Debug)]
-pub(super) struct OpenConnection {
-    counts: ConnectionCounts,
-    client: IpAddr,
-    /// Maximum number of open connections of this client.
-    limit: usize,
-}
-
-impl OpenConnection {
-    /// Returns whether the client has so many open connections that it will soon be refused more.
-    pub(super) fn is_crowded(&self) -> bool {
-        let open = self.counts.open.lock().get(&self.client).copied();
-        is_crowded(open.unwrap_or_default(), self.limit)
-    }
-}
-
-/// Returns whether three quarters of the allowed connections are open. Idle connections are then closed sooner, and
-/// the last quarter is left for new ones.
-pub(super) const fn is_crowded(open: usize, limit: usize) -> bool {
-    open >= limit.saturating_sub(limit / 4)
-}
-
-impl ConnectionCounts {
-    /// Counts another open connection of the client `peer`. `None`: it already has `connection_limit`.
-    fn try_open(&self, peer: IpAddr, limit: usize) -> Option<OpenConnection> {
-        let client = network_of(peer);
-        let mut all = self.open.lock();
-        let open = all.entry(client).or_default();
-        if *open >= limit {
-            return None;
-        }
-        *open += 1;
-        drop(all);
-        let counts = self.clone();
-        Some(OpenConnection {
-            counts,
-            client,
-            limit,
-        })
-    }
-}
-
-impl Drop for OpenConnection {
-    fn drop(&mut self) {
-        let mut all = self.counts.open.lock();
-        if let Some(open) = all.get_mut(&self.client) {
-            *open -= 1;
-            if *open == 0 {
-                all.remove(&self.client);
-            }
-        }
-    }
+    };
+    slots.try_acquire(network_of(peer), limit)
 }
 
 /// Returns the socket and the client's address of an accepted connection. If the kernel has no resources for
@@ -280,44 +218,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ipv6_suffixes_share_one_limit() {
-        let counts = ConnectionCounts::default();
-        let take = |peer: &str| counts.try_open(peer.parse().unwrap(), 1);
-        let held = take("2001:db8::1").unwrap();
-        assert!(take("2001:db8::ffff").is_none());
-        let other = take("2001:db8:0:1::1");
-        assert!(other.is_some());
-        drop(held);
-        assert!(take("2001:db8::2").is_some());
-    }
-
-    #[test]
-    fn trusted_proxy_has_no_address_limit() {
-        let mut options = Options::loopback();
-        options.limits.connections_per_address = 2;
+    fn each_host_has_a_limit_unless_it_is_a_proxy() {
+        let (slots, mut options) = (Slots::new(), Options::loopback());
+        options.limits.connections_per_address = 1;
         options.trusted_proxies = vec!["10.0.0.0/8".parse().unwrap()];
-        assert_eq!(connection_limit(&options, "192.0.2.1".parse().unwrap()), 2);
-        assert_eq!(
-            connection_limit(&options, "10.1.2.3".parse().unwrap()),
-            usize::MAX
-        );
-    }
-
-    #[tokio::test]
-    async fn panicking_connection_frees_its_slot() {
-        let counts = ConnectionCounts::default();
-        let peer: IpAddr = "192.0.2.1".parse().unwrap();
-        let slot = counts.try_open(peer, 1).unwrap();
-        assert!(counts.try_open(peer, 1).is_none());
-        assert!(counts.try_open("192.0.2.2".parse().unwrap(), 1).is_some());
-        let mut connections: JoinSet<()> = JoinSet::new();
-        connections.spawn(async move {
-            let _slot = slot;
-            panic!("as a connection might");
-        });
-        let ended = connections.join_next().await.unwrap();
-        assert!(ended.unwrap_err().is_panic());
-        assert!(counts.open.lock().is_empty());
-        assert!(counts.try_open(peer, 1).is_some());
+        let admit = |peer: &str| try_admit(&slots, &options, peer.parse().unwrap());
+        let _open = ["2001:db8::1", "10.1.2.3"].map(|peer| admit(peer).unwrap());
+        assert!(admit("2001:db8::ffff").is_none());
+        assert!(admit("2001:db8:0:1::1").is_some());
+        assert!(admit("10.1.2.3").is_some());
     }
 }

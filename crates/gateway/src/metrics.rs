@@ -9,15 +9,13 @@ use endpoint::problem::Kind;
 use ops::metrics::{Registrar, STEP_BUCKETS};
 use verify::Rejected;
 
-/// The gateway's Prometheus metrics. `requests = rejected + replayed + accepted + greeted + handed_over`: a greeted
-/// one was a provider's test of the endpoint, and one handed over was stored by another region.
+/// The gateway's Prometheus metrics. `requests = rejected + replayed + accepted + handshake + handed_over`: a handshake
+/// was a provider's test of the endpoint, and one handed over was stored by another region.
 #[derive(Clone, Debug)]
 pub(super) struct Metrics {
     pub(super) accepted: IntCounter,
     pub(super) replayed: IntCounter,
-    /// Number of answered validation requests of providers. They are not events.
     pub(super) handshakes_answered: IntCounter,
-    /// Number of events that were handed over to another region, which has stored them.
     pub(super) handed_over: IntCounter,
     /// Number of events that only one region stores although `spec.placement` asks for two.
     pub(super) single_copies: IntCounter,
@@ -121,7 +119,7 @@ impl Metrics {
         }
     }
 
-    pub(super) fn unverified(&self, why: Rejected) {
+    pub(super) fn count_unverified(&self, why: Rejected) {
         if let Some(counter) = self.unverified.get(&why) {
             counter.inc();
         }

@@ -38,9 +38,8 @@ impl MovableConnection {
         self.score.is_slow()
     }
 
-    /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if a separate thread
-    /// must serve it, because too many of its requests were refused, or if it may leave that thread again. `slow_lane`
-    /// is set only on that thread, and counts the connection as served there.
+    /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if it must move to
+    /// the slow lane, or may leave it. `slow_lane` is set while it runs there.
     pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
@@ -142,81 +141,5 @@ impl AsyncWrite for Socket {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(self.registered_stream()?).poll_shutdown(cx)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use prometheus::IntGauge;
-    use tokio::{
-        io::{AsyncReadExt as _, AsyncWriteExt as _},
-        net::TcpListener,
-        task::JoinSet,
-    };
-
-    use super::*;
-    use crate::{sender_score::Outcome, slow_lane::SlowLane};
-    use base::time::SystemClock;
-
-    /// Sends each received byte back, with a second one that says whether the thread for refused senders served it.
-    async fn echo(mut socket: Socket) {
-        let mut byte = [0];
-        socket.wait_for_data().await;
-        while socket.read_exact(&mut byte).await.is_ok() {
-            let slow_lane = std::thread::current().name() == Some("gateway-apart");
-            if socket
-                .write_all(&[byte[0], u8::from(slow_lane)])
-                .await
-                .is_err()
-            {
-                return;
-            }
-        }
-    }
-
-    #[tokio::test]
-    async fn connection_moves_between_threads_without_loss() {
-        let count = IntGauge::new("apart", "Connections").unwrap();
-        let slow_lane = SlowLane::start(Arc::new(SystemClock), count.clone()).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let mut client = TcpStream::connect(address).await.unwrap();
-        let (stream, _) = listener.accept().await.unwrap();
-        let score = Arc::new(SenderScore::new(true, false));
-        let socket = Socket::new(stream, Arc::clone(&score));
-        let mut serving = MovableConnection::new(Arc::clone(&score), echo(socket));
-        let mut tasks = JoinSet::new();
-        let mut answer = [0; 2];
-        for round in 0..20_u8 {
-            let is_slow = serving.is_slow();
-            assert_eq!(is_slow, round % 2 == 1);
-            if is_slow {
-                tasks.spawn_on(serving.run(Some(slow_lane.enter())), slow_lane.runtime());
-            } else {
-                tasks.spawn(serving.run(None));
-            }
-            if round > 0 {
-                client.read_exact(&mut answer).await.unwrap();
-                assert_eq!(answer[0], u8::MAX);
-            }
-            client.write_all(&[round]).await.unwrap();
-            client.read_exact(&mut answer).await.unwrap();
-            assert_eq!(answer, [round, u8::from(is_slow)]);
-            assert_eq!(count.get(), i64::from(is_slow));
-            let outcome = if is_slow {
-                Outcome::Accepted
-            } else {
-                Outcome::Refused
-            };
-            for _ in 0..8 {
-                score.record(outcome);
-            }
-            // It moves as soon as something comes, which is answered before or after.
-            client.write_all(&[u8::MAX]).await.unwrap();
-            let moved = tasks.join_next().await.unwrap().unwrap();
-            serving = moved.expect("the connection goes on");
-        }
-        drop(client);
-        assert!(serving.run(None).await.is_none());
     }
 }

@@ -31,7 +31,6 @@ pub struct Options {
     pub receivers: Vec<IpNet>,
     /// Namespaces whose Ingestors are served. Empty: all.
     pub namespaces: Vec<String>,
-    /// Limits for the connections and requests of senders.
     pub limits: Limits,
     /// Memory for the newest events, which the page on the admin port shows, in bytes. 0: none are kept.
     pub recent_bytes: u64,
@@ -40,9 +39,7 @@ pub struct Options {
 /// Files with the TLS certificate and its key. They are read again when they change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// PEM file with the TLS certificate chain.
     pub certificate: PathBuf,
-    /// PEM file with the private key of the TLS certificate.
     pub key: PathBuf,
 }
 
@@ -56,7 +53,6 @@ pub struct Limits {
     pub connections_per_address: usize,
     /// Maximum number of HTTP/2 streams at once on one connection.
     pub streams: u32,
-    /// Maximum number of header fields of a request.
     pub headers: usize,
     /// Maximum size of a request's header, in bytes.
     pub header_bytes: usize,
@@ -118,7 +114,6 @@ const TARGET_BYTES: usize = 8 * 1_024;
 const BODIES_BYTES: usize = 256 * 1_024 * 1_024;
 
 impl Default for Limits {
-    /// Returns the limits for connections, requests and memory that apply without any configuration.
     fn default() -> Self {
         Self::from_config(&config::Gateway::default())
     }
@@ -162,71 +157,50 @@ impl Limits {
         }
     }
 
-    /// Returns a rule for each limit of the gateway: the option's name, whether its value is invalid, and why.
-    fn rules(&self) -> [(&'static str, bool, &'static str); 13] {
-        [
-            (
-                "limits.connections",
-                self.connections == 0,
-                "must be at least 1",
-            ),
-            (
-                "limits.connections_per_address",
-                self.connections_per_address == 0,
-                "must be at least 1",
-            ),
-            ("limits.streams", self.streams == 0, "must be at least 1"),
-            (
-                "limits.headers",
-                !bounds::HEADERS.contains(&self.headers),
-                "must be 1 to 100, the most that the HTTP/1 parser reads",
-            ),
-            (
-                "limits.header_bytes",
-                !bounds::HEADER_BYTES.contains(&self.header_bytes),
-                "must be 1 KiB to 64 KiB",
-            ),
-            (
-                "limits.body_bytes",
-                self.body_bytes == 0,
-                "must be at least 1",
-            ),
-            (
-                "limits.bodies_bytes",
-                self.bodies_bytes < self.body_bytes,
-                "must be at least limits.body_bytes",
-            ),
-            (
-                "limits.bodies_bytes_per_address",
-                self.bodies_bytes_per_address < self.body_bytes,
-                "must be at least limits.body_bytes",
-            ),
-            (
-                "limits.bodies_bytes_per_tenant",
-                self.bodies_bytes_per_tenant < self.body_bytes,
-                "must be at least limits.body_bytes",
-            ),
-            (
-                "limits.waiters",
-                self.waiters > bounds::WAITERS,
-                "must be at most 1,000,000",
-            ),
-            (
-                "limits.header_timeout",
-                self.header_timeout.is_zero(),
-                "must be above 0",
-            ),
-            (
-                "limits.body_timeout",
-                self.body_timeout.is_zero(),
-                "must be above 0",
-            ),
-            (
-                "limits.idle_timeout",
-                self.idle_timeout < self.header_timeout,
-                "must be at least limits.header_timeout",
-            ),
-        ]
+    /// Calls `refuse` with the name of each limit that has an invalid value, and with the rule that it breaks.
+    fn check(&self, mut refuse: impl FnMut(&'static str, &str)) {
+        if self.connections == 0 {
+            refuse("limits.connections", "must be at least 1");
+        }
+        if self.connections_per_address == 0 {
+            refuse("limits.connections_per_address", "must be at least 1");
+        }
+        if self.streams == 0 {
+            refuse("limits.streams", "must be at least 1");
+        }
+        if !bounds::HEADERS.contains(&self.headers) {
+            let rule = "must be 1 to 100, the most that the HTTP/1 parser reads";
+            refuse("limits.headers", rule);
+        }
+        if !bounds::HEADER_BYTES.contains(&self.header_bytes) {
+            refuse("limits.header_bytes", "must be 1 KiB to 64 KiB");
+        }
+        if self.body_bytes == 0 {
+            refuse("limits.body_bytes", "must be at least 1");
+        }
+        let one_body = "must be at least limits.body_bytes";
+        if self.bodies_bytes < self.body_bytes {
+            refuse("limits.bodies_bytes", one_body);
+        }
+        if self.bodies_bytes_per_address < self.body_bytes {
+            refuse("limits.bodies_bytes_per_address", one_body);
+        }
+        if self.bodies_bytes_per_tenant < self.body_bytes {
+            refuse("limits.bodies_bytes_per_tenant", one_body);
+        }
+        if self.waiters > bounds::WAITERS {
+            refuse("limits.waiters", "must be at most 1,000,000");
+        }
+        if self.header_timeout.is_zero() {
+            refuse("limits.header_timeout", "must be above 0");
+        }
+        if self.body_timeout.is_zero() {
+            refuse("limits.body_timeout", "must be above 0");
+        }
+        if self.idle_timeout < self.header_timeout {
+            let rule = "must be at least limits.header_timeout";
+            refuse("limits.idle_timeout", rule);
+        }
     }
 }
 
@@ -278,30 +252,21 @@ impl Options {
         }
     }
 
-    /// Checks each option of the gateway, and that the options fit together.
-    ///
-    /// # Errors
-    /// An option has an invalid value. The error lists all options with invalid values.
+    /// Checks each option, and that the options fit together. The error lists all options with invalid values.
     pub fn validate(&self) -> Result<(), Vec<Invalid>> {
-        let plain = self.tls.is_none() && !self.allow_plain_http;
-        let listen = (
-            "listen",
-            plain && !self.listen.ip().to_canonical().is_loopback(),
-            "plain HTTP only on a loopback address: give a certificate, or allow plain HTTP",
-        );
-        let rules = [listen].into_iter().chain(self.limits.rules());
-        let broken: Vec<_> = rules
-            .filter(|(_, broken, _)| *broken)
-            .map(|(option, _, problem)| Invalid {
-                option,
-                problem: problem.to_owned(),
-            })
-            .collect();
-        if broken.is_empty() {
-            Ok(())
-        } else {
-            Err(broken)
+        let mut invalid = Vec::new();
+        let mut refuse = |option, problem: &str| {
+            let problem = problem.to_owned();
+            invalid.push(Invalid { option, problem });
+        };
+        let is_loopback = self.listen.ip().to_canonical().is_loopback();
+        if self.tls.is_none() && !self.allow_plain_http && !is_loopback {
+            let rule =
+                "plain HTTP only on a loopback address: give a certificate, or allow plain HTTP";
+            refuse("listen", rule);
         }
+        self.limits.check(refuse);
+        invalid.is_empty().then_some(()).ok_or(invalid)
     }
 }
 
@@ -321,28 +286,15 @@ mod tests {
 
     #[test]
     fn extreme_configurations_are_valid() {
-        let extremes = [
-            &[
-                ("max-headers", "1"),
-                ("max-header-bytes", "1KiB"),
-                ("max-waiters", "0"),
-            ],
-            &[
-                ("max-headers", "100"),
-                ("max-header-bytes", "64KiB"),
-                ("max-waiters", "1000000"),
-            ],
-            &[
-                ("idle-timeout", "5s"),
-                ("max-body-bytes", "1"),
-                ("max-connections", "1"),
-            ],
-        ];
-        for flags in extremes {
-            let none = config::flags::Flags::default();
-            let flags = flags
-                .iter()
-                .fold(none, |all, (name, value)| all.with(name, *value));
+        for line in [
+            "max-headers=1 max-header-bytes=1KiB max-waiters=0",
+            "max-headers=100 max-header-bytes=64KiB max-waiters=1000000",
+            "idle-timeout=5s max-body-bytes=1 max-connections=1",
+        ] {
+            let mut flags = config::flags::Flags::default();
+            for (name, value) in line.split(' ').filter_map(|flag| flag.split_once('=')) {
+                flags = flags.with(name, value);
+            }
             let loaded = config::Loaded::of([], &flags).unwrap();
             let options = Options::from_config(&loaded.config.gateway);
             assert_eq!(options.validate(), Ok(()), "{flags:?}");
@@ -355,19 +307,9 @@ mod tests {
         options.limits.connections = 0;
         options.limits.headers = 101;
         options.limits.idle_timeout = Duration::ZERO;
-        let named: Vec<_> = options
-            .validate()
-            .unwrap_err()
-            .iter()
-            .map(|e| e.option)
-            .collect();
-        assert_eq!(
-            named,
-            [
-                "limits.connections",
-                "limits.headers",
-                "limits.idle_timeout"
-            ]
-        );
+        let invalid = options.validate().unwrap_err();
+        let names: Vec<_> = invalid.iter().map(|invalid| invalid.option).collect();
+        let expected = "limits.connections limits.headers limits.idle_timeout";
+        assert_eq!(names.join(" "), expected);
     }
 }

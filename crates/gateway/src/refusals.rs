@@ -43,6 +43,14 @@ struct Entry {
     unlogged: u64,
 }
 
+/// Refused requests that got no log line of their own, because there was one about the same reason lately.
+#[derive(Debug)]
+pub(super) struct Unlogged {
+    /// The reason, and details of the last request.
+    pub(super) last: RefusedRequests,
+    pub(super) count: u64,
+}
+
 impl RefusalLog {
     /// Counts a refused request of the endpoint, and decides whether the log gets a line about it. If so, returns
     /// how many requests with the same reason got no line since the last one. `now` is the time since the gateway's
@@ -87,29 +95,24 @@ impl RefusalLog {
         })
     }
 
-    /// Returns the reasons about which the log should get a line now, each with the number of requests that were
-    /// refused for it since its last line. These requests then count as logged.
+    /// Returns the refused requests about which the log should get a line now, by reason. They then count as
+    /// logged.
     pub(super) fn take_unlogged(
         &mut self,
         now: Duration,
         may_log: impl Fn() -> bool,
-    ) -> Vec<(RefusedRequests, u64)> {
+    ) -> Vec<Unlogged> {
         let entries = self.entries.values_mut();
         let due_entries = entries
             .filter(|entry| entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log());
         let logged = due_entries.map(|entry| {
             entry.last_logged = Some(now);
-            (entry.requests(), std::mem::take(&mut entry.unlogged))
+            let (last, count) = (entry.requests(), std::mem::take(&mut entry.unlogged));
+            Unlogged { last, count }
         });
         logged.collect()
     }
 
-    /// Returns whether the endpoint has refused requests that the log hasn't mentioned yet.
-    pub(super) fn has_unlogged(&self) -> bool {
-        self.entries.values().any(|entry| entry.unlogged > 0)
-    }
-
-    /// Returns the number of requests that the endpoint has refused, whatever the reason.
     pub(super) fn count(&self) -> u64 {
         let entries = self.entries.values();
         entries.map(|entry| entry.requests.count).sum()
@@ -130,9 +133,8 @@ impl Entry {
     }
 
     fn was_logged_lately(&self, now: Duration) -> bool {
-        let since = |line| now.saturating_sub(line);
         self.last_logged
-            .is_some_and(|line| since(line) < LOG_INTERVAL)
+            .is_some_and(|at| now.saturating_sub(at) < LOG_INTERVAL)
     }
 }
 
@@ -140,7 +142,7 @@ impl Entry {
 mod tests {
     use super::*;
 
-    fn refused(reason: &'static str, detail: &'static str) -> RefusedRequest<'static> {
+    fn refused<'a>(reason: &'static str, detail: &'a str) -> RefusedRequest<'a> {
         RefusedRequest {
             reason,
             detail,
@@ -161,18 +163,12 @@ mod tests {
         assert_eq!(lines, [0, 9_999, 9_999]);
         let other = log.record(&refused("stale", "old"), Duration::from_secs(24), || true);
         assert_eq!(other, Some(0), "no reason hides another");
-        assert!(
-            log.take_unlogged(Duration::from_secs(25), || true)
-                .is_empty()
-        );
-        assert!(log.has_unlogged());
-        let left_out = log.take_unlogged(Duration::from_secs(30), || true);
-        let left_out: Vec<_> = left_out
-            .iter()
-            .map(|(of, count)| (&*of.reason, *count))
-            .collect();
-        assert_eq!(left_out, [("bad_signature", 4_999)]);
-        assert!(!log.has_unlogged());
+        let mut due_at = |second| log.take_unlogged(Duration::from_secs(second), || true);
+        assert!(due_at(25).is_empty());
+        let [unlogged] = due_at(30).try_into().unwrap();
+        assert_eq!(&*unlogged.last.reason, "bad_signature");
+        assert_eq!(unlogged.count, 4_999);
+        assert!(due_at(60).is_empty());
         let counts: Vec<_> = log.requests().iter().map(|one| one.count).collect();
         assert_eq!(counts, [25_000, 1]);
     }
@@ -189,8 +185,8 @@ mod tests {
     #[test]
     fn long_detail_is_cut_at_char_boundary() {
         let mut log = RefusalLog::default();
-        let long: &'static str = Box::leak("ä".repeat(1_000).into_boxed_str());
-        log.record(&refused("media_type", long), Duration::ZERO, || true);
+        let long = "ä".repeat(1_000);
+        log.record(&refused("media_type", &long), Duration::ZERO, || true);
         assert_eq!(log.requests()[0].detail, "ä".repeat(MAX_DETAIL / 2));
     }
 }

@@ -57,7 +57,7 @@ pub struct References {
     by_name_only: BTreeSet<String>,
     /// Watches that must run now, so that the gateway learns of changes of all referenced Secrets.
     watches: BTreeSet<WatchKey>,
-    /// Watches of Secrets that have become necessary or superfluous since the last call of `changed_watches()`.
+    /// Watches that have become necessary or superfluous since the last call of [`References::turned`].
     changed_watches: BTreeSet<WatchKey>,
 }
 
@@ -79,7 +79,8 @@ impl References {
         }
         let users = BTreeSet::from([ingestor.to_owned()]);
         secrets.insert(secret.to_owned(), users);
-        self.update_watches(namespace, secret, |count| count.saturating_sub(1));
+        let old_count = secrets.len() - 1;
+        self.update_watches(namespace, secret, old_count);
     }
 
     /// Removes an Ingestor's reference to a Secret. Returns true if nobody references the Secret any more.
@@ -95,7 +96,8 @@ impl References {
             return false;
         }
         secrets.remove(secret);
-        self.update_watches(namespace, secret, |count| count + 1);
+        let old_count = secrets.len() + 1;
+        self.update_watches(namespace, secret, old_count);
         if self.users.get(namespace).is_some_and(BTreeMap::is_empty) {
             self.users.remove(namespace);
         }
@@ -104,48 +106,42 @@ impl References {
 
     /// Updates the watches of Secrets after a Secret got its first reference or lost its last one. Either only its
     /// own watch comes or goes, or the namespace switches between one watch for each Secret and one watch for all.
-    fn update_watches(&mut self, namespace: &str, secret: &str, before: impl Fn(usize) -> usize) {
-        let now = self.users.get(namespace).map_or(0, BTreeMap::len);
-        let (was, is) = (
-            self.is_watched_by_name(namespace, before(now)),
-            self.is_watched_by_name(namespace, now),
-        );
-        if was && is {
-            let needed = self.users(namespace, secret).next().is_some();
-            self.set_needed(namespace, Some(secret), needed);
-        } else if was != is {
-            self.replace_watches(namespace, is);
+    fn update_watches(&mut self, namespace: &str, secret: &str, old_count: usize) {
+        let count = self.users.get(namespace).map_or(0, BTreeMap::len);
+        let by_name = self.is_watched_by_name(namespace, count);
+        if by_name != self.is_watched_by_name(namespace, old_count) {
+            self.replace_watches(namespace, by_name);
+        } else if by_name {
+            self.set_needed(self.key(namespace, Some(secret)), count > old_count);
         }
     }
 
     /// Replaces the watch of all Secrets in a namespace by a watch for each referenced Secret, or the other way
     /// round.
     fn replace_watches(&mut self, namespace: &str, by_name: bool) {
-        let before = WatchKey {
-            kind: self.kind,
-            namespace: namespace.to_owned(),
-            name: None,
-        };
-        let before = self.watches.range(before..);
-        let before = before.take_while(|key| key.namespace == namespace);
-        for key in before.cloned().collect::<Vec<_>>() {
-            self.set_needed(namespace, key.name.as_deref(), false);
+        let following = self.watches.range(self.key(namespace, None)..);
+        let old_watches = following.take_while(|key| key.namespace == namespace);
+        for key in old_watches.cloned().collect::<Vec<_>>() {
+            self.set_needed(key, false);
         }
         if by_name {
             for name in self.of_namespace(namespace).cloned().collect::<Vec<_>>() {
-                self.set_needed(namespace, Some(&name), true);
+                self.set_needed(self.key(namespace, Some(&name)), true);
             }
         } else {
-            self.set_needed(namespace, None, true);
+            self.set_needed(self.key(namespace, None), true);
         }
     }
 
-    fn set_needed(&mut self, namespace: &str, name: Option<&str>, needed: bool) {
-        let key = WatchKey {
+    fn key(&self, namespace: &str, name: Option<&str>) -> WatchKey {
+        WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
             name: name.map(str::to_owned),
-        };
+        }
+    }
+
+    fn set_needed(&mut self, key: WatchKey, needed: bool) {
         let changed = if needed {
             self.watches.insert(key.clone())
         } else {
@@ -181,11 +177,7 @@ impl References {
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
         let count = self.users.get(namespace).map_or(0, BTreeMap::len);
         let by_name = self.is_watched_by_name(namespace, count);
-        WatchKey {
-            kind: self.kind,
-            namespace: namespace.to_owned(),
-            name: by_name.then(|| secret.to_owned()),
-        }
+        self.key(namespace, by_name.then_some(secret))
     }
 
     /// Returns whether each Secret of a namespace has a watch of its own if `count` Secrets are referenced.
@@ -201,16 +193,11 @@ impl References {
         &self.watches
     }
 
-    /// Returns the watches of Secrets that Ingestors may have begun (`true`) or ceased (`false`) to need since the
-    /// last call.
+    /// Returns the watches whose need may have changed since the last call, each with whether it is needed now.
     pub fn turned(&mut self) -> BTreeMap<WatchKey, bool> {
         let changed = std::mem::take(&mut self.changed_watches).into_iter();
-        changed
-            .map(|key| {
-                let needed = self.watches.contains(&key);
-                (key, needed)
-            })
-            .collect()
+        let with_need = |key: WatchKey| (key.clone(), self.watches.contains(&key));
+        changed.map(with_need).collect()
     }
 }
 
@@ -224,11 +211,7 @@ mod tests {
     fn all_watches(references: &References) -> BTreeSet<WatchKey> {
         let mut watches = BTreeSet::new();
         for (namespace, secrets) in &references.users {
-            let key = |name: Option<&String>| WatchKey {
-                kind: Holder::Secret,
-                namespace: namespace.clone(),
-                name: name.cloned(),
-            };
+            let key = |name: Option<&String>| references.key(namespace, name.map(String::as_str));
             if references.is_watched_by_name(namespace, secrets.len()) {
                 watches.extend(secrets.keys().map(|name| key(Some(name))));
             } else {
@@ -279,11 +262,7 @@ mod tests {
         }
         assert_eq!(references.watches().len(), MAX_NAMED_WATCHES);
         references.add("team", "one-more", "ingestor");
-        let whole = WatchKey {
-            kind: Holder::Secret,
-            namespace: "team".into(),
-            name: None,
-        };
+        let whole = references.key("team", None);
         assert_eq!(*references.watches(), BTreeSet::from([whole]));
         references.only_by_name("team");
         assert_eq!(references.watches().len(), MAX_NAMED_WATCHES + 1);

@@ -20,7 +20,6 @@ pub(super) struct SenderScore {
     /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_debt`].
     debt: AtomicU32,
     is_scored: bool,
-    /// True if the connection has brought an accepted event.
     has_accepted: AtomicBool,
     /// True if another Tokio runtime is taking the connection over, and its socket is not registered there yet.
     has_moved: AtomicBool,
@@ -38,9 +37,8 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// Returns the new score of a connection after a request with this result. Refused requests raise it. At
-    /// [`SLOW_LANE_THRESHOLD`], the connection moves to a separate thread, so that it takes no CPU time from other
-    /// senders.
+    /// Returns a connection's debt after a request with this outcome. From [`SLOW_LANE_THRESHOLD`] on, the
+    /// connection is served in the slow lane.
     const fn next_debt(self, debt: u32) -> u32 {
         match self {
             Self::Accepted if debt <= SLOW_LANE_THRESHOLD => 0,
@@ -54,7 +52,7 @@ impl Outcome {
 
 impl SenderScore {
     /// Creates a new connection's record. `is_scored`: many refused requests move it to a separate, slower thread.
-    /// `is_slow`: it starts there, because too many connections of its address have brought no event.
+    /// `starts_slow`: it starts there, because too many connections of its address have brought no event.
     pub(super) const fn new(is_scored: bool, starts_slow: bool) -> Self {
         Self {
             debt: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
@@ -69,10 +67,8 @@ impl SenderScore {
         if !self.is_scored {
             return false;
         }
-        self.debt
-            .update(Ordering::Relaxed, Ordering::Relaxed, |debt| {
-                outcome.next_debt(debt)
-            });
+        let next = |debt| outcome.next_debt(debt);
+        self.debt.update(Ordering::Relaxed, Ordering::Relaxed, next);
         outcome == Outcome::Accepted && !self.has_accepted.swap(true, Ordering::Relaxed)
     }
 
@@ -110,14 +106,10 @@ mod tests {
         score
     }
 
-    fn times(count: u32, outcome: Outcome) -> impl Iterator<Item = Outcome> {
-        (0..count).map(move |_| outcome)
-    }
-
     #[test]
     fn refused_sender_is_slow_until_accepted() {
-        assert!(!after(times(SLOW_LANE_THRESHOLD - 1, Outcome::Refused)).is_slow());
-        let score = after(times(1_000, Outcome::Refused));
+        assert!(!after([Outcome::Refused; SLOW_LANE_THRESHOLD as usize - 1]).is_slow());
+        let score = after([Outcome::Refused; 1_000]);
         assert!(score.is_slow() && score.was_fruitless());
         assert!(score.record(Outcome::Accepted), "the first");
         assert!(!score.is_slow() && !score.was_fruitless());
@@ -144,7 +136,10 @@ mod tests {
     #[test]
     fn proxy_is_not_scored() {
         let proxy = SenderScore::new(false, true);
-        for outcome in times(100, Outcome::Refused).chain([Outcome::Limited]) {
+        for outcome in [Outcome::Refused; 100]
+            .into_iter()
+            .chain([Outcome::Limited])
+        {
             proxy.record(outcome);
         }
         assert!(!proxy.is_slow() && !proxy.was_fruitless());

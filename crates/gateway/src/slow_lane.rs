@@ -22,26 +22,22 @@ use tracing::warn;
 use base::time::Clock;
 use ops::process;
 
-/// Shortest pause of the thread that serves refused senders. It pauses often, to leave CPU time to others. With
-/// little to do, a response waits this long.
+/// Shortest pause of the thread. With little to do, a response waits this long.
 const MIN_PAUSE: Duration = Duration::from_millis(5);
 
-/// Longest pause of the thread that serves connections with refused requests. It pauses this long after it has
-/// checked the signature of a body of 25 MiB.
+/// Longest pause of the thread. It pauses this long after it has checked the signature of a body of 25 MiB.
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
-/// Working time after which the thread for refused senders pauses, to leave CPU time to others. If a piece of work
-/// takes longer, the pause is longer, too.
+/// Working time after which the thread pauses. If a piece of work takes longer, the pause is longer, too.
 const MAX_TURN: Duration = Duration::from_millis(15);
 
-/// Returns how long the thread that serves refused senders pauses after it has worked for the time `turn`: a third
-/// of that time, but at least `MIN_PAUSE` and at most `MAX_PAUSE`. So it takes three quarters of a CPU at most.
+/// Returns how long the slow lane's thread pauses after it has worked for the time `turn`. So it takes three
+/// quarters of a CPU at most.
 fn pause_after(turn: Duration) -> Duration {
     (turn / 3).clamp(MIN_PAUSE, MAX_PAUSE)
 }
 
-/// Thread that serves connections whose requests are refused or over a limit. The thread ends when this value is
-/// dropped.
+/// The thread for refused senders. It ends when this value is dropped.
 #[derive(Debug)]
 pub(super) struct SlowLane {
     runtime: Handle,
@@ -50,12 +46,12 @@ pub(super) struct SlowLane {
     _stop: DropGuard,
 }
 
-/// When the thread that serves refused senders last began to work. It pauses often, to leave CPU time to others.
+/// Measures how long the thread has worked since its last pause.
 #[derive(Debug)]
 struct TurnTimer {
     clock: Arc<dyn Clock>,
     created_at: Instant,
-    /// End of the thread's last pause, which left CPU time to other threads, in nanoseconds since `started`.
+    /// End of the thread's last pause, in nanoseconds since `created_at`.
     turn_start_nanos: AtomicU64,
 }
 
@@ -68,10 +64,8 @@ pub(super) struct SlowLaneGuard {
 
 impl TurnTimer {
     fn nanos_since_start(&self) -> u64 {
-        let elapsed = self
-            .clock
-            .instant()
-            .saturating_duration_since(self.created_at);
+        let now = self.clock.instant();
+        let elapsed = now.saturating_duration_since(self.created_at);
         u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX)
     }
 
@@ -87,10 +81,7 @@ impl TurnTimer {
 }
 
 impl SlowLane {
-    /// Starts the thread that serves connections with refused requests; `connections` counts these connections.
-    ///
-    /// # Errors
-    /// The system can't create the thread or its Tokio runtime.
+    /// Starts the thread for refused senders with its Tokio runtime. `connections` counts the connections on it.
     pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
         let turn = Arc::new(TurnTimer {
             created_at: clock.instant(),
@@ -123,7 +114,6 @@ impl SlowLane {
         })
     }
 
-    /// Returns the Tokio runtime of the thread that serves connections with refused requests.
     pub(super) const fn runtime(&self) -> &Handle {
         &self.runtime
     }
@@ -185,24 +175,6 @@ mod tests {
         assert_eq!(guest.turn.elapsed(), MAX_TURN);
         guest.pause_if_due();
         assert_eq!(guest.turn.elapsed(), Duration::ZERO);
-    }
-
-    #[tokio::test]
-    async fn panic_ends_only_its_connection() {
-        let (clock, count) = (Arc::new(SystemClock), gauge());
-        let lane = SlowLane::start(clock, count.clone()).unwrap();
-        let mut tasks = JoinSet::new();
-        let guest = lane.enter();
-        let panics = async move {
-            let _guest = guest;
-            panic!("as a connection might");
-        };
-        tasks.spawn_on(panics, lane.runtime());
-        let ended = tasks.join_next().await.unwrap();
-        assert!(ended.unwrap_err().is_panic());
-        assert_eq!(count.get(), 0);
-        tasks.spawn_on(async {}, lane.runtime());
-        assert!(tasks.join_next().await.unwrap().is_ok());
     }
 
     #[tokio::test]

@@ -81,8 +81,7 @@ impl PemContents {
         expiry::first(&chain).unwrap_or_default()
     }
 
-    /// Returns two TLS configurations for the gateway. The first asks clients for no certificate, and the second
-    /// does.
+    /// Returns two TLS configurations: the first asks clients for no certificate, and the second does.
     fn configs(&self, files: &TlsFiles) -> Result<[Arc<ServerConfig>; 2], Error> {
         let pem_error = |path: &PathBuf, what, problem: String| Error::Pem {
             path: path.clone(),
@@ -90,11 +89,10 @@ impl PemContents {
             problem,
         };
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.certificate).collect();
-        let chain = chain
-            .map_err(|error| pem_error(&files.certificate, "certificate", error.to_string()))?;
+        let bad_chain = |problem| pem_error(&files.certificate, "certificate", problem);
+        let chain = chain.map_err(|error| bad_chain(error.to_string()))?;
         if chain.is_empty() {
-            let problem = "no certificate in it".to_owned();
-            return Err(pem_error(&files.certificate, "certificate", problem));
+            return Err(bad_chain("no certificate in it".to_owned()));
         }
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|error| pem_error(&files.key, "key", error.to_string()))?;
@@ -163,11 +161,8 @@ impl Certificates {
         metrics.certificate_expires.set(self.expires_at);
         let mut served_digest = self.digest;
         let mut settling = Settling::default();
-        while stop
-            .run_until_cancelled(tokio::time::sleep(POLL_INTERVAL))
-            .await
-            .is_some()
-        {
+        let pause = || stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL));
+        while pause().await.is_some() {
             let contents = match PemContents::read(&self.files).await {
                 Ok(contents) => contents,
                 Err(error) => {

@@ -30,7 +30,7 @@ pub(super) use self::rereads::RereadQueue;
 use super::{
     access::WatchHealth,
     catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable, name_of},
-    secrets::{Holder, SecretRead, WatchKey},
+    secrets::{SecretRead, WatchKey},
 };
 use api::{
     Ingestor,
@@ -71,6 +71,7 @@ enum WatchChange<K> {
     Deleted(K),
 }
 
+/// Watches objects of one kind, with a backoff after errors, and reports each list as one change.
 fn changes<K>(
     api: Api<K>,
     config: watcher::Config,
@@ -100,42 +101,28 @@ where
         })
 }
 
-/// Sends each change that a Kubernetes watch reports to the catalog, until the catalog or the process ends. `input`
-/// converts the change, and `health` learns whether the watch works.
-async fn forward<K, F>(
+/// Converts each change that a Kubernetes watch reports and sends it to the catalog, until the catalog or the process
+/// ends. After an error of the watch, logs it and waits.
+async fn forward<K: Send>(
     resource: &'static str,
     changes: impl Stream<Item = Result<WatchChange<K>, watcher::Error>> + Send,
     sender: Inputs,
     stop: CancellationToken,
-    health: Option<Arc<WatchHealth>>,
-    mut input: F,
-) where
-    F: FnMut(WatchChange<K>) -> Option<Input> + Send,
-    K: Send,
-{
+    to_input: impl Fn(WatchChange<K>) -> Input + Send,
+) {
     pin_mut!(changes);
     let mut trouble = Trouble::default();
     while let Some(Some(change)) = stop.run_until_cancelled(changes.next()).await {
-        let input = match change {
-            Ok(change) => {
-                if let Some(health) = &health {
-                    health.record_success();
+        match change.map(&to_input) {
+            Ok(input) => {
+                if sender.send(input).await.is_err() {
+                    return;
                 }
-                input(change)
             }
             Err(error) => {
-                if let Some(health) = &health {
-                    health.record_failure(&error);
-                }
                 let wait = trouble.interrupted(resource, &error, SystemClock.instant());
                 stop.run_until_cancelled(tokio::time::sleep(wait)).await;
-                None
             }
-        };
-        if let Some(input) = input
-            && sender.send(input).await.is_err()
-        {
-            return;
         }
     }
 }
@@ -166,38 +153,31 @@ pub(super) async fn ingestors(
             Err(Unreadable { name, uid })
         }
     };
-    let to_input = move |change| {
-        Some(match change {
-            WatchChange::Listed(objects) => {
-                let mut listing = Listing::default();
-                for object in objects {
-                    match parse(object) {
-                        Ok(found) => listing.found.push(found),
-                        Err(unreadable) => listing.unreadable.push(unreadable),
-                    }
-                }
-                match &namespace {
-                    None => Input::IngestorsListed(listing),
-                    Some(namespace) => Input::IngestorsListedIn(namespace.clone(), listing),
+    let to_input = move |change| match change {
+        WatchChange::Listed(objects) => {
+            let mut listing = Listing::default();
+            for object in objects {
+                match parse(object) {
+                    Ok(found) => listing.found.push(found),
+                    Err(unreadable) => listing.unreadable.push(unreadable),
                 }
             }
-            WatchChange::Applied(object) => match parse(object) {
-                Ok(found) => Input::IngestorApplied(found),
-                Err(unreadable) => Input::IngestorUnreadable(unreadable),
-            },
-            WatchChange::Deleted(object) => Input::IngestorDeleted(name_of(object.meta())),
-        })
+            match &namespace {
+                None => Input::IngestorsListed(listing),
+                Some(namespace) => Input::IngestorsListedIn(namespace.clone(), listing),
+            }
+        }
+        WatchChange::Applied(object) => match parse(object) {
+            Ok(found) => Input::IngestorApplied(found),
+            Err(unreadable) => Input::IngestorUnreadable(unreadable),
+        },
+        WatchChange::Deleted(object) => Input::IngestorDeleted(name_of(object.meta())),
     };
-    let changes = changes(api, client::watching());
-    Box::pin(forward(
-        "Ingestors",
-        changes,
-        sender,
-        stop,
-        Some(health),
-        to_input,
-    ))
-    .await;
+    let changes = changes(api, client::watching()).inspect(|change| match change {
+        Ok(_) => health.record_success(),
+        Err(error) => health.record_failure(error),
+    });
+    Box::pin(forward("Ingestors", changes, sender, stop, to_input)).await;
 }
 
 /// Watches namespaces: their names, UIDs and annotations. `defaults` has the limits of a namespace whose annotations
@@ -209,33 +189,29 @@ pub(super) async fn namespaces(
     stop: CancellationToken,
 ) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
-    let to_input = |change: WatchChange<PartialObjectMeta<Namespace>>| {
-        let entry = |object: &PartialObjectMeta<Namespace>| {
-            let (allowance, unusable) = defaults.with(object.annotations());
-            for Unusable { annotation, why } in unusable {
-                let namespace = object.name_any();
-                warn!(%namespace, annotation, why, "an annotation of the namespace can't be used: the gateway's flags apply instead");
-            }
-            let uid = object.uid().unwrap_or_default();
-            (object.name_any(), NamespaceRead { uid, allowance })
-        };
-        Some(match change {
-            WatchChange::Listed(objects) => {
-                Input::NamespacesListed(objects.iter().map(entry).collect())
-            }
-            WatchChange::Applied(object) => {
-                let (name, read) = entry(&object);
-                Input::NamespaceApplied(name, read)
-            }
-            WatchChange::Deleted(object) => Input::NamespaceDeleted(object.name_any()),
-        })
+    let parse = |object: &PartialObjectMeta<Namespace>| {
+        let (allowance, unusable) = defaults.with(object.annotations());
+        for Unusable { annotation, why } in unusable {
+            let namespace = object.name_any();
+            warn!(%namespace, annotation, why, "an annotation of the namespace can't be used: the gateway's flags apply instead");
+        }
+        let uid = object.uid().unwrap_or_default();
+        (object.name_any(), NamespaceRead { uid, allowance })
+    };
+    let to_input = |change| match change {
+        WatchChange::Listed(list) => Input::NamespacesListed(list.iter().map(parse).collect()),
+        WatchChange::Applied(object) => {
+            let (name, read) = parse(&object);
+            Input::NamespaceApplied(name, read)
+        }
+        WatchChange::Deleted(object) => Input::NamespaceDeleted(object.name_any()),
     };
     let changes = changes(api, client::watching());
-    forward("namespaces", changes, sender, stop, None, to_input).await;
+    forward("namespaces", changes, sender, stop, to_input).await;
 }
 
 /// Kind of object that holds keys to verify requests with: Secrets and `ConfigMap`s.
-trait KeyObject:
+pub(super) trait KeyObject:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
     + fmt::Debug
@@ -244,7 +220,7 @@ trait KeyObject:
     + 'static
 {
     /// Returns the values in the Secret or `ConfigMap`, in buffers that are wiped when they are dropped.
-    fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>>;
+    fn into_content(self) -> SecretRead;
 
     /// Creates the message to the gateway's catalog of Ingestors about one Secret or `ConfigMap`.
     const OBJECT_INPUT: fn(Name, SecretRead) -> Input;
@@ -253,10 +229,10 @@ trait KeyObject:
 }
 
 impl KeyObject for Secret {
-    fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>> {
+    fn into_content(self) -> SecretRead {
         let data = self.data.unwrap_or_default().into_iter();
-        data.map(|(key, value)| (key, Arc::new(SecretSlice::from(value.0))))
-            .collect()
+        let values = data.map(|(key, value)| (key, Arc::new(SecretSlice::from(value.0))));
+        SecretRead::Values(values.collect())
     }
 
     const OBJECT_INPUT: fn(Name, SecretRead) -> Input = Input::Secret;
@@ -264,62 +240,34 @@ impl KeyObject for Secret {
 }
 
 impl KeyObject for ConfigMap {
-    fn values(self) -> BTreeMap<String, Arc<SecretSlice<u8>>> {
+    fn into_content(self) -> SecretRead {
         let text = self.data.unwrap_or_default().into_iter();
         let text = text.map(|(key, value)| (key, value.into_bytes()));
         let binary = self.binary_data.unwrap_or_default().into_iter();
         let binary = binary.map(|(key, value)| (key, value.0));
-        text.chain(binary)
-            .map(|(key, value)| (key, Arc::new(SecretSlice::from(value))))
-            .collect()
+        let values = text.chain(binary);
+        let values = values.map(|(key, value)| (key, Arc::new(SecretSlice::from(value))));
+        SecretRead::Values(values.collect())
     }
 
     const OBJECT_INPUT: fn(Name, SecretRead) -> Input = Input::ConfigMap;
     const LIST_INPUT: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::ConfigMapsListed;
 }
 
-/// Watches the Secrets or `ConfigMap`s that `key` identifies, and reports their values to the gateway's catalog.
-pub(super) async fn key_objects(
+/// Watches the Secrets or `ConfigMap`s that `key` identifies, and reports their values to the catalog until that
+/// ends. Also reads those that Ingestors newly need (`rereads`).
+pub(super) async fn keys<K: KeyObject>(
     client: Client,
     key: WatchKey,
     sender: Inputs,
-    stop: CancellationToken,
-    rereads: Arc<RereadQueue>,
-) {
-    match key.kind {
-        Holder::Secret => key_objects_of_kind::<Secret>(client, key, sender, stop, rereads).await,
-        Holder::ConfigMap => {
-            key_objects_of_kind::<ConfigMap>(client, key, sender, stop, rereads).await;
-        }
-        // URLs are followed by `fetched`.
-        Holder::Url => {}
-    }
-}
-
-/// Watches one Secret or `ConfigMap`, or all of a namespace. Also reads those that Ingestors newly need (`rereads`).
-async fn key_objects_of_kind<K: KeyObject>(
-    client: Client,
-    key: WatchKey,
-    sender: Inputs,
-    stop: CancellationToken,
     rereads: Arc<RereadQueue>,
 ) {
     let api: Api<K> = Api::namespaced(client, &key.namespace);
     let mut config = client::watching();
-    if let Some(secret) = &key.name {
-        config = config.fields(&format!("metadata.name={secret}"));
+    if let Some(name) = &key.name {
+        config = config.fields(&format!("metadata.name={name}"));
     }
-    let watching = async {
-        loop {
-            let listing = follow_secrets(&api, &config, &key, &sender, &rereads).await;
-            if listing.is_err() {
-                return;
-            }
-        }
-    };
-    // This is stopped even while it sends: what this watch has read must not arrive after what its
-    // successor reads.
-    Box::pin(stop.run_until_cancelled(watching)).await;
+    while let Ok(()) = follow_secrets(&api, &config, &key, &sender, &rereads).await {}
 }
 
 /// Reports the changes of Secrets that a watch sees to the gateway's catalog of Ingestors, until everything must be
@@ -391,43 +339,31 @@ async fn follow_secrets<K: KeyObject>(
 /// Reads one Secret of a namespace with a request of its own. Returns its content, with the resource version at
 /// which it was read. `None`: it can't be read this way.
 async fn read_one<K: KeyObject>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
-    // A list of one: who may watch a namespace may list it, and it says its version also of nothing.
+    // A list, because whoever may watch may list, and because a list has a version even if the Secret is missing.
     let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
     let list = api.list(&by_name).await.ok()?;
     let version = list.metadata.resource_version?.parse().ok()?;
-    let mut list = list.items.into_iter();
-    let secret = list.find(|secret| secret.name_any() == *name);
-    Some((version, secret.map_or(SecretRead::Missing, values)))
+    Some((version, find_content(list.items, name)))
 }
 
+/// Converts a change that the watch `key` reports to an input of the catalog.
 fn secret_input<K: KeyObject>(key: &WatchKey, change: WatchChange<K>) -> Input {
-    match (change, &key.name) {
+    let (name, content) = match (change, &key.name) {
         (WatchChange::Listed(objects), None) => {
-            let read = objects
-                .into_iter()
-                .map(|secret| (secret.name_any(), values(secret)));
-            K::LIST_INPUT(key.namespace.clone(), read.collect())
+            let objects = objects.into_iter();
+            let contents = objects.map(|object| (object.name_any(), object.into_content()));
+            return K::LIST_INPUT(key.namespace.clone(), contents.collect());
         }
-        (WatchChange::Listed(objects), Some(name)) => {
-            let watched = objects
-                .into_iter()
-                .find(|secret| secret.name_any() == *name);
-            let read = watched.map_or(SecretRead::Missing, values);
-            K::OBJECT_INPUT((key.namespace.clone(), name.clone()), read)
-        }
-        (WatchChange::Applied(secret), _) => {
-            let name = secret.name_any();
-            K::OBJECT_INPUT((key.namespace.clone(), name), values(secret))
-        }
-        (WatchChange::Deleted(secret), _) => K::OBJECT_INPUT(
-            (key.namespace.clone(), secret.name_any()),
-            SecretRead::Missing,
-        ),
-    }
+        (WatchChange::Listed(objects), Some(name)) => (name.clone(), find_content(objects, name)),
+        (WatchChange::Applied(object), _) => (object.name_any(), object.into_content()),
+        (WatchChange::Deleted(object), _) => (object.name_any(), SecretRead::Missing),
+    };
+    K::OBJECT_INPUT((key.namespace.clone(), name), content)
 }
 
-fn values(held: impl KeyObject) -> SecretRead {
-    SecretRead::Values(held.values())
+fn find_content<K: KeyObject>(objects: Vec<K>, name: &str) -> SecretRead {
+    let object = objects.into_iter().find(|object| object.name_any() == name);
+    object.map_or(SecretRead::Missing, K::into_content)
 }
 
 #[cfg(test)]

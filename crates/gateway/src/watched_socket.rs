@@ -29,7 +29,6 @@ pub(super) struct WatchedSocket<S> {
     /// Bytes that were read from the client to detect the protocol. The HTTP library gets them first.
     prefix: Bytes,
     activity: Arc<Activity>,
-    /// Parser for the HTTP/2 frames that the client sends, which shows when a request's header is incomplete.
     frames: FrameScanner,
     /// Unwritten rest of the gateway's own response to a request that the HTTP library has refused. It replaces the
     /// library's response.

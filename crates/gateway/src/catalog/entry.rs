@@ -36,17 +36,14 @@ pub(super) struct Entry {
     endpoint: Result<Arc<Endpoint>, InvalidEndpoint>,
     rate_limiter: Option<Arc<TokenBucket>>,
     share_full: Arc<AtomicBool>,
-    /// True if the Ingestor's `spec.source` has changed since the route to its endpoint was computed. `moved` says
-    /// whether the endpoint's path has changed, too.
+    /// True if the Ingestor's `spec.source` has changed since the route to its endpoint was computed.
     is_source_edited: bool,
     is_path_changed: bool,
     copies: Arc<Copies>,
-    /// Rules that turn the Ingestor's new events into Observations (its decision spec): the last ones that compiled
-    /// and that the journal has stored.
+    /// Last decision spec that compiled and that the journal has stored.
     spec_in_force: Option<Spec>,
-    /// Newer rules for the Ingestor's events, which are used as soon as the journal has stored them.
-    pending_spec: Option<Spec>,
-    /// Reason why the Ingestor's newest rules for its events were refused. `None`: they weren't.
+    /// Newer decision spec, which is used as soon as the journal has stored it.
+    pub(super) pending_spec: Option<Spec>,
     spec_refusal: Option<Refusal>,
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its rules are in use or refused.
     checked_generation: Option<i64>,
@@ -55,11 +52,7 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn new(uid: IngestorUid, found: Found) -> Self {
-        let spec = found
-            .in_force
-            .as_ref()
-            .map(|stored| spec_from_text(stored.digest, &stored.text));
-        Self {
+        let mut entry = Self {
             uid,
             path: Arc::from(""),
             created_at: None,
@@ -70,46 +63,45 @@ impl Entry {
             is_source_edited: false,
             is_path_changed: false,
             copies: Arc::default(),
-            spec_in_force: spec,
+            spec_in_force: found
+                .in_force
+                .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
             spec_refusal: None,
             checked_generation: None,
             reported_facts: None,
             ingestor: found.ingestor.clone(),
-        }
-        .updated(found.ingestor)
+        };
+        entry.set_ingestor(found.ingestor);
+        entry
     }
 
-    /// Updates the catalog's entry after its Ingestor has changed. The endpoint's rate limiter keeps its state if
-    /// the limit is the same.
-    pub(super) fn updated(mut self, ingestor: Ingestor) -> Self {
+    /// Replaces the Ingestor by its newest version, and reads the endpoint's path and settings from it.
+    pub(super) fn set_ingestor(&mut self, ingestor: Ingestor) {
         let (namespace, path) = claimed_path(&ingestor).unwrap_or_default();
         let path = routes::path(&namespace, &path);
         self.is_path_changed |= path != self.path;
         self.is_source_edited |= ingestor.spec.source != self.ingestor.spec.source;
         self.path = path;
-        let created = ingestor.metadata.creation_timestamp.as_ref();
-        self.created_at = created.map(|time| time.0);
+        let created_at = ingestor.metadata.creation_timestamp.as_ref();
+        self.created_at = created_at.map(|time| time.0);
         self.endpoint = Endpoint::of(&ingestor).map(Arc::new);
         if let Ok(endpoint) = &self.endpoint {
-            let rate = endpoint.rate;
-            let quota = Quota::new(rate.requests_per_second, rate.burst);
-            let kept = self
-                .rate_limiter
-                .take()
-                .filter(|bucket| bucket.quota() == quota);
-            self.rate_limiter = Some(kept.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))));
+            let quota = Quota::new(endpoint.rate.requests_per_second, endpoint.rate.burst);
+            // An unchanged limit keeps its count of requests.
+            if self.rate_limiter.as_deref().map(TokenBucket::quota) != Some(quota) {
+                self.rate_limiter = Some(Arc::new(TokenBucket::new(quota)));
+            }
         }
         self.ingestor = ingestor;
-        self
     }
 
+    /// Returns the namespace and the path at which the Ingestor wants its endpoint.
     pub(super) fn claim(&self) -> Option<Name> {
         claimed_path(&self.ingestor)
     }
 
-    /// Returns the Secrets, `ConfigMap`s and URLs from which the Ingestor takes keys, each with the Ingestor's
-    /// namespace.
+    /// Returns the Secrets, `ConfigMap`s and URLs from which the Ingestor takes keys.
     pub(super) fn key_references(&self) -> impl Iterator<Item = (Holder, Name)> {
         let (namespace, _) = name_of(&self.ingestor.metadata);
         let endpoint = self.endpoint.as_ref().ok();
@@ -120,86 +112,67 @@ impl Entry {
         })
     }
 
-    #[cfg(test)]
-    pub(super) const fn waits_for_journal(&self) -> bool {
-        self.pending_spec.is_some()
-    }
-
-    /// Returns the path of the Ingestor's endpoint, and the Ingestor's UID. `None`: the gateway has no route to the
-    /// endpoint.
+    /// Returns the path of the Ingestor's route, and the Ingestor's UID. `None`: it has no route.
     pub(super) fn served_path(&self) -> Option<(Arc<str>, IngestorUid)> {
         let route = self.route.as_ref();
         route.map(|_| (Arc::clone(&self.path), self.uid.clone()))
     }
 
-    /// Returns whether the Ingestor's events come from inside the cluster, through a core, instead of through a
-    /// webhook endpoint.
+    /// Returns whether the Ingestor's events come from inside the cluster instead of through a webhook.
     pub(super) fn has_cluster_source(&self) -> bool {
         self.ingestor.spec.source.inside().is_some()
     }
 
-    /// Compares the Ingestor's decision spec with those in force. Returns the new text to write to the journal if
-    /// the two differ and the new rules compile. Only one write runs at a time, so that the last text written is
-    /// the newest.
+    /// Returns the Ingestor's decision spec if it is new and valid, and so must be written to the journal. Only one
+    /// write runs at a time, so that the last text written is the newest.
     pub(super) fn spec_to_store(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
         if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
         }
-        let wanted = DecisionSpec::of(&self.ingestor, namespace_uid);
-        let text = match wanted.to_text() {
-            Ok(text) => text,
-            Err(error) => {
-                self.spec_refusal = Some(Refusal::Configuration(error.to_string()));
-                self.checked_generation = self.ingestor.metadata.generation;
-                return None;
-            }
-        };
-        let digest = SpecDigest::of(&text);
-        if self
-            .spec_in_force
-            .as_ref()
-            .is_some_and(|spec| spec.digest == digest)
-        {
-            self.spec_refusal = None;
+        let checked = self.check_spec(DecisionSpec::of(&self.ingestor, namespace_uid));
+        self.spec_refusal = checked.as_ref().err().cloned();
+        let Ok(Some(text)) = checked else {
             self.checked_generation = self.ingestor.metadata.generation;
             return None;
+        };
+        self.pending_spec = Some(spec_from_text(SpecDigest::of(&text), &text));
+        Some(text.into())
+    }
+
+    /// Compiles and lints a decision spec, and returns its text. `None`: it is in force already.
+    fn check_spec(&self, spec: DecisionSpec) -> Result<Option<String>, Refusal> {
+        let text = spec.to_text();
+        let text = text.map_err(|error| Refusal::Configuration(error.to_string()))?;
+        if self.is_in_force(&text) {
+            return Ok(None);
         }
-        let endpoint = self.endpoint.as_deref().ok();
-        let is_in_force = self.is_in_force_in_earlier_dialect(&wanted);
-        let errors: Vec<String> = match Compiled::new(wanted) {
+        // An upgrade alone must not make the gateway refuse a spec that an earlier release has put in force.
+        let earlier_dialect = DecisionSpec {
+            dialect: 0,
+            ..spec.clone()
+        };
+        let earlier_text = earlier_dialect.to_text();
+        let errors: Vec<String> = match Compiled::new(spec) {
             Err(errors) => errors.iter().map(ToString::to_string).collect(),
-            Ok(_) if is_in_force => Vec::new(),
-            // Only a new spec is refused for this. One that an earlier release has put in force stays.
-            Ok(_) => mapping_lints::find(&self.ingestor, endpoint)
+            Ok(_) if earlier_text.is_ok_and(|text| self.is_in_force(&text)) => Vec::new(),
+            Ok(_) => mapping_lints::find(&self.ingestor, self.endpoint.as_deref().ok())
                 .into_iter()
                 .filter(|finding| finding.fatal)
                 .map(|finding| format!("{}: {}", finding.field, finding.why))
                 .collect(),
         };
         if !errors.is_empty() {
-            self.spec_refusal = Some(Refusal::Expression(errors.join("; ")));
-            self.checked_generation = self.ingestor.metadata.generation;
-            return None;
+            return Err(Refusal::Expression(errors.join("; ")));
         }
-        self.spec_refusal = None;
-        self.pending_spec = Some(spec_from_text(digest, &text));
-        Some(text.into())
+        Ok(Some(text))
     }
 
-    /// Returns whether the Ingestor's rules for events that are in use say the same as `wanted`, but were written
-    /// by an earlier release of the gateway. An upgrade alone must not make the gateway refuse such rules.
-    fn is_in_force_in_earlier_dialect(&self, wanted: &DecisionSpec) -> bool {
-        let earlier = DecisionSpec {
-            dialect: 0,
-            ..wanted.clone()
-        };
-        let text = earlier.to_text();
-        let in_force = self.spec_in_force.as_ref().map(|spec| spec.digest);
-        text.is_ok_and(|text| in_force == Some(SpecDigest::of(&text)))
+    fn is_in_force(&self, spec_text: &str) -> bool {
+        let in_force = self.spec_in_force.as_ref();
+        in_force.is_some_and(|spec| spec.digest == SpecDigest::of(spec_text))
     }
 
-    /// Records that the journal has stored the Ingestor's new rules for events, which have the digest `stored_digest`. They
-    /// are used from now on. `None`: the journal could not store them, and the gateway will try again.
+    /// Puts the pending decision spec in force if the journal has stored it. Otherwise it will be written again.
     pub(super) fn record_stored_spec(&mut self, stored_digest: Option<SpecDigest>) {
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
@@ -207,8 +180,8 @@ impl Entry {
         }
     }
 
-    /// Computes the route to the Ingestor's endpoint, and the Ingestor's state. Returns the state if it has
-    /// changed: a core writes it into the Ingestor's status.
+    /// Computes the route to the Ingestor's endpoint, and the facts that a core writes into its status. Returns the
+    /// facts if they have changed.
     pub(super) fn rebuild(
         &mut self,
         owns_path: bool,
@@ -225,11 +198,9 @@ impl Entry {
             ..Facts::default()
         };
         let previous_route = self.route.take();
-        let previous_route = previous_route.filter(|route| {
-            self.is_source_edited
-                && !self.is_path_changed
-                && matches!(route.state, State::Open { .. })
-        });
+        let may_keep_route = self.is_source_edited && !self.is_path_changed;
+        let previous_route = previous_route
+            .filter(|route| may_keep_route && matches!(route.state, State::Open { .. }));
         match (&self.endpoint, &self.rate_limiter) {
             _ if self.has_cluster_source() => {
                 facts.generation = self.checked_generation;
@@ -237,10 +208,9 @@ impl Entry {
             }
             (Ok(endpoint), Some(bucket)) if owns_path && self.ingestor.spec.enabled => {
                 let (state, all_keys_read) =
-                    self.route_state(endpoint, (key_objects, tenant), context, &mut facts);
-                if let (false, Some(route), Some(reported)) =
-                    (all_keys_read, previous_route, &self.reported_facts)
-                {
+                    self.route_state(endpoint, key_objects, tenant, context, &mut facts);
+                let previous = previous_route.zip(self.reported_facts.as_ref());
+                if let Some((route, reported)) = previous.filter(|_| !all_keys_read) {
                     // Senders go on as they did until the new keys have been read, some moments later.
                     facts = Facts {
                         endpoint: facts.endpoint,
@@ -282,7 +252,8 @@ impl Entry {
     fn route_state(
         &self,
         endpoint: &Endpoint,
-        (key_objects, tenant): (&AllKeyObjects, &Arc<Tenant>),
+        key_objects: &AllKeyObjects,
+        tenant: &Arc<Tenant>,
         context: EndpointInfo<'_>,
         facts: &mut Facts,
     ) -> (State, bool) {
@@ -313,19 +284,14 @@ impl Entry {
             }
         }
         facts.secret = SecretState::of_all(unusable, verifiers.is_empty());
-        let closed = |is_syncing| {
-            let kind = if is_syncing {
-                Kind::NotInSync
-            } else {
-                Kind::Closed
-            };
-            (State::Closed(kind), all_keys_read)
-        };
-        if verifiers.is_empty() {
-            return closed(!all_keys_read);
-        }
-        let Some(spec) = self.spec_in_force.clone() else {
-            return closed(self.pending_spec.is_some() || self.spec_refusal.is_none());
+        let closed = |kind| (State::Closed(kind), all_keys_read);
+        let is_spec_coming = self.pending_spec.is_some() || self.spec_refusal.is_none();
+        let spec = match self.spec_in_force.clone() {
+            _ if verifiers.is_empty() && all_keys_read => return closed(Kind::Closed),
+            _ if verifiers.is_empty() => return closed(Kind::NotInSync),
+            None if is_spec_coming => return closed(Kind::NotInSync),
+            None => return closed(Kind::Closed),
+            Some(spec) => spec,
         };
         let security = verifiers.iter().flat_map(Verifier::security_headers);
         let open = State::Open {
@@ -342,12 +308,12 @@ impl Entry {
 /// Returns why the API server gets no Observations of an Ingestor, if its status says so.
 fn writes_held_message(ingestor: &Ingestor) -> Option<String> {
     let conditions = &ingestor.status.as_ref()?.conditions;
-    let held = conditions
-        .iter()
-        .find(|condition| condition.reason == Reason::WritesHeld.as_str())?;
+    let is_held = |reason: &str| reason == Reason::WritesHeld.as_str();
+    let held = conditions.iter().find(|entry| is_held(&entry.reason))?;
     Some(held.message.clone())
 }
 
+/// Reason why an entry of `auth` has no verifier.
 enum NoVerifier {
     Unread,
     Secret(SecretState),
@@ -367,19 +333,19 @@ fn build_verifier(
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
     };
     let fault = |fault| NoVerifier::Secret(secret_state(holder, name, fault));
-    let read = &key_objects.for_kind(holder).contents;
-    let held = match read.get(&(context.namespace.to_owned(), name.to_owned())) {
+    let contents = &key_objects.get(holder).contents;
+    let held = match contents.get(&(context.namespace.to_owned(), name.to_owned())) {
         None => return Err(NoVerifier::Unread),
         Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
         Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
         Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
-    let built = Verifier::with_held(context, auth, held).map_err(|error| match error {
-        Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
-        Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
-    });
-    let (verifier, held) = built?;
+    let (verifier, held) =
+        Verifier::with_held(context, auth, held).map_err(|error| match error {
+            Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
+            Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
+        })?;
     let unused = (held.unused > 0 && holder == Holder::Secret).then(|| Unused {
         secret: name.to_owned(),
         values: held.unused,
@@ -406,6 +372,7 @@ enum KeyFault {
     Unfit(String),
 }
 
+/// Describes a fault of an object with keys for the Ingestor's status.
 fn secret_state(holder: Holder, name: &str, fault: KeyFault) -> SecretState {
     let name = name.to_owned();
     let why = match (holder, fault) {

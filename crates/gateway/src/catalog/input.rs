@@ -24,17 +24,13 @@ pub enum Input {
     IngestorsListed(Listing),
     /// All Ingestors of one namespace were listed. This happens if the gateway watches only some namespaces.
     IngestorsListedIn(String, Listing),
-    /// An Ingestor was created or changed.
     IngestorApplied(Found),
     /// An Ingestor was created or changed, and can't be parsed.
     IngestorUnreadable(Unreadable),
-    /// An Ingestor was deleted.
     IngestorDeleted(Name),
     /// All namespaces of the cluster were listed, each with its name, UID and limits.
     NamespacesListed(Vec<(String, NamespaceRead)>),
-    /// A namespace was created or changed.
     NamespaceApplied(String, NamespaceRead),
-    /// A namespace was deleted.
     NamespaceDeleted(String),
     /// A Secret that Ingestors reference was read, or could not be read.
     Secret(Name, SecretRead),
@@ -51,7 +47,6 @@ pub enum Input {
     SecretsForbidden(WatchKey),
     /// The journal has stored an Ingestor's decision spec, or has failed to store them.
     SpecPut {
-        /// Ingestor whose rules for events the journal has stored, or failed to store.
         ingestor: IngestorUid,
         /// Digest of the stored rules for events. `None`: the journal failed to store them.
         put: Option<SpecDigest>,
@@ -59,7 +54,6 @@ pub enum Input {
     /// The journal failed to remove the data of a deleted Ingestor ([`Action::Forget`]), and the next attempt is
     /// due.
     NotForgotten {
-        /// UID of the deleted Ingestor.
         ingestor: IngestorUid,
         /// Number of failed attempts to remove the Ingestor's data. The wait before the next one grows with it.
         attempt: u32,
@@ -90,14 +84,12 @@ pub struct Listing {
 pub struct Unreadable {
     /// Namespace and name of the Ingestor. If a new Ingestor with this name appears, this one was deleted.
     pub name: Name,
-    /// UID of the Ingestor, by which the journal knows it.
     pub uid: IngestorUid,
 }
 
 /// An Ingestor as the API server shows it, with its decision spec from the journal.
 #[derive(Debug)]
 pub struct Found {
-    /// The Ingestor as the watch shows it, with its status.
     pub ingestor: Ingestor,
     /// Newest decision spec that the journal has stored. A restarted gateway continues with it, and doesn't store
     /// it again. `None`: the journal has none.
@@ -109,14 +101,12 @@ pub struct Found {
 pub enum Action {
     /// Store an Ingestor's rules for events in the journal, and report the result as [`Input::SpecPut`].
     PutSpec {
-        /// Ingestor whose rules for events must be stored.
         ingestor: IngestorUid,
         /// Rules for events (the decision spec) as JSON. The journal computes their digest.
         text: Arc<str>,
     },
     /// Tell the journal that an Ingestor was deleted, and report [`Input::NotForgotten`] if the call fails.
     Forget {
-        /// UID of the deleted Ingestor, whose spec and keys the journal may remove.
         ingestor: IngestorUid,
         /// Number of failed attempts to tell the journal of the Ingestor's deletion. The next wait grows with it.
         attempt: u32,

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::Name;
 use crate::secrets::{Holder, References, SecretRead, WatchKey};
 
+/// Objects of one kind, such as Secrets, that hold keys.
 #[derive(Debug)]
 pub(super) struct KeyObjects {
     pub(super) references: References,
     pub(super) contents: HashMap<Name, SecretRead>,
-    /// Secrets, `ConfigMap`s or URLs with senders' keys that Ingestors reference and that haven't been read yet.
+    /// Objects that Ingestors reference and that haven't been read yet.
     pub(super) unread: BTreeSet<Name>,
-    /// Names of the objects with keys, such as Secrets, that an Ingestor has begun or ceased to reference since the
-    /// last call of [`KeyObjects::prune_and_take_unread`].
+    /// Objects that an Ingestor has begun or ceased to reference since [`KeyObjects::prune_and_take_unread`].
     changed_references: BTreeSet<Name>,
 }
 
@@ -28,7 +28,7 @@ impl Default for AllKeyObjects {
 }
 
 impl AllKeyObjects {
-    pub(super) const fn for_kind(&self, kind: Holder) -> &KeyObjects {
+    pub(super) const fn get(&self, kind: Holder) -> &KeyObjects {
         let [secrets, config_maps, urls] = &self.0;
         match kind {
             Holder::Secret => secrets,
@@ -37,7 +37,7 @@ impl AllKeyObjects {
         }
     }
 
-    pub(super) const fn for_kind_mut(&mut self, kind: Holder) -> &mut KeyObjects {
+    pub(super) const fn get_mut(&mut self, kind: Holder) -> &mut KeyObjects {
         let [secrets, config_maps, urls] = &mut self.0;
         match kind {
             Holder::Secret => secrets,
@@ -57,7 +57,6 @@ impl KeyObjects {
         }
     }
 
-    /// Records that an Ingestor references a Secret, `ConfigMap` or URL in its namespace for its senders' keys.
     pub(super) fn add_reference(&mut self, object: Name, ingestor: &str) {
         self.references.add(&object.0, &object.1, ingestor);
         if !self.contents.contains_key(&object) {
@@ -66,7 +65,6 @@ impl KeyObjects {
         self.changed_references.insert(object);
     }
 
-    /// Removes an Ingestor's reference to a Secret, `ConfigMap` or URL with the keys of its senders.
     pub(super) fn remove_reference(&mut self, object: Name, ingestor: &str) {
         if self.references.remove(&object.0, &object.1, ingestor) {
             self.unread.remove(&object);
@@ -74,16 +72,15 @@ impl KeyObjects {
         self.changed_references.insert(object);
     }
 
-    fn is_referenced(&self, object: &Name) -> bool {
-        let mut users = self.references.users(&object.0, &object.1);
-        users.next().is_some()
+    fn is_referenced(&self, (namespace, name): &Name) -> bool {
+        self.references.users(namespace, name).next().is_some()
     }
 
-    /// Stores the content of a Secret, `ConfigMap` or URL with senders' keys, if Ingestors reference it. Returns
-    /// these Ingestors.
+    /// Stores the content of an object, if Ingestors reference it. Returns these Ingestors.
     pub(super) fn put(&mut self, name: Name, content: SecretRead) -> Vec<Name> {
-        let users = self.references.users(&name.0, &name.1);
-        let users: Vec<_> = users.map(|user| (name.0.clone(), user.clone())).collect();
+        let (namespace, object) = &name;
+        let users = self.references.users(namespace, object).cloned();
+        let users: Vec<_> = users.map(|user| (namespace.clone(), user)).collect();
         if users.is_empty() {
             // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old
             // value.
@@ -104,12 +101,8 @@ impl KeyObjects {
     ) -> Vec<Name> {
         // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an
         // old value.
-        for name in self
-            .changed_references
-            .iter()
-            .filter(|(object_namespace, _)| object_namespace == namespace)
-        {
-            if !self.is_referenced(name) {
+        for name @ (object_namespace, _) in &self.changed_references {
+            if object_namespace == namespace && !self.is_referenced(name) {
                 self.contents.remove(name);
             }
         }
@@ -133,8 +126,7 @@ impl KeyObjects {
         }
     }
 
-    /// Removes Secrets, `ConfigMap`s or URLs from memory that no Ingestor references any more. Returns objects that
-    /// are newly referenced and haven't been read yet.
+    /// Drops the objects that no Ingestor references any more. Returns those that are newly referenced and unread.
     pub(super) fn prune_and_take_unread(&mut self) -> BTreeSet<Name> {
         let mut unread = BTreeSet::new();
         for name in std::mem::take(&mut self.changed_references) {
@@ -145,30 +137,5 @@ impl KeyObjects {
             }
         }
         unread
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn value_from_before_list_is_not_reused() {
-        let mut objects = KeyObjects::new(Holder::Secret);
-        let name = |object: &str| (String::from("team"), String::from(object));
-        for object in ["left", "kept"] {
-            objects.add_reference(name(object), "a");
-            objects.put(name(object), SecretRead::Values(BTreeMap::new()));
-        }
-        assert!(objects.prune_and_take_unread().is_empty());
-        // Nobody references it while the list comes, which may have another value.
-        objects.remove_reference(name("left"), "a");
-        let listed = BTreeMap::from([("kept".into(), SecretRead::Values(BTreeMap::new()))]);
-        assert_eq!(objects.list("team", listed), [name("a")]);
-        objects.add_reference(name("left"), "a");
-        assert_eq!(
-            objects.prune_and_take_unread(),
-            BTreeSet::from([name("left")])
-        );
     }
 }

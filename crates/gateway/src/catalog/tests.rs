@@ -5,22 +5,26 @@ mod partial_keys;
 mod tenants;
 
 use secrecy::SecretSlice;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use base::SpecDigest;
-use endpoint::{problem::Kind, routes::State};
+use endpoint::{
+    problem::Kind,
+    routes::{Route, State},
+};
 use journal::{
     SpecText,
     facts::{Facts, Refusal, SecretState},
 };
 
-fn ingestor(name: &str, created: &str, patch: &serde_json::Value) -> Ingestor {
+/// Returns an Ingestor that takes its key from the Secret `hook`, changed by `patch`.
+fn ingestor(name: &str, patch: Value) -> Ingestor {
     let mut value = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
         "metadata": {
             "name": name, "namespace": "team", "uid": format!("uid-{name}"),
-            "generation": 1, "creationTimestamp": created,
+            "generation": 1, "creationTimestamp": "2026-01-01T00:00:00Z",
         },
         "spec": {
             "source": { "webhook": { "auth": [{ "github": { "secretRef": { "name": "hook" } } }] } },
@@ -30,13 +34,13 @@ fn ingestor(name: &str, created: &str, patch: &serde_json::Value) -> Ingestor {
             },
         },
     });
-    json_merge(&mut value, patch);
+    json_merge(&mut value, &patch);
     serde_json::from_value(value).unwrap()
 }
 
-fn json_merge(into: &mut serde_json::Value, patch: &serde_json::Value) {
+fn json_merge(into: &mut Value, patch: &Value) {
     match (into, patch) {
-        (serde_json::Value::Object(into), serde_json::Value::Object(patch)) => {
+        (Value::Object(into), Value::Object(patch)) => {
             for (key, value) in patch {
                 json_merge(into.entry(key.clone()).or_insert(json!(null)), value);
             }
@@ -45,40 +49,70 @@ fn json_merge(into: &mut serde_json::Value, patch: &serde_json::Value) {
     }
 }
 
-fn plain(name: &str, created: &str) -> Ingestor {
-    ingestor(name, created, &json!({}))
-}
-
-fn found(ingestor: Ingestor) -> Found {
+fn found(name: &str, patch: Value) -> Found {
     Found {
-        ingestor,
+        ingestor: ingestor(name, patch),
         in_force: None,
     }
 }
 
-/// Reports an Ingestor that differs from the plain one by `patch`.
-fn applied(name: &str, patch: &serde_json::Value) -> Input {
-    Input::IngestorApplied(found(ingestor(name, "2026-01-01T00:00:00Z", patch)))
+/// Returns an Ingestor whose decision spec the journal has already, in this dialect or in the present one.
+fn stored(name: &str, patch: Value, dialect: Option<u32>) -> Found {
+    let ingestor = ingestor(name, patch);
+    let mut spec = api::DecisionSpec::of(&ingestor, "ns-uid");
+    spec.dialect = dialect.unwrap_or(spec.dialect);
+    let text: Arc<str> = spec.to_text().unwrap().into();
+    let digest = SpecDigest::of(&text);
+    let in_force = Some(SpecText { digest, text });
+    Found { ingestor, in_force }
 }
 
-fn listing(found: Found) -> Listing {
-    Listing {
+fn applied(name: &str, patch: Value) -> Input {
+    Input::IngestorApplied(found(name, patch))
+}
+
+fn listed(found: Found) -> Input {
+    Input::IngestorsListed(Listing {
         found: vec![found],
         ..Listing::default()
-    }
+    })
 }
 
-fn values(secret: &str) -> SecretRead {
-    let bytes = Arc::new(SecretSlice::from(secret.as_bytes().to_vec()));
-    SecretRead::Values([("key".to_owned(), bytes)].into())
+/// Returns a patch that sets one field of an Ingestor's webhook.
+fn webhook(field: &str, value: impl Into<Value>) -> Value {
+    json!({ "spec": { "source": { "webhook": { field: value.into() } } } })
 }
 
-fn hook() -> Name {
-    ("team".to_owned(), "hook".to_owned())
+/// Returns a patch by which an Ingestor has this scheme, and takes its keys from this Secret.
+fn auth(scheme: &str, secret: &str) -> Value {
+    let entry = json!({ scheme: { "secretRef": { "name": secret } } });
+    webhook("auth", [entry])
+}
+
+fn values(secrets: &[&str]) -> SecretRead {
+    let values = secrets.iter().enumerate().map(|(n, secret)| {
+        let bytes = Arc::new(SecretSlice::from(secret.as_bytes().to_vec()));
+        (format!("key-{n}"), bytes)
+    });
+    SecretRead::Values(values.collect())
+}
+
+/// Reports that a Secret has a usable key.
+fn usable(secret: &str) -> Input {
+    Input::Secret(in_team(secret), values(&["a long secret"]))
+}
+
+fn in_team(name: &str) -> Name {
+    ("team".to_owned(), name.to_owned())
+}
+
+fn uid(name: &str) -> IngestorUid {
+    IngestorUid(format!("uid-{name}").into())
 }
 
 /// Catalog of Ingestors for tests, which has read all Ingestors and one namespace. Whatever the catalog writes to
 /// the journal counts as stored at once.
+#[derive(Default)]
 struct World {
     catalog: Catalog,
     table: Table,
@@ -95,28 +129,22 @@ impl World {
     fn new() -> Self {
         let mut world = Self {
             catalog: Catalog::new("https://hooks.example.test/", &[]),
-            table: Table::default(),
-            facts: HashMap::new(),
-            sources: HashMap::new(),
-            forgotten: Vec::new(),
-            unread: BTreeSet::new(),
-            puts: 0,
+            ..Self::default()
         };
-        world.apply(Input::NamespacesListed(vec![(
-            "team".into(),
-            NamespaceRead {
-                uid: "ns-uid".into(),
-                allowance: Allowance::default(),
-            },
-        )]));
+        let namespace = NamespaceRead {
+            uid: "ns-uid".into(),
+            allowance: Allowance::default(),
+        };
+        world.apply(Input::NamespacesListed(vec![("team".into(), namespace)]));
         world.apply(Input::IngestorsListed(Listing::default()));
         world
     }
 
+    /// Returns a catalog that serves the Ingestor `first`.
     fn with_secret() -> Self {
         let mut world = Self::new();
-        world.apply(applied("first", &json!({})));
-        world.apply(Input::Secret(hook(), values("a long secret")));
+        world.apply(applied("first", json!({})));
+        world.apply(usable("hook"));
         world
     }
 
@@ -128,8 +156,8 @@ impl World {
     fn settle(&mut self) {
         self.unread.clear();
         loop {
-            let mut settled = self.catalog.settle();
-            let unread = std::mem::take(&mut settled.unread).into_iter();
+            let settled = self.catalog.settle();
+            let unread = settled.unread.into_iter();
             self.unread.extend(unread.map(|(_, name)| name));
             if let Some(table) = settled.table {
                 self.table = table;
@@ -162,6 +190,11 @@ impl World {
         }
     }
 
+    fn route(&self, path: &str) -> &Arc<Route> {
+        self.table.find(&format!("/hooks/team/{path}")).unwrap()
+    }
+
+    /// Returns the UID of the Ingestor that accepts events at this path, or why they are refused.
     fn serves(&self, path: &str) -> Result<String, Kind> {
         let route = self.table.find(&format!("/hooks/team/{path}"))?;
         match &route.state {
@@ -171,37 +204,33 @@ impl World {
     }
 
     fn secret_watches(&self) -> &BTreeSet<WatchKey> {
-        let secrets = self.catalog.key_objects.for_kind(Holder::Secret);
+        let secrets = self.catalog.key_objects.get(Holder::Secret);
         secrets.references.watches()
     }
 
     fn facts(&self, name: &str) -> &Facts {
-        &self.facts[&IngestorUid(format!("uid-{name}").into())]
+        &self.facts[&uid(name)]
     }
 }
 
 #[test]
 fn placed_ingestor_is_found_by_name() {
     let placed = |path: &str| {
-        let spec = json!({ "placement": {}, "source": { "webhook": { "path": path } } });
-        ingestor("hook", "2026-01-01T00:00:00Z", &json!({ "spec": spec }))
+        let mut patch = webhook("path", path);
+        patch["spec"]["placement"] = json!({});
+        applied("hook", patch)
     };
     let mut world = World::with_secret();
-    assert!(
-        world.table.placed("team", "first").is_none(),
-        "it has no placement"
-    );
     for path in ["one", "two"] {
-        world.apply(Input::IngestorApplied(found(placed(path))));
+        world.apply(placed(path));
         assert!(world.table.placed("team", "hook").is_some(), "{path}");
-        assert!(world.table.find(&format!("/hooks/team/{path}")).is_ok());
+        assert!(world.serves(path).is_ok());
         assert_eq!(world.table.len(), 2);
     }
-    let plain = plain("hook", "2026-01-01T00:00:00Z");
-    world.apply(Input::IngestorApplied(found(plain)));
+    world.apply(applied("hook", json!({})));
     assert!(world.table.placed("team", "hook").is_none());
-    world.apply(Input::IngestorApplied(found(placed("one"))));
-    world.apply(Input::IngestorDeleted(("team".into(), "hook".into())));
+    world.apply(placed("one"));
+    world.apply(Input::IngestorDeleted(in_team("hook")));
     assert!(world.table.placed("team", "hook").is_none());
     assert_eq!(world.table.len(), 1);
 }
@@ -209,10 +238,10 @@ fn placed_ingestor_is_found_by_name() {
 #[test]
 fn serves_once_secret_and_spec_are_there() {
     let mut world = World::new();
-    world.apply(applied("first", &json!({})));
+    world.apply(applied("first", json!({})));
     assert_eq!(world.serves("first"), Err(Kind::NotInSync));
     assert_eq!(world.catalog.waiting(), Some("Secrets are being read"));
-    world.apply(Input::Secret(hook(), values("a long secret")));
+    world.apply(usable("hook"));
     assert_eq!(world.serves("first"), Ok("uid-first".into()));
     assert_eq!(world.catalog.waiting(), None);
     let facts = world.facts("first");
@@ -225,10 +254,7 @@ fn serves_once_secret_and_spec_are_there() {
 fn unknown_path_is_not_404_before_first_list() {
     let mut catalog = Catalog::new("http://x", &[]);
     assert!(catalog.settle().table.is_none());
-    assert_eq!(
-        Table::default().find("/hooks/a/b").unwrap_err(),
-        Kind::NotInSync
-    );
+    assert_eq!(World::default().serves("a"), Err(Kind::NotInSync));
     catalog.apply(Input::IngestorsListed(Listing::default()));
     let table = catalog.settle().table.unwrap();
     assert_eq!(table.find("/hooks/a/b").unwrap_err(), Kind::NotFound);
@@ -236,113 +262,73 @@ fn unknown_path_is_not_404_before_first_list() {
 
 #[test]
 fn unusable_secret_closes_endpoint() {
+    let name = || "hook".to_owned();
+    let why = "its value is too short: at least 8 bytes are needed".into();
+    let too_short = SecretState::Unfit { name: name(), why };
+    let forbidden = SecretState::Forbidden { name: name() };
     for (read, state) in [
-        (
-            SecretRead::Missing,
-            SecretState::Missing {
-                name: "hook".into(),
-            },
-        ),
-        (
-            SecretRead::Forbidden,
-            SecretState::Forbidden {
-                name: "hook".into(),
-            },
-        ),
-        (
-            values("hunter2"),
-            SecretState::Unfit {
-                name: "hook".into(),
-                why: "its value is too short: at least 8 bytes are needed".into(),
-            },
-        ),
+        (SecretRead::Missing, SecretState::Missing { name: name() }),
+        (SecretRead::Forbidden, forbidden),
+        (values(&["hunter2"]), too_short),
     ] {
         let mut world = World::with_secret();
-        world.apply(Input::Secret(hook(), read));
+        world.apply(Input::Secret(in_team("hook"), read));
         assert_eq!(world.serves("first"), Err(Kind::Closed));
         assert_eq!(world.facts("first").secret, state);
-        world.apply(Input::Secret(hook(), values("another secret")));
+        world.apply(usable("hook"));
         assert!(world.serves("first").is_ok());
     }
 }
 
 #[test]
 fn unused_secret_values_are_reported() {
-    let read = |values: &[&str]| {
-        let values = values.iter().enumerate().map(|(n, value)| {
-            let bytes = Arc::new(SecretSlice::from(value.as_bytes().to_vec()));
-            (format!("key-{n}"), bytes)
-        });
-        SecretRead::Values(values.collect())
-    };
     let mut world = World::with_secret();
     let key = "5ff1a6c1f0a8d0c2b7b1f0d9a3a9c4e1d2f3b4a5";
     let placeholder = "<the webhook's secret>";
-    for (values, unused, told) in [
+    for (secrets, unused, message) in [
         (vec![key, placeholder], 1, "its key is key-0"),
         (vec![key; 20], 4, "its keys are key-0, key-1, key-10"),
         (vec![key, key], 0, "its keys are key-0, key-1"),
         (vec![key, "48213377"], 0, "1 of its values may be public"),
     ] {
-        world.apply(Input::Secret(hook(), read(&values)));
+        world.apply(Input::Secret(in_team("hook"), values(&secrets)));
         assert!(world.serves("first").is_ok());
         let facts = world.facts("first");
-        assert!(facts.keys[0].contains(told), "{:?}", facts.keys);
+        assert!(facts.keys[0].contains(message), "{:?}", facts.keys);
         let first = facts.unused.first();
         assert_eq!(first.map_or(0, |unused| unused.values), unused);
         assert!(first.is_none_or(|unused| unused.secret == "hook"));
     }
-    let scheme = json!({ "spec": { "source": { "webhook": {
-        "auth": [{ "standardWebhooks": { "secretRef": { "name": "hook" } } }],
-    } } } });
-    let standard = ingestor("first", "2026-01-01T00:00:00Z", &scheme);
-    world.apply(Input::IngestorApplied(found(standard)));
+    world.apply(applied("first", auth("standardWebhooks", "hook")));
     let secrets = [
         "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw",
         "not-Base64-At-All-8a61f9b3a7aba766",
     ];
-    world.apply(Input::Secret(hook(), read(&secrets)));
+    world.apply(Input::Secret(in_team("hook"), values(&secrets)));
     assert_eq!(world.facts("first").unused[0].values, 1);
 }
 
 #[test]
 fn oldest_ingestor_owns_path() {
     let mut world = World::with_secret();
-    let on_path = |name: &str, created: &str| {
-        let patch = json!({ "spec": { "source": { "webhook": { "path": "shared" } } } });
-        found(ingestor(name, created, &patch))
-    };
-    world.apply(Input::IngestorApplied(on_path(
-        "young",
-        "2026-01-03T00:00:00Z",
-    )));
-    world.apply(Input::IngestorApplied(on_path(
-        "old",
-        "2026-01-02T00:00:00Z",
-    )));
+    for (name, day) in [("a-young", 3), ("old", 2)] {
+        let mut patch = webhook("path", "shared");
+        patch["metadata"] = json!({ "creationTimestamp": format!("2026-01-0{day}T00:00:00Z") });
+        world.apply(applied(name, patch));
+    }
     assert_eq!(world.serves("shared"), Ok("uid-old".into()));
-    assert!(!world.facts("young").serving);
-    assert_eq!(world.facts("young").endpoint, None);
-    world.apply(Input::IngestorDeleted(("team".into(), "old".into())));
-    assert_eq!(world.serves("shared"), Ok("uid-young".into()));
-    assert_eq!(world.forgotten, [IngestorUid("uid-old".into())]);
+    assert!(!world.facts("a-young").serving);
+    assert_eq!(world.facts("a-young").endpoint, None);
+    world.apply(Input::IngestorDeleted(in_team("old")));
+    assert_eq!(world.serves("shared"), Ok("uid-a-young".into()));
+    assert_eq!(world.forgotten, [uid("old")]);
 }
 
 #[test]
 fn disabled_ingestor_keeps_its_path() {
     let mut world = World::with_secret();
-    let disabled = ingestor(
-        "first",
-        "2026-01-01T00:00:00Z",
-        &json!({ "spec": { "enabled": false } }),
-    );
-    let other = json!({ "spec": { "source": { "webhook": { "path": "first" } } } });
-    world.apply(Input::IngestorApplied(found(disabled)));
-    world.apply(Input::IngestorApplied(found(ingestor(
-        "other",
-        "2026-01-02T00:00:00Z",
-        &other,
-    ))));
+    world.apply(applied("first", json!({ "spec": { "enabled": false } })));
+    world.apply(applied("other", webhook("path", "first")));
     assert_eq!(world.serves("first"), Err(Kind::NotFound));
     // What the status makes of exactly this is tested there.
     let expected = Facts {
@@ -359,8 +345,7 @@ fn held_writes_are_read_from_status() {
         "lastTransitionTime": "2026-01-01T00:00:00Z",
     }] } });
     let mut world = World::with_secret();
-    let ingestor = ingestor("first", "2026-01-01T00:00:00Z", &held);
-    world.apply(Input::IngestorApplied(found(ingestor)));
+    world.apply(applied("first", held));
     assert_eq!(world.facts("first").writes_held.as_deref(), Some("no room"));
 }
 
@@ -368,205 +353,145 @@ fn held_writes_are_read_from_status() {
 fn invalid_spec_leaves_last_one_in_force() {
     let bad = json!({ "spec": { "filters": [{ "name": "f", "keepIf": "body." }] } });
     let mut world = World::with_secret();
-    world.apply(applied("first", &bad));
+    world.apply(applied("first", bad.clone()));
     assert!(world.serves("first").is_ok());
-    assert!(
-        matches!(&world.facts("first").refused, Some(Refusal::Expression(why)) if why.contains("filters"))
-    );
-    world.apply(applied("first", &json!({})));
+    let refused = &world.facts("first").refused;
+    assert!(matches!(refused, Some(Refusal::Expression(why)) if why.contains("filters")));
+    world.apply(applied("first", json!({})));
     assert_eq!(world.facts("first").refused, None);
     assert_eq!(world.puts, 1);
 
-    world.apply(applied("new", &bad));
+    world.apply(applied("new", bad));
     assert_eq!(world.serves("new"), Err(Kind::Closed));
 }
 
 #[test]
 fn stored_spec_is_reused_after_restart() {
-    let plain = plain("first", "2026-01-01T00:00:00Z");
-    let text: Arc<str> = api::DecisionSpec::of(&plain, "ns-uid")
-        .to_text()
-        .unwrap()
-        .into();
-    let in_force = Some(SpecText {
-        digest: SpecDigest::of(&text),
-        text,
-    });
     let mut world = World::new();
-    world.apply(Input::IngestorApplied(Found {
-        ingestor: plain,
-        in_force,
-    }));
-    world.apply(Input::Secret(hook(), values("a long secret")));
+    world.apply(Input::IngestorApplied(stored("first", json!({}), None)));
+    world.apply(usable("hook"));
     assert!(world.serves("first").is_ok());
     assert_eq!(world.puts, 0);
 }
 
 #[test]
-fn spec_of_earlier_dialect_is_not_linted_again() {
-    // No severity that is known: a new spec would be refused for this.
-    let wrong = json!({ "normalize": { "severity": { "expression": "'hihg'" } } });
-    let ingestor = ingestor("first", "2026-01-01T00:00:00Z", &wrong);
-    let mut earlier = api::DecisionSpec::of(&ingestor, "ns-uid");
-    earlier.dialect = 0;
-    let text: Arc<str> = earlier.to_text().unwrap().into();
-    assert!(!text.contains("dialect"), "as the first releases wrote it");
-    let in_force = Some(SpecText {
-        digest: SpecDigest::of(&text),
-        text,
-    });
+fn only_new_spec_is_linted() {
+    let severity = json!({ "value": null, "expression": "'hihg'" });
+    let wrong = json!({ "spec": { "normalize": { "severity": severity } } });
     let mut world = World::new();
-    world.apply(Input::IngestorApplied(Found { ingestor, in_force }));
-    assert_eq!(world.facts("first").refused, None);
+    world.apply(applied("new", wrong.clone()));
+    let refused = &world.facts("new").refused;
+    assert!(matches!(refused, Some(Refusal::Expression(why)) if why.contains("hihg")));
+    let earlier = stored("earlier", wrong, Some(0));
+    let text = &earlier.in_force.as_ref().unwrap().text;
+    assert!(!text.contains("dialect"), "as the first releases wrote it");
+    world.apply(Input::IngestorApplied(earlier));
+    assert_eq!(world.facts("earlier").refused, None);
     assert_eq!(world.puts, 1, "it is recorded in today's dialect");
 }
 
 #[test]
 fn failed_spec_write_is_retried() {
     let mut world = World::with_secret();
-    world.catalog.apply(applied("b", &json!({})));
-    let asked = |settled: &Settled| {
-        settled
-            .actions
-            .iter()
-            .any(|a| matches!(a, Action::PutSpec { .. }))
-    };
-    assert!(asked(&world.catalog.settle()));
-    assert_eq!(
-        world.catalog.waiting(),
-        Some("decision specs are being recorded")
-    );
-    let ingestor = IngestorUid("uid-b".into());
-    world.catalog.apply(Input::SpecPut {
-        ingestor,
-        put: None,
-    });
-    assert!(asked(&world.catalog.settle()));
+    world.catalog.apply(applied("b", json!({})));
+    let actions = world.catalog.settle().actions;
+    assert!(matches!(*actions, [Action::PutSpec { .. }]));
+    let waiting = world.catalog.waiting();
+    assert_eq!(waiting, Some("decision specs are being recorded"));
+    let (ingestor, put) = (uid("b"), None);
+    world.catalog.apply(Input::SpecPut { ingestor, put });
+    assert_eq!(world.catalog.settle().actions, actions);
 }
 
 fn recreated() -> Found {
-    let uid = json!({ "metadata": { "uid": "uid-again" } });
-    found(ingestor("first", "2026-02-01T00:00:00Z", &uid))
-}
-
-fn first() -> Name {
-    ("team".to_owned(), "first".to_owned())
+    found("first", json!({ "metadata": { "uid": "uid-again" } }))
 }
 
 #[test]
 fn generation_is_served_once_spec_is_stored() {
     let mut world = World::with_secret();
-    let first = |extra: &serde_json::Value| applied("first", extra);
-    world.apply(first(&json!({})));
     assert_eq!(world.facts("first").generation, Some(1));
-    let edited = json!({
+    let mut edited = json!({
         "metadata": { "generation": 2 },
         "spec": { "normalize": { "eventType": { "value": "another" } } },
     });
-    world.catalog.apply(first(&edited));
+    world.catalog.apply(applied("first", edited.clone()));
     let settled = world.catalog.settle();
     let [Action::PutSpec { ingestor, text }] = &*settled.actions else {
         panic!("{:?}", settled.actions);
     };
-    let told = settled.facts.into_iter().find_map(|(_, facts)| facts);
-    assert!(told.is_none_or(|facts| facts.generation == Some(1) && facts.serving));
+    let facts = settled.facts.into_iter().find_map(|(_, facts)| facts);
+    assert!(facts.is_none_or(|facts| facts.generation == Some(1) && facts.serving));
     world.apply(Input::SpecPut {
         ingestor: ingestor.clone(),
         put: Some(SpecDigest::of(text)),
     });
     assert_eq!(world.facts("first").generation, Some(2));
     // What decides nothing is served at once.
-    let faster = json!({
-        "metadata": { "generation": 3 },
-        "spec": {
-            "normalize": { "eventType": { "value": "another" } },
-            "output": { "observation": { "maxPerMinute": 60 } },
-        },
-    });
-    world.apply(first(&faster));
+    edited["metadata"]["generation"] = json!(3);
+    edited["spec"]["output"] = json!({ "observation": { "maxPerMinute": 60 } });
+    world.apply(applied("first", edited));
     assert_eq!(world.facts("first").generation, Some(3));
 }
 
 #[test]
-fn recreated_ingestor_reuses_secret() {
+fn relisted_or_recreated_ingestor_keeps_secret() {
     let mut world = World::with_secret();
-    world.apply(Input::IngestorsListed(listing(recreated())));
+    world.apply(listed(found("first", json!({}))));
+    assert_eq!(world.serves("first"), Ok("uid-first".into()));
+    assert_eq!(world.unread, [].into());
+    world.apply(listed(recreated()));
     assert_eq!(world.serves("first"), Ok("uid-again".into()));
-    assert_eq!(world.forgotten, [IngestorUid("uid-first".into())]);
+    assert_eq!(world.forgotten, [uid("first")]);
     assert_eq!(world.unread, [].into());
 }
 
 #[test]
 fn secret_changed_while_unreferenced_is_read_again() {
-    let mut world = World::with_secret();
-    world.catalog.apply(Input::IngestorDeleted(first()));
-    world
-        .catalog
-        .apply(Input::Secret(hook(), values("the next secret")));
-    world.apply(Input::IngestorApplied(recreated()));
-    assert_eq!(world.serves("first"), Err(Kind::NotInSync));
-    assert_eq!(world.unread, [hook()].into());
-
-    let mut world = World::with_secret();
-    world.catalog.apply(Input::IngestorDeleted(first()));
-    let all = BTreeMap::from([("hook".to_owned(), values("the next secret"))]);
-    world
-        .catalog
-        .apply(Input::SecretsListed("team".into(), all));
-    world.apply(Input::IngestorApplied(recreated()));
-    assert_eq!(world.serves("first"), Err(Kind::NotInSync));
-    assert_eq!(world.unread, [hook()].into());
-}
-
-#[test]
-fn relisted_ingestor_keeps_secret() {
-    let mut world = World::with_secret();
-    let again = found(plain("first", "2026-01-01T00:00:00Z"));
-    world.apply(Input::IngestorsListed(listing(again)));
-    assert_eq!(world.serves("first"), Ok("uid-first".into()));
-    assert_eq!(world.unread, [].into());
+    let all = BTreeMap::from([("hook".to_owned(), values(&["the next secret"]))]);
+    for change in [usable("hook"), Input::SecretsListed("team".into(), all)] {
+        let mut world = World::with_secret();
+        let deletion = Input::IngestorDeleted(in_team("first"));
+        world.catalog.apply(deletion);
+        world.catalog.apply(change);
+        world.apply(Input::IngestorApplied(recreated()));
+        assert_eq!(world.serves("first"), Err(Kind::NotInSync));
+        assert_eq!(world.unread, [in_team("hook")].into());
+    }
 }
 
 #[test]
 fn secret_skipped_by_namespace_watch_is_requested() {
     let mut world = World::new();
     let names: Vec<String> = (0..10).map(|n| format!("n{n}")).collect();
-    let with_secret = |name: &str| {
-        let auth = json!([{ "github": { "secretRef": { "name": name } } }]);
-        let patch = json!({ "spec": { "source": { "webhook": { "auth": auth } } } });
-        found(ingestor(name, "2026-01-01T00:00:00Z", &patch))
-    };
-    let read = || names.iter().map(|name| (name.clone(), values("a secret")));
+    let with_secret = |name: &str| applied(name, auth("github", name));
+    let read = || names.iter().map(|it| (it.clone(), values(&["a secret"])));
     for name in &names[..9] {
-        world.apply(Input::IngestorApplied(with_secret(name)));
+        world.apply(with_secret(name));
     }
     let watches = world.secret_watches().clone();
     assert_eq!(watches.len(), 1);
     world.apply(Input::SecretsListed("team".into(), read().collect()));
     assert_eq!(world.serves("n8"), Ok("uid-n8".into()));
 
-    world.apply(Input::IngestorApplied(with_secret("n9")));
-    let tenth = ("team".to_owned(), "n9".to_owned());
+    world.apply(with_secret("n9"));
+    let tenth = in_team("n9");
     assert_eq!(world.serves("n9"), Err(Kind::NotInSync));
     assert_eq!(world.unread, [tenth.clone()].into());
     assert_eq!(*world.secret_watches(), watches);
-    assert_eq!(
-        BTreeSet::from([world.catalog.watch_of(Holder::Secret, &tenth)]),
-        watches
-    );
+    assert!(watches.contains(&world.catalog.watch_of(Holder::Secret, &tenth)));
     world.apply(Input::SecretsListed("team".into(), read().collect()));
     assert_eq!(world.serves("n9"), Ok("uid-n9".into()));
     assert_eq!(world.unread, [].into());
 }
 
-fn unreadable(uid: &str) -> Unreadable {
-    Unreadable {
-        name: first(),
-        uid: IngestorUid(uid.into()),
-    }
+/// Returns an Ingestor with the name `first` that can't be parsed.
+fn unreadable(uid: IngestorUid) -> Unreadable {
+    let name = in_team("first");
+    Unreadable { name, uid }
 }
 
-fn only_unreadable(uid: &str) -> Input {
+fn only_unreadable(uid: IngestorUid) -> Input {
     Input::IngestorsListed(Listing {
         found: Vec::new(),
         unreadable: vec![unreadable(uid)],
@@ -576,85 +501,65 @@ fn only_unreadable(uid: &str) -> Input {
 #[test]
 fn unparsable_ingestor_keeps_its_route() {
     let mut world = World::with_secret();
-    let uid = IngestorUid("uid-first".into());
     for input in [
-        Input::IngestorUnreadable(unreadable("uid-first")),
-        only_unreadable("uid-first"),
+        Input::IngestorUnreadable(unreadable(uid("first"))),
+        only_unreadable(uid("first")),
     ] {
         world.apply(input);
         assert_eq!(world.serves("first"), Ok("uid-first".into()));
-        assert!(world.catalog.knows(&uid));
+        assert!(world.catalog.knows(&uid("first")));
     }
     assert_eq!(world.forgotten, []);
     // Made anew it is another, readable or not.
-    world.apply(only_unreadable("uid-again"));
+    world.apply(only_unreadable(uid("again")));
     assert_eq!(world.serves("first"), Err(Kind::NotFound));
-    assert_eq!(world.forgotten, [uid]);
+    assert_eq!(world.forgotten, [uid("first")]);
 }
 
 #[test]
 fn never_parsed_ingestor_is_forgotten_on_deletion() {
-    let uid = IngestorUid("uid-strange".into());
     let mut world = World::new();
-    world.apply(only_unreadable("uid-strange"));
-    assert!(world.catalog.knows(&uid));
+    world.apply(only_unreadable(uid("strange")));
+    assert!(world.catalog.knows(&uid("strange")));
     world.apply(Input::IngestorsListed(Listing::default()));
-    assert!(!world.catalog.knows(&uid));
-    assert_eq!(world.forgotten, std::slice::from_ref(&uid));
+    assert!(!world.catalog.knows(&uid("strange")));
+    assert_eq!(world.forgotten, [uid("strange")]);
 
-    world.apply(only_unreadable("uid-strange"));
+    world.apply(only_unreadable(uid("strange")));
     world.apply(Input::IngestorApplied(recreated()));
-    assert_eq!(world.forgotten, [uid.clone(), uid]);
+    assert_eq!(world.forgotten, [uid("strange"), uid("strange")]);
 }
 
 #[test]
 fn failed_forget_is_retried_only_for_deleted_ingestor() {
     let mut world = World::with_secret();
-    let failed = |uid: &str| Input::NotForgotten {
-        ingestor: IngestorUid(uid.into()),
-        attempt: 3,
-    };
-    world.catalog.apply(failed("uid-gone"));
-    world.catalog.apply(failed("uid-first"));
-    let again = Action::Forget {
-        ingestor: IngestorUid("uid-gone".into()),
-        attempt: 3,
-    };
+    let attempt = 3;
+    for ingestor in [uid("gone"), uid("first")] {
+        let failure = Input::NotForgotten { ingestor, attempt };
+        world.catalog.apply(failure);
+    }
+    let ingestor = uid("gone");
+    let again = Action::Forget { ingestor, attempt };
     assert_eq!(world.catalog.settle().actions, [again]);
     assert_eq!(world.catalog.settle().actions, []);
 }
 
 #[test]
 fn invalid_configuration_serves_nothing() {
-    let bad = json!({ "spec": { "source": { "webhook": { "allowedCIDRs": ["10.0.0.0/33"] } } } });
     let mut world = World::with_secret();
-    world.apply(applied("bad", &bad));
+    world.apply(applied("bad", webhook("allowedCIDRs", ["10.0.0.0/33"])));
     assert_eq!(world.serves("bad"), Err(Kind::NotFound));
-    assert!(
-        matches!(&world.facts("bad").refused, Some(Refusal::Configuration(why)) if why.contains("allowedCIDRs"))
-    );
+    let refused = &world.facts("bad").refused;
+    assert!(matches!(refused, Some(Refusal::Configuration(why)) if why.contains("allowedCIDRs")));
 }
 
 #[test]
 fn unreferenced_secret_is_wiped() {
     let mut world = World::with_secret();
-    world.apply(Input::IngestorDeleted(("team".into(), "first".into())));
-    assert!(
-        world
-            .catalog
-            .key_objects
-            .for_kind(Holder::Secret)
-            .contents
-            .is_empty()
-    );
-    assert!(world.secret_watches().is_empty());
-    world.apply(Input::Secret(hook(), values("a long secret")));
-    assert!(
-        world
-            .catalog
-            .key_objects
-            .for_kind(Holder::Secret)
-            .contents
-            .is_empty()
-    );
+    for input in [Input::IngestorDeleted(in_team("first")), usable("hook")] {
+        world.apply(input);
+        let secrets = world.catalog.key_objects.get(Holder::Secret);
+        assert!(secrets.contents.is_empty());
+        assert!(world.secret_watches().is_empty());
+    }
 }

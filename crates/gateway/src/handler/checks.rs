@@ -9,17 +9,15 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use http::{
-    HeaderMap,
     header::{CONTENT_LENGTH, EXPECT, HOST, TRANSFER_ENCODING},
     request::Parts,
 };
 use http_body_util::BodyExt as _;
-use hyper::body::Body;
+use hyper::body::Body as _;
 
 use super::{Origin, Refusal, Shared};
-use crate::{framing::Framing, intake::closed_problem};
+use crate::{framing::Framing, intake::closed_problem, remainder::DrainOnDrop};
 use endpoint::{
     address, encoding, media,
     problem::{Kind, Problem},
@@ -34,8 +32,8 @@ const MAX_DISCARDED: u64 = 64 * 1_024;
 const DISCARD_TIME: Duration = Duration::from_secs(1);
 
 impl Shared {
-    /// Makes the checks of a request that don't need its body. `declared_length` is the length that the request declares,
-    /// and `lookup` the route to the endpoint at its path, or why there is none.
+    /// Makes the checks of a request that don't need its body. `lookup` is the route at its path, or why there is
+    /// none.
     pub(super) fn check_before_body(
         &self,
         head: &Parts,
@@ -47,9 +45,8 @@ impl Shared {
         self.check_header_size(head)?;
         check_framing(head, origin.framing)?;
         if self.draining.is_cancelled() {
-            return Err(Kind::Draining
-                .because("the gateway is shutting down; try again")
-                .into());
+            let problem = Kind::Draining.because("the gateway is shutting down; try again");
+            return Err(problem.into());
         }
         let route = lookup.map_err(|kind| {
             if kind == Kind::NotInSync {
@@ -70,26 +67,18 @@ impl Shared {
     pub(super) fn check_header_size(&self, head: &Parts) -> Result<(), Problem> {
         let limits = &self.options.limits;
         // Each field counts its name, its value, and four bytes for colon, space and line end.
-        let bytes: usize = head
-            .headers
-            .iter()
-            .map(|(name, value)| name.as_str().len() + value.len() + 4)
-            .sum();
+        let fields = head.headers.iter();
+        let field_sizes = fields.map(|(name, value)| name.as_str().len() + value.len() + 4);
+        let bytes: usize = field_sizes.sum();
         if head.headers.len() > limits.headers || bytes > limits.header_bytes {
             let (fields, bytes) = (limits.headers, limits.header_bytes);
-            return Err(Kind::HeadersTooLarge.because(format!(
-                "the header may have {fields} fields and {bytes} bytes"
-            )));
+            let why = format!("the header may have {fields} fields and {bytes} bytes");
+            return Err(Kind::HeadersTooLarge.because(why));
         }
-        let target_len = head
-            .uri
-            .path_and_query()
-            .map_or(0, |target_len| target_len.as_str().len());
-        if target_len > limits.target_bytes {
-            let max = limits.target_bytes;
-            return Err(
-                Kind::UriTooLong.because(format!("the request target may have {max} bytes"))
-            );
+        let target = head.uri.path_and_query();
+        if target.is_some_and(|target| target.as_str().len() > limits.target_bytes) {
+            let why = format!("the request target may have {} bytes", limits.target_bytes);
+            return Err(Kind::UriTooLong.because(why));
         }
         Ok(())
     }
@@ -131,16 +120,6 @@ impl Shared {
     }
 }
 
-/// Returns the value of a header, if the header occurs once and is text.
-fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let mut values = headers.get_all(name).iter();
-    let first = values.next()?;
-    if values.next().is_some() {
-        return None;
-    }
-    first.to_str().ok()
-}
-
 /// Refuses a request whose length or host can be understood in two ways.
 pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem> {
     let malformed = |why: &'static str| Err(Kind::Malformed.because(why));
@@ -150,11 +129,13 @@ pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Pr
     if head.headers.get_all(CONTENT_LENGTH).iter().nth(1).is_some() {
         return malformed("Content-Length came twice");
     }
-    if !head.headers.contains_key(TRANSFER_ENCODING) {
+    let mut codings = head.headers.get_all(TRANSFER_ENCODING).iter();
+    let Some(coding) = codings.next() else {
         return Ok(());
-    }
-    let coding = single_header(&head.headers, TRANSFER_ENCODING.as_str());
-    if !coding.is_some_and(|coding| coding.trim().eq_ignore_ascii_case("chunked")) {
+    };
+    let coding = coding.to_str();
+    let is_chunked = coding.is_ok_and(|coding| coding.trim().eq_ignore_ascii_case("chunked"));
+    if !is_chunked || codings.next().is_some() {
         return malformed("Transfer-Encoding must be chunked");
     }
     match raw {
@@ -168,17 +149,16 @@ pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Pr
 
 /// Reads the rest of a refused request's body, within limits of size and time. A sender that waits for `100
 /// Continue` isn't told to go on.
-pub(super) async fn discard_body<B>(mut body: B, head: &Parts, has_unread_body: &AtomicBool)
-where
-    B: Body<Data = Bytes> + Unpin,
-{
+pub(super) async fn discard_body(
+    mut body: DrainOnDrop,
+    head: &Parts,
+    has_unread_body: &AtomicBool,
+) {
     if body.is_end_stream() {
         return;
     }
-    let is_small = body
-        .size_hint()
-        .exact()
-        .is_some_and(|length| length <= MAX_DISCARDED);
+    let declared_length = body.size_hint().exact();
+    let is_small = declared_length.is_some_and(|length| length <= MAX_DISCARDED);
     if head.headers.contains_key(EXPECT) || !is_small {
         has_unread_body.store(true, Ordering::Relaxed);
         return;

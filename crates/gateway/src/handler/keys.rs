@@ -75,10 +75,8 @@ impl Shared {
                 continue;
             };
             // Boxed, as the HTTPS client's future would make that of every request several KiB larger.
-            let fetching = Box::pin(
-                self.key_fetcher
-                    .fetch_for_request(&url, &route.endpoint.namespace),
-            );
+            let namespace = &route.endpoint.namespace;
+            let fetching = Box::pin(self.key_fetcher.fetch_for_request(&url, namespace));
             let text = fetching.await.map_err(|why| {
                 let problem =
                     Kind::Closed.because("the keys of the sender can't be fetched; try again");
@@ -103,10 +101,8 @@ impl Shared {
             return Ok(None);
         };
         let mut requests = self.by_either_clock(head, body);
-        let wish = requests.find_map(|request| {
-            let mut entries = verifiers.iter();
-            entries.find_map(|entry| entry.wish(&request))
-        });
+        let wish =
+            requests.find_map(|request| verifiers.iter().find_map(|auth| auth.wish(&request)));
         match wish {
             None => return Ok(None),
             Some(Wish::Visit(url)) => {
@@ -139,11 +135,7 @@ impl Shared {
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
         let request = request::to_verify(head, body, self.clock.now());
         let by_local_clock = request::to_verify(head, body, self.clock.own());
-        [
-            Some(request),
-            (by_local_clock.now != request.now).then_some(by_local_clock),
-        ]
-        .into_iter()
-        .flatten()
+        let is_different = by_local_clock.now != request.now;
+        std::iter::once(request).chain(is_different.then_some(by_local_clock))
     }
 }

@@ -6,7 +6,7 @@ use http::{HeaderValue, request::Parts};
 use tracing::{debug, info};
 
 use super::{Refusal, Shared};
-use crate::{facts::UnloggedRefusals, refusals::RefusedRequest};
+use crate::refusals::{RefusedRequest, Unlogged};
 
 /// Maximum length, in bytes, of a refused request's path in the log. Paths of endpoints have 135 at most.
 const MAX_LOGGED_PATH: usize = 160;
@@ -43,11 +43,8 @@ impl Shared {
         if endpoint.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
-        let Some(left_out) =
-            self.intake
-                .facts
-                .record_refusal(endpoint, &refused, self.intake.uptime())
-        else {
+        let (facts, now) = (&self.intake.facts, self.intake.uptime());
+        let Some(left_out) = facts.record_refusal(endpoint, &refused, now) else {
             return;
         };
         let left_out = (left_out > 0).then_some(left_out);
@@ -58,19 +55,14 @@ impl Shared {
 
     /// Logs how many requests were refused without a log line, as soon as a line about them is allowed again.
     pub(crate) fn log_suppressed_refusals(&self) {
-        for UnloggedRefusals {
-            ingestor,
-            requests,
-            count,
-        } in self.intake.facts.take_unlogged(self.intake.uptime())
-        {
-            let (reason, detail) = (&*requests.reason, requests.detail);
+        let due = self.intake.facts.take_unlogged(self.intake.uptime());
+        for (ingestor, Unlogged { last, count }) in due {
             info!(
                 ingestor = ingestor.as_deref(),
-                reason,
-                detail,
-                client = requests.client,
-                request_id = requests.request_id,
+                reason = &*last.reason,
+                detail = last.detail,
+                client = last.client,
+                request_id = last.request_id,
                 left_out = count,
                 "refused more requests; this is the last of them"
             );

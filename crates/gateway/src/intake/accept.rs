@@ -51,12 +51,8 @@ impl Intake {
         };
         self.check_address_limit(route, client)?;
         let is_slow_to_verify = is_large(head, &payload);
-        let mut check = || self.check_request(head, route, &mut payload, client, &pending.span);
-        let verified = if is_slow_to_verify {
-            run_blocking(check)?
-        } else {
-            check()?
-        };
+        let check = || self.check_request(head, route, &mut payload, client, &pending.span);
+        let verified = run_blocking_if(is_slow_to_verify, check)?;
         if let Some(answer) = self.hand_over(head, route, spec, &verified).await? {
             pending.is_counted = true;
             return Ok(answer);
@@ -65,9 +61,8 @@ impl Intake {
         let started_at = self.clock.instant();
         // From here on the append counts the request, even if the sender hangs up.
         pending.is_counted = true;
-        let appending = self
-            .store
-            .deliver(head, route, spec, verified, payload.memory);
+        let memory = payload.memory;
+        let appending = self.store.deliver(head, route, spec, verified, memory);
         let delivered = appending.instrument(context::append_span()).await;
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.append_seconds.observe(elapsed.as_secs_f64());
@@ -137,7 +132,7 @@ impl Intake {
             }
         }
         let accepted = verdict.map_err(|rejection| {
-            self.metrics.unverified(rejection.why);
+            self.metrics.count_unverified(rejection.why);
             unverified_problem(head, route, rejection)
         })?;
         body::check(content_type, body)
@@ -210,10 +205,9 @@ impl Intake {
         memory: &mut Option<BodyMemory>,
         verdict: Result<(), Rejected>,
     ) -> Result<Option<Bytes>, Problem> {
-        let coding =
-            encoding::declared(&head.headers)?.filter(|coding| coding.matches_magic(raw_body));
-        let Some(coding) =
-            coding.filter(|_| matches!(verdict, Ok(()) | Err(Rejected::BadSignature)))
+        let may_unpack = matches!(verdict, Ok(()) | Err(Rejected::BadSignature));
+        let coding = encoding::declared(&head.headers)?;
+        let Some(coding) = coding.filter(|coding| may_unpack && coding.matches_magic(raw_body))
         else {
             return Ok(None);
         };
@@ -225,8 +219,7 @@ impl Intake {
             Some(memory) => memory.reserve_at_least(bytes),
             None => Ok(()),
         };
-        let unpacked = coding.unpack(raw_body, max, reserve);
-        match unpacked {
+        match coding.unpack(raw_body, max, reserve) {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(problem) if verdict.is_ok() => Err(problem),
             Err(_) => Ok(None),
@@ -264,6 +257,7 @@ impl Intake {
         verdict
     }
 
+    /// Returns the refusal for an event that the journal hasn't stored, and reports a full share in the facts.
     pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
@@ -292,6 +286,7 @@ impl Intake {
         }
     }
 
+    /// Reports that the Ingestor's share of the journal has room again, if it was reported as full.
     pub(super) fn clear_share_full(&self, route: &Route) {
         if route.share_full.load(Ordering::Relaxed)
             && route.share_full.swap(false, Ordering::Relaxed)
@@ -322,11 +317,8 @@ impl Intake {
             return;
         };
         let items = ended.items;
-        let item_count = u64::from(items.observed)
-            + u64::from(items.filtered)
-            + u64::from(items.deduplicated)
-            + u64::from(items.dead_lettered);
-        if ended.end != End::Observed || items.observed != 1 || item_count != 1 {
+        let other_items = [items.filtered, items.deduplicated, items.dead_lettered];
+        if ended.end != End::Observed || items.observed != 1 || other_items != [0; 3] {
             return;
         }
         if let Some(name) = &ended.observation {
@@ -353,32 +345,28 @@ fn is_large(head: &Parts, payload: &Payload) -> bool {
     payload.bytes.len().saturating_mul(growth) > LARGE_BODY
 }
 
-/// Runs a long computation, such as hashing a large body. Meanwhile another thread takes over the other tasks of
-/// this thread, so that only the sender of the large body waits.
-fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
-    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+/// Runs a computation. If it is long, such as hashing a large body, another thread takes over the other tasks of
+/// this thread meanwhile, so that only the sender of the large body waits.
+fn run_blocking_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
         tokio::task::block_in_place(work)
     } else {
         work()
     }
 }
 
-/// Returns whether a request was refused for this reason.
 fn is_rejected_for(verdict: &Result<Accepted<'_>, Rejection>, why: Rejected) -> bool {
-    verdict
-        .as_ref()
-        .is_err_and(|rejection| rejection.why == why)
+    matches!(verdict, Err(rejection) if rejection.why == why)
 }
 
 /// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
 /// accept it, the sender is asked to try again, because most senders give up after a 401.
 fn unverified_problem(head: &Parts, route: &Route, rejection: Rejection) -> Problem {
-    let State::Open { absent, .. } = &route.state else {
-        return Problem::unverified(rejection);
-    };
-    if !absent.may_verify(&head.headers, !certificates(head).is_empty()) {
-        return Problem::unverified(rejection);
+    if let State::Open { absent, .. } = &route.state
+        && absent.may_verify(&head.headers, !certificates(head).is_empty())
+    {
+        let problem = Kind::Closed.because("the endpoint is not ready; try again");
+        return problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why");
     }
-    let problem = Kind::Closed.because("the endpoint is not ready; try again");
-    problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why")
+    Problem::unverified(rejection)
 }

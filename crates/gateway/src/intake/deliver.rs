@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use decide::body;
+use decide::{body, pipeline::WHOLE};
 use http::{HeaderMap, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
@@ -31,12 +31,6 @@ use ops::{admin::events::replay_event, recent::RecentEvent};
 /// again.
 const MAX_SINGLE_REPLAYS: usize = 16;
 
-/// Index of a dead letter for a whole event, and not for one of the items into which `explode` splits an event.
-const WHOLE_EVENT: u32 = decide::pipeline::WHOLE;
-
-/// Headers of a request, as names and values.
-type Headers<'a> = Vec<(&'a str, Cow<'a, str>)>;
-
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Debug)]
 pub(super) struct Verified {
@@ -49,7 +43,6 @@ pub(super) struct Verified {
     /// Address of the client. `None`: another region has verified the request.
     pub(super) client: Option<IpAddr>,
     pub(super) traceparent: Option<Box<str>>,
-    /// True if the request's body was compressed when it was received.
     pub(super) is_unpacked: bool,
     pub(super) format: ResponseFormat,
     pub(super) body: Bytes,
@@ -66,7 +59,11 @@ pub(super) enum Delivered {
 
 impl Verified {
     /// Returns the headers of the request that are stored in the journal.
-    pub(super) fn headers<'a>(&self, head: &'a Parts, route: &Route) -> Headers<'a> {
+    pub(super) fn headers<'a>(
+        &self,
+        head: &'a Parts,
+        route: &Route,
+    ) -> Vec<(&'a str, Cow<'a, str>)> {
         let mut headers = stored_headers(&head.headers, route);
         if let Some(assumed) = media::assumed_type(&head.headers) {
             headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
@@ -108,7 +105,8 @@ impl Verified {
 }
 
 impl EventStore {
-    /// Stores a verified request as an event in the journal.
+    /// Stores a verified request as an event in the journal. If its id came before with another body, and this
+    /// sender gives several events one id, it is stored under an id that includes the body.
     pub(super) async fn deliver(
         self: &Arc<Self>,
         head: &Parts,
@@ -118,35 +116,33 @@ impl EventStore {
         memory: Option<BodyMemory>,
     ) -> Result<Delivered, AppendError> {
         let headers = verified.headers(head, route);
-        let event = (
-            verified.event(&verified.delivery, head, route, spec),
-            &*headers,
-        );
-        let by_id = verified.on_changed_body == Changed::Same;
-        let sender = (Arc::clone(&route.endpoint.title), verified.client);
-        let (appended, memory) = self.append(event, memory, by_id, sender.clone()).await;
-        match (appended, verified.on_changed_body) {
-            (Err(AppendError::Conflict(_)), Changed::Other) => {
-                let id = &verified.delivery.event_id;
-                let by_body = replay::with_body(&route.ingestor, id, &verified.digest);
-                let event = (verified.event(&by_body, head, route, spec), &*headers);
-                let (appended, _) = self.append(event, memory, false, sender).await;
-                appended
-            }
-            (appended, _) => appended,
+        let append = |delivery: &Delivery, memory| {
+            let event = verified.event(delivery, head, route, spec);
+            self.append(event, &headers, route, &verified, memory)
+        };
+        let (appended, memory) = append(&verified.delivery, memory).await;
+        let is_conflict = matches!(appended, Err(AppendError::Conflict(_)));
+        if !is_conflict || verified.on_changed_body != Changed::Other {
+            return appended;
         }
+        let id = &verified.delivery.event_id;
+        let by_body = replay::with_body(&route.ingestor, id, &verified.digest);
+        let (appended, _) = append(&by_body, memory).await;
+        appended
     }
 
     /// Appends an event to the journal, even if the sender hangs up meanwhile, so that every stored event is
     /// counted. When that is done, returns `memory`, the part of the memory budget that the event's body takes.
-    /// `ignores_body`: an event whose id came before counts as the same event even if the body differs.
     async fn append(
         self: &Arc<Self>,
-        (event, headers): (Event, &[(&str, Cow<'_, str>)]),
+        event: Event,
+        headers: &[(&str, Cow<'_, str>)],
+        route: &Route,
+        verified: &Verified,
         memory: Option<BodyMemory>,
-        ignores_body: bool,
-        (ingestor, client): (Arc<str>, Option<IpAddr>),
     ) -> AppendOutcome {
+        let ignores_body = verified.on_changed_body == Changed::Same;
+        let (ingestor, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
         let (id, spec) = (Arc::clone(&event.event_id), event.spec);
         let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
@@ -205,22 +201,16 @@ impl EventStore {
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
         let letters = self.letters.unsettled(earlier.record);
-        let replays_whole_event = letters.len() > MAX_SINGLE_REPLAYS;
+        let as_whole = letters.len() > MAX_SINGLE_REPLAYS;
+        let count = if as_whole { 1 } else { letters.len() };
         let mut first_record = None;
-        for id in letters.into_iter().take(if replays_whole_event {
-            1
-        } else {
-            MAX_SINGLE_REPLAYS
-        }) {
+        for id in letters.into_iter().take(count) {
             let Some(letter) = self.letters.letter(id).await else {
                 continue;
             };
             let mut event = replay_event(&letter, spec);
-            if replays_whole_event {
-                let letter = LetterId {
-                    index: WHOLE_EVENT,
-                    ..id
-                };
+            if as_whole {
+                let letter = LetterId { index: WHOLE, ..id };
                 event.origin = Origin::Replay { letter };
             }
             match self.letters.replay(event, false).await {
@@ -280,7 +270,7 @@ impl Drop for DetachOnDrop<'_> {
 }
 
 /// Returns the headers of a request that are stored in the journal: all except those with credentials.
-fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Headers<'a> {
+fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {
     let mut stored = Vec::with_capacity(headers.len());
     for (name, value) in headers {
         if !route.endpoint.hidden.contains(name) && !route.repeats_secret(value.as_bytes()) {

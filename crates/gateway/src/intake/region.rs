@@ -60,9 +60,8 @@ impl Intake {
             return Ok(None);
         };
         let Some(regions) = &self.regions.others else {
-            return self
-                .check_without_other_regions(route, placement)
-                .map(|()| None);
+            self.check_without_other_regions(route, placement)?;
+            return Ok(None);
         };
         let plan = regions.way(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
@@ -84,16 +83,10 @@ impl Intake {
         };
         let event = to_handed(event, route, verified.on_changed_body);
         let placed = Box::pin(plan.hand_over(&event)).await;
-        if let Placed::Here {
-            whole: has_all_copies,
-        }
-        | Placed::There {
-            whole: has_all_copies,
-            ..
-        } = placed
+        if let Placed::Here { whole } | Placed::There { whole, .. } = placed
             && placement.copies > 1
         {
-            self.check_copies(route, has_all_copies, plan.lacking)?;
+            self.check_copies(route, whole, plan.lacking)?;
         }
         match placed {
             Placed::Here { .. } => Ok(None),
@@ -171,12 +164,8 @@ impl Intake {
         if self.draining.is_cancelled() {
             return refused("the gateway is shutting down");
         }
-        let route = self
-            .table
-            .load()
-            .placed(&event.namespace, &event.name)
-            .cloned();
-        let Some(route) = route else {
+        let (namespace, name) = (&event.namespace, &event.name);
+        let Some(route) = self.table.load().placed(namespace, name).cloned() else {
             return refused("no Ingestor of this name is served that has spec.placement");
         };
         let placement = route.endpoint.placement.as_ref();
@@ -214,11 +203,8 @@ impl Intake {
             body: event.body,
         };
         // The port between regions counts the memory that it takes.
-        match self
-            .store
-            .deliver(&head, &route, spec, verified, None)
-            .await
-        {
+        let appending = self.store.deliver(&head, &route, spec, verified, None);
+        match appending.await {
             Ok(Delivered::Stored(_, event_id)) => {
                 self.clear_share_full(&route);
                 Outcome::Stored {
@@ -245,12 +231,10 @@ fn no_region_problem() -> Problem {
     Kind::JournalUnavailable.because(why)
 }
 
-/// Text for a sender whose idempotency key came before with another body.
 pub(super) const KEY_CONFLICT_DETAIL: &str =
     "this idempotency key came before with another payload";
 
-/// Converts an event to the form in which gateways hand it over to another region. `on_changed_body` says how that region
-/// treats the event if an earlier one had the same id but another body.
+/// Converts an event to the form in which gateways hand it over to another region.
 fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
     Handed {
         namespace: route.endpoint.namespace.clone(),

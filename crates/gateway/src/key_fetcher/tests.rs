@@ -15,7 +15,7 @@ use base::time::SystemClock;
 const URL: &str = "https://keys.example.test/jwks";
 
 /// DNS resolver for tests that fails and counts how often it was asked. If `silent`, it never answers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Failing {
     asked: AtomicUsize,
     silent: bool,
@@ -31,36 +31,29 @@ impl fetch::Resolve for Failing {
     }
 }
 
-fn fetched(resolver: &Arc<Failing>) -> Arc<KeyFetcher> {
+fn fetcher(silent: bool) -> (Arc<KeyFetcher>, Arc<Failing>) {
+    let asked = AtomicUsize::new(0);
+    let resolver = Arc::new(Failing { asked, silent });
     let options = fetch::Options {
-        resolver: Arc::clone(resolver) as _,
+        resolver: Arc::clone(&resolver) as _,
         ..fetch::Options::default()
     };
-    Arc::new(KeyFetcher::new(Guard::new(options), Arc::new(SystemClock)))
+    let fetcher = KeyFetcher::new(Guard::new(options), Arc::new(SystemClock));
+    (Arc::new(fetcher), resolver)
 }
 
-fn key() -> WatchKey {
-    WatchKey {
+/// Starts to fetch keys regularly, and returns the reason in the first report, which must be a failure.
+async fn first_failure(fetcher: &Arc<KeyFetcher>) -> String {
+    let key = WatchKey {
         kind: Holder::Url,
         namespace: "team".to_owned(),
         name: Some(URL.to_owned()),
-    }
-}
-
-async fn first_failure(silent: bool) -> String {
-    let resolver = Arc::new(Failing {
-        silent,
-        ..Failing::default()
-    });
-    failure_reported_by(fetched(&resolver)).await
-}
-
-async fn failure_reported_by(fetched: Arc<KeyFetcher>) -> String {
+    };
     let (sender, mut inputs) = mpsc::channel(4);
-    let mut following = pin!(fetched.refresh_regularly(key(), sender, Arc::default()));
+    let refreshing = Arc::clone(fetcher).refresh_regularly(key, sender, Arc::default());
     let input = tokio::select! {
         input = inputs.recv() => input,
-        () = following.as_mut() => None,
+        () = refreshing => None,
     };
     match input {
         Some(Input::Url(name, SecretRead::Away(why))) => {
@@ -73,77 +66,56 @@ async fn failure_reported_by(fetched: Arc<KeyFetcher>) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn unreachable_url_reports_reason() {
-    let why = first_failure(false).await;
-    assert!(
-        why.contains("keys.example.test can't be resolved: planted"),
-        "{why}"
-    );
-    assert_eq!(first_failure(true).await, "it has not answered yet");
+    let (failing, _) = fetcher(false);
+    let why = first_failure(&failing).await;
+    let expected = "keys.example.test can't be resolved: planted";
+    assert!(why.contains(expected), "{why}");
+    let (silent, _) = fetcher(true);
+    assert_eq!(first_failure(&silent).await, "it has not answered yet");
 }
 
 #[tokio::test(start_paused = true)]
 async fn urls_beyond_limit_report_reason() {
-    let resolver = Arc::<Failing>::default();
-    let full = fetched(&resolver);
-    let taken: Vec<_> = (0..quota::MAX_PER_NAMESPACE)
-        .map(|_| full.quota.try_acquire("team"))
-        .collect();
-    let why = failure_reported_by(Arc::clone(&full)).await;
+    let (fetcher, resolver) = fetcher(false);
+    let slots = &fetcher.namespace_slots;
+    let acquire = |_| slots.try_acquire("team".into(), usize::MAX);
+    let _taken: Vec<_> = (0..MAX_URLS_PER_NAMESPACE).map(acquire).collect();
+    let why = first_failure(&fetcher).await;
     assert!(why.contains("may name 64 URLs"), "{why}");
-    drop(taken);
-    let lines: Vec<_> = (0..=MAX_URLS)
-        .map(|n| full.url_state(&format!("https://{n}.example.test/"), None))
+    let states: Vec<_> = (0..=MAX_URLS)
+        .map(|n| fetcher.url_state(&format!("https://{n}.example.test/"), None))
         .collect();
-    assert_eq!(lines.iter().flatten().count(), MAX_URLS);
+    assert_eq!(states.iter().flatten().count(), MAX_URLS);
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]
 async fn invented_urls_cause_few_fetches() {
-    let resolver = Arc::<Failing>::default();
-    let fetched = fetched(&resolver);
+    let (fetcher, resolver) = fetcher(false);
     for _ in 0..100 {
-        let why = fetched.fetch_for_request(URL, "team").await.unwrap_err();
+        let why = fetcher.fetch_for_request(URL, "team").await.unwrap_err();
         assert!(why.contains("planted"), "{why}");
     }
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 1);
-    for n in 0..100 {
-        assert!(
-            fetched
-                .fetch_for_request(&format!("{URL}{n}"), "team")
-                .await
-                .is_err()
-        );
+    for url in (0..100).map(|n| format!("{URL}{n}")) {
+        assert!(fetcher.fetch_for_request(&url, "team").await.is_err());
     }
     assert_eq!(resolver.asked.load(Ordering::Relaxed), MAX_URLS_PER_HOST);
     // What is sent to one namespace takes nothing from the others.
-    let why = fetched
-        .fetch_for_request(&format!("{URL}-new"), "shop")
-        .await;
-    assert!(why.unwrap_err().contains("planted"));
+    let url = format!("{URL}-new");
+    let why = fetcher.fetch_for_request(&url, "shop").await.unwrap_err();
+    assert!(why.contains("planted"));
 }
 
 #[tokio::test]
 async fn certificate_is_shared_and_not_counted() {
-    let resolver = Arc::<Failing>::default();
-    let fetched = fetched(&resolver);
-    for n in 0..MAX_URLS_PER_HOST {
-        let line = fetched
-            .url_state(&format!("{URL}{n}"), Some("team"))
-            .unwrap();
-        let certificate = Bytes::from(format!("{n}"));
-        line.certificate.set(certificate).unwrap();
-    }
-    for n in 0..MAX_URLS_PER_HOST {
-        let found = fetched
-            .fetch_for_request(&format!("{URL}{n}"), "shop")
-            .await
-            .unwrap();
-        assert_eq!(found, format!("{n}"));
+    let (fetcher, resolver) = fetcher(false);
+    for url in (0..MAX_URLS_PER_HOST).map(|n| format!("{URL}{n}")) {
+        let state = fetcher.url_state(&url, Some("team")).unwrap();
+        state.certificate.set(url.clone().into()).unwrap();
+        assert_eq!(fetcher.fetch_for_request(&url, "shop").await.unwrap(), url);
     }
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 0);
-    let new = fetched
-        .fetch_for_request(&format!("{URL}-new"), "team")
-        .await;
-    assert!(new.unwrap_err().contains("planted"));
+    let why = fetcher.fetch_for_request(URL, "team").await.unwrap_err();
+    assert!(why.contains("planted"));
 }

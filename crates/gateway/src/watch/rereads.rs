@@ -16,8 +16,7 @@ pub(crate) struct RereadQueue {
 
 impl RereadQueue {
     pub(crate) fn push(&self, name: &str) {
-        let mut names = self.names.lock();
-        names.insert(name.to_owned());
+        self.names.lock().insert(name.to_owned());
         self.pushed.notify_one();
     }
 
@@ -27,8 +26,7 @@ impl RereadQueue {
     }
 
     pub(super) fn take(&self) -> BTreeSet<String> {
-        let mut names = self.names.lock();
-        std::mem::take(&mut *names)
+        std::mem::take(&mut *self.names.lock())
     }
 }
 
@@ -74,18 +72,15 @@ mod tests {
         };
         let mut reads = DirectReads::default();
         reads.record("a", 10);
-        for (name, version, old) in [
+        for (name, version, expected) in [
             ("b", "3", false),
             ("a", "9", true),
             ("a", "10", true),
             ("a", "11", false),
             ("a", "9", false),
         ] {
-            assert_eq!(
-                reads.is_outdated(&reported(name, version)),
-                old,
-                "{name} {version}"
-            );
+            let is_outdated = reads.is_outdated(&reported(name, version));
+            assert_eq!(is_outdated, expected, "{name} {version}");
         }
     }
 }

@@ -9,13 +9,14 @@ use http::{Request, Response};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use k8s_openapi::ByteString;
-use kube::client::Body;
+use kube::{client::Body, core::Status};
 use parking_lot::{Mutex, MutexGuard};
 use secrecy::ExposeSecret as _;
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 
 use super::*;
-use base::tasks::Tasks;
+use crate::secrets::Holder;
 
 /// Maximum time until a changed Secret is used, as the documentation promises.
 const PROMISED: Duration = Duration::from_secs(2);
@@ -45,7 +46,7 @@ enum Mode {
     Away,
 }
 
-type Content = StreamBody<BoxStream<'static, io::Result<Frame<Bytes>>>>;
+type Frames = BoxStream<'static, io::Result<Frame<Bytes>>>;
 
 /// Fate of the resource versions from before an outage of the test's API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,17 +99,14 @@ impl Server {
         Client::new(service, "default")
     }
 
-    fn answer(&self, query: &str) -> io::Result<Response<Content>> {
+    fn answer(&self, query: &str) -> io::Result<Response<StreamBody<Frames>>> {
         let mut state = self.state();
         state.requests += 1;
         match state.mode {
             Mode::Away => return Err(io::Error::other("away")),
             Mode::Refuses => {
-                let body = json!({
-                    "kind": "Status", "apiVersion": "v1", "status": "Failure",
-                    "reason": "Forbidden", "message": "no", "code": 403,
-                });
-                return Ok(json_response(403, &body));
+                let status = Status::failure("no", "Forbidden").with_code(403);
+                return Ok(json_response(403, &json!(status)));
             }
             Mode::Serves => {}
         }
@@ -127,10 +125,8 @@ impl Server {
         let from: u64 = from.unwrap().parse().unwrap();
         let event = (from < version).then(|| {
             let event = if from < state.oldest {
-                json!({ "type": "ERROR", "object": {
-                    "kind": "Status", "status": "Failure", "reason": "Expired",
-                    "message": "too old", "code": 410,
-                } })
+                let status = Status::failure("too old", "Expired").with_code(410);
+                json!({ "type": "ERROR", "object": status })
             } else {
                 json!({ "type": "MODIFIED", "object": secret(version) })
             };
@@ -145,15 +141,12 @@ impl Server {
     }
 }
 
-fn json_response(status: u16, body: &Value) -> Response<Content> {
+fn json_response(status: u16, body: &Value) -> Response<StreamBody<Frames>> {
     let frame = Frame::data(Bytes::from(body.to_string()));
     response(status, stream::iter([Ok(frame)]).boxed())
 }
 
-fn response(
-    status: u16,
-    frames: BoxStream<'static, io::Result<Frame<Bytes>>>,
-) -> Response<Content> {
+fn response(status: u16, frames: Frames) -> Response<StreamBody<Frames>> {
     let response = Response::builder().status(status);
     let response = response.header("content-type", "application/json");
     response.body(StreamBody::new(frames)).unwrap()
@@ -179,7 +172,7 @@ struct Watched {
     server: Server,
     inputs: mpsc::Receiver<Input>,
     rereads: Arc<RereadQueue>,
-    tasks: Tasks,
+    _task: JoinSet<()>,
 }
 
 impl Watched {
@@ -191,20 +184,19 @@ impl Watched {
     fn of_secret(name: Option<&str>, mode: Mode) -> Self {
         let server = Server::new(mode);
         let (sender, inputs) = mpsc::channel(16);
-        let (asked, tasks) = (Arc::<RereadQueue>::default(), Tasks::new());
+        let (rereads, mut task) = (Arc::<RereadQueue>::default(), JoinSet::new());
         let key = WatchKey {
             kind: Holder::Secret,
             namespace: "team".to_owned(),
             name: name.map(str::to_owned),
         };
-        let queue = Arc::clone(&asked);
-        let watching = key_objects(server.client(), key, sender, tasks.token(), queue);
-        tasks.spawn("watch", watching);
+        let queue = Arc::clone(&rereads);
+        task.spawn(keys::<Secret>(server.client(), key, sender, queue));
         Self {
             server,
             inputs,
-            rereads: asked,
-            tasks,
+            rereads,
+            _task: task,
         }
     }
 
@@ -224,21 +216,10 @@ impl Watched {
         assert!(looked.is_ok(), "version {version} is not live: {what}");
     }
 
-    /// Waits until the watch reports its first list of Secrets.
-    async fn expect_list(&mut self) {
-        self.inputs.recv().await.unwrap();
-    }
-
-    /// Lets time pass in the test, and drops the inputs that the watch sends meanwhile.
-    async fn run_for(&mut self, time: Duration) {
-        let taking = async { while self.inputs.recv().await.is_some() {} };
-        assert!(tokio::time::timeout(time, taking).await.is_err());
-    }
-}
-
-impl Drop for Watched {
-    fn drop(&mut self) {
-        self.tasks.token().cancel();
+    /// Lets time pass, and returns the inputs that the watch sends meanwhile.
+    async fn run_for(&mut self, time: Duration) -> Vec<Input> {
+        let inputs = stream::poll_fn(|cx| self.inputs.poll_recv(cx));
+        inputs.take_until(tokio::time::sleep(time)).collect().await
     }
 }
 
@@ -258,9 +239,8 @@ async fn change_after_outage_is_live_in_time() {
             watched.server.stop();
             watched.run_for(outage).await;
             let version = watched.server.resume_with_change(history);
-            watched
-                .expect_version(version, &format!("{history:?} after {outage:?}"))
-                .await;
+            let what = format!("{history:?} after {outage:?}");
+            watched.expect_version(version, &what).await;
         }
     }
 }
@@ -271,9 +251,8 @@ async fn granted_secret_is_live_in_time() {
         let mut watched = Watched::new(Mode::Refuses);
         watched.run_for(refused).await;
         let version = watched.server.resume_with_change(History::Kept);
-        watched
-            .expect_version(version, &format!("after {refused:?}"))
-            .await;
+        let what = format!("after {refused:?}");
+        watched.expect_version(version, &what).await;
     }
 }
 
@@ -289,7 +268,7 @@ async fn forbidden_secret_is_retried_every_second() {
 async fn requested_secret_is_read_in_time() {
     for name in [Some("hook"), None] {
         let mut watched = Watched::of_secret(name, Mode::Serves);
-        watched.expect_list().await;
+        watched.run_for(PROMISED).await;
         for _ in 0..10 {
             watched.rereads.push("hook");
             watched.expect_version(1, "read again").await;
@@ -300,25 +279,15 @@ async fn requested_secret_is_read_in_time() {
 #[tokio::test(start_paused = true)]
 async fn many_requested_secrets_cause_a_list() {
     let mut watched = Watched::of_secret(None, Mode::Serves);
-    watched.expect_list().await;
+    watched.run_for(PROMISED).await;
     for (many, lists) in [(1, 0), (MAX_SINGLE_READS, 0), (MAX_SINGLE_READS + 1, 1)] {
         for number in 0..many {
             watched.rereads.push(&format!("s{number}"));
         }
-        let (mut listed, mut read) = (0, 0);
-        let counting = async {
-            while let Some(input) = watched.inputs.recv().await {
-                match input {
-                    Input::SecretsListed(..) => listed += 1,
-                    _ => read += 1,
-                }
-            }
-        };
-        assert!(
-            tokio::time::timeout(Duration::from_secs(5), counting)
-                .await
-                .is_err()
-        );
+        let inputs = watched.run_for(Duration::from_secs(5)).await;
+        let is_list = |input: &&Input| matches!(input, Input::SecretsListed(..));
+        let listed = inputs.iter().filter(is_list).count();
+        let read = inputs.len() - listed;
         assert_eq!((listed, read), (lists, if lists == 0 { many } else { 0 }));
     }
 }

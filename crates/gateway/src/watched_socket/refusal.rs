@@ -9,20 +9,11 @@ use endpoint::problem::{Kind, MEDIA_TYPE};
 /// status line, and lacks the request id that every response of the gateway has.
 pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
     let status = bytes.strip_prefix(b"HTTP/1.1 ")?.get(..3)?;
-    let (kind, status_line, detail) = match status {
-        b"400" => (
-            Kind::Malformed,
-            "400 Bad Request",
-            "the request can't be parsed",
-        ),
-        b"414" => (
-            Kind::UriTooLong,
-            "414 URI Too Long",
-            "the request target is too long",
-        ),
+    let (kind, detail) = match status {
+        b"400" => (Kind::Malformed, "the request can't be parsed"),
+        b"414" => (Kind::UriTooLong, "the request target is too long"),
         b"431" => (
             Kind::HeadersTooLarge,
-            "431 Request Header Fields Too Large",
             "the header has too many fields or bytes",
         ),
         _ => return None,
@@ -35,9 +26,8 @@ pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
     }
     let body = kind.because(detail).to_json("");
     let mut document = format!(
-        "HTTP/1.1 {status_line}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {}\r\ncache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n",
-        body.len()
-    )
+        "HTTP/1.1 {}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {}\r\ncache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n",
+        kind.status(), body.len())
     .into_bytes();
     document.extend_from_slice(&body);
     Some((kind, document.into()))
@@ -53,11 +43,10 @@ mod tests {
         let (kind, document) = replacement_for(own).unwrap();
         assert_eq!(kind, Kind::HeadersTooLarge);
         let text = String::from_utf8(document.to_vec()).unwrap();
+        assert!(text.starts_with("HTTP/1.1 431 Request Header Fields Too Large\r\n"));
         assert!(text.contains("application/problem+json"), "{text}");
-        assert_eq!(
-            replacement_for(b"HTTP/1.1 400 Bad Request\r\nX-Request-Id: 1\r\n\r\n"),
-            None
-        );
+        let ours = b"HTTP/1.1 400 Bad Request\r\nX-Request-Id: 1\r\n\r\n";
+        assert_eq!(replacement_for(ours), None);
         assert_eq!(replacement_for(b"HTTP/1.1 202 Accepted\r\n\r\n"), None);
         assert_eq!(replacement_for(b""), None);
     }

@@ -4,7 +4,6 @@
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::*;
-use endpoint::routes::Route;
 
 /// Creates a random message to the catalog, such as that a Secret has changed. It uses one of a few names, so that
 /// messages often affect the same objects.
@@ -12,12 +11,12 @@ fn input(random: &mut StdRng) -> Input {
     let number = random.random_range(0..12_u8);
     let name = format!("i{number}");
     let secret = format!("s{}", random.random_range(0..12_u8));
-    let in_team = |name: &str| ("team".to_owned(), name.to_owned());
-    let made = |random: &mut StdRng| {
+    let random_ingestor = |random: &mut StdRng| {
         let path = random.random_range(0..12_u8);
         let uid = format!("uid-{name}-{}", random.random_range(0..2_u8));
+        let created_at = format!("2026-01-0{}T00:00:00Z", 1 + path % 3);
         let patch = json!({
-            "metadata": { "uid": uid },
+            "metadata": { "uid": uid, "creationTimestamp": created_at },
             "spec": {
                 "enabled": random.random_ratio(4, 5),
                 "source": { "webhook": {
@@ -26,40 +25,24 @@ fn input(random: &mut StdRng) -> Input {
                 } },
             },
         });
-        found(ingestor(
-            &name,
-            &format!("2026-01-0{}T00:00:00Z", 1 + path % 3),
-            &patch,
-        ))
+        found(&name, patch)
     };
     match random.random_range(0..12_u8) {
-        0..5 => Input::IngestorApplied(made(random)),
+        0..5 => Input::IngestorApplied(random_ingestor(random)),
         5..7 => Input::IngestorDeleted(in_team(&name)),
         7 => Input::IngestorUnreadable(Unreadable {
             name: in_team(&name),
-            uid: IngestorUid(format!("uid-{name}-0").into()),
+            uid: uid(&format!("{name}-0")),
         }),
-        8 => Input::IngestorsListed(listing(made(random))),
+        8 => listed(random_ingestor(random)),
         9 => Input::Secret(in_team(&secret), SecretRead::Missing),
-        _ => Input::Secret(in_team(&secret), values("a long secret")),
+        _ => usable(&secret),
     }
 }
 
 fn routes(catalog: &Catalog) -> impl Iterator<Item = (&Arc<str>, &Arc<Route>)> {
     let entries = catalog.entries.values();
     entries.filter_map(|entry| Some((&entry.path, entry.route.as_ref()?)))
-}
-
-/// Returns whether any Ingestor's rules are still being stored in the journal, and which Secrets are unread.
-fn pending_work(catalog: &Catalog) -> (bool, BTreeSet<Name>) {
-    let journal = catalog.entries.values().any(Entry::waits_for_journal);
-    let secrets = catalog.entries.values().flat_map(Entry::key_references);
-    let secrets = secrets.map(|(_, name)| name);
-    let read = &catalog.key_objects.for_kind(Holder::Secret).contents;
-    (
-        journal,
-        secrets.filter(|name| !read.contains_key(name)).collect(),
-    )
 }
 
 #[test]
@@ -90,15 +73,17 @@ fn incremental_state_equals_recomputed_state() {
             assert!(Arc::ptr_eq(table.find(path).unwrap(), route), "{path}");
         }
         assert_eq!(table.len(), routes(&world.catalog).count());
-        let (journal, unread) = pending_work(&world.catalog);
-        assert_eq!(!world.catalog.storing_spec.is_empty(), journal);
-        assert_eq!(
-            world.catalog.key_objects.for_kind(Holder::Secret).unread,
-            unread
-        );
-        let living = world.catalog.entries.values().map(|entry| &entry.uid);
-        let living = living.chain(world.catalog.unreadable.values());
-        let living: BTreeSet<_> = living.collect();
+        let catalog = &world.catalog;
+        let entries = || catalog.entries.values();
+        let is_storing = entries().any(|entry| entry.pending_spec.is_some());
+        assert_eq!(!catalog.storing_spec.is_empty(), is_storing);
+        let secrets = catalog.key_objects.get(Holder::Secret);
+        let references = entries().flat_map(Entry::key_references);
+        let names = references.map(|(_, name)| name);
+        let unread = names.filter(|name| !secrets.contents.contains_key(name));
+        assert_eq!(secrets.unread, unread.collect());
+        let living = entries().map(|entry| &entry.uid);
+        let living: BTreeSet<_> = living.chain(catalog.unreadable.values()).collect();
         assert_eq!(world.catalog.by_uid.len(), living.len());
         assert!(living.into_iter().all(|uid| world.catalog.knows(uid)));
     }

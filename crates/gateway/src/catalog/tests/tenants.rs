@@ -3,23 +3,24 @@
 use std::time::Duration;
 
 use super::*;
-use api::{DecisionSpec, tenant};
+use api::tenant;
 
 const NOW: Duration = Duration::from_secs(100);
 
-fn read(uid: &str, rate: u32, hours: u64) -> NamespaceRead {
-    NamespaceRead {
-        uid: uid.into(),
-        allowance: Allowance {
-            rate: tenant::rate(rate, 2),
-            window: Duration::from_hours(hours),
-        },
+fn allowance(rate: u32, window_hours: u64) -> Allowance {
+    Allowance {
+        rate: tenant::rate(rate, 2),
+        window: Duration::from_hours(window_hours),
     }
 }
 
+fn namespace(uid: &str, allowance: Allowance) -> Input {
+    let uid = uid.to_owned();
+    Input::NamespaceApplied("team".into(), NamespaceRead { uid, allowance })
+}
+
 fn tenant_of(world: &World, path: &str) -> Arc<Tenant> {
-    let route = world.table.find(&format!("/hooks/team/{path}")).unwrap();
-    match &route.state {
+    match &world.route(path).state {
         State::Open { tenant, .. } => Arc::clone(tenant),
         State::Closed(kind) => panic!("{kind:?}"),
     }
@@ -28,83 +29,53 @@ fn tenant_of(world: &World, path: &str) -> Arc<Tenant> {
 #[test]
 fn tenant_limit_is_shared_and_survives_updates() {
     let mut world = World::with_secret();
-    let second = plain("second", "2026-01-02T00:00:00Z");
-    world.apply(Input::IngestorApplied(found(second)));
-    world.apply(Input::NamespaceApplied("team".into(), read("ns-uid", 1, 0)));
+    world.apply(applied("second", json!({})));
+    world.apply(namespace("ns-uid", allowance(1, 0)));
     assert!(tenant_of(&world, "first").take(NOW).is_ok());
     assert!(tenant_of(&world, "second").take(NOW).is_ok());
     assert!(tenant_of(&world, "first").take(NOW).is_err());
     // Something else about the namespace changes.
-    world.apply(Input::NamespaceApplied(
-        "team".into(),
-        read("ns-uid", 1, 48),
-    ));
+    world.apply(namespace("ns-uid", allowance(1, 48)));
     assert!(tenant_of(&world, "second").take(NOW).is_err());
     // The same name, and another tenant.
-    world.apply(Input::NamespaceApplied("team".into(), read("other", 1, 48)));
+    world.apply(namespace("other", allowance(1, 48)));
     assert!(tenant_of(&world, "second").take(NOW).is_ok());
 }
 
 #[test]
 fn sources_share_tenant_limit() {
-    let inside = |name: &str| {
-        let source =
-            json!({ "webhook": null, "informer": { "version": "v1", "resource": "pods" } });
-        let ingestor = ingestor(
-            name,
-            "2026-01-01T00:00:00Z",
-            &json!({ "spec": { "source": source } }),
-        );
-        Input::IngestorApplied(found(ingestor))
-    };
-    let of = |world: &World, name: &str| {
-        let uid = IngestorUid(format!("uid-{name}").into());
-        world.sources.get(&uid).cloned()
-    };
+    let source = json!({ "webhook": null, "informer": { "version": "v1", "resource": "pods" } });
+    let informer = |name| applied(name, json!({ "spec": { "source": source } }));
     let mut world = World::with_secret();
-    world.apply(inside("pods"));
-    world.apply(inside("others"));
-    world.apply(Input::NamespaceApplied("team".into(), read("ns-uid", 1, 0)));
-    assert!(of(&world, "first").is_none(), "it is a webhook");
-    of(&world, "pods").unwrap().spend_sources(5, NOW);
-    assert!(of(&world, "others").unwrap().check_sources(NOW).is_err());
+    world.apply(informer("pods"));
+    world.apply(informer("others"));
+    world.apply(namespace("ns-uid", allowance(1, 0)));
+    assert!(!world.sources.contains_key(&uid("first")), "a webhook");
+    world.sources[&uid("pods")].spend_sources(5, NOW);
+    assert!(world.sources[&uid("others")].check_sources(NOW).is_err());
     assert!(tenant_of(&world, "first").take(NOW).is_ok());
-    world.apply(applied("pods", &json!({})));
-    world.apply(Input::IngestorDeleted(("team".into(), "others".into())));
+    world.apply(applied("pods", json!({})));
+    world.apply(Input::IngestorDeleted(in_team("others")));
     assert!(world.sources.is_empty());
 }
 
 #[test]
 fn tenant_window_overrides_shorter_ones() {
     let mut world = World::with_secret();
-    let window = |world: &World| {
-        let route = world.table.find("/hooks/team/first");
-        route.unwrap().window().as_secs() / 3_600
-    };
+    let window = |world: &World| world.route("first").window().as_secs() / 3_600;
     assert_eq!(window(&world), 24);
     for (hours, holds) in [(48, 48), (12, 24)] {
-        world.apply(Input::NamespaceApplied(
-            "team".into(),
-            read("ns-uid", 0, hours),
-        ));
+        world.apply(namespace("ns-uid", allowance(0, hours)));
         assert_eq!(window(&world), holds);
     }
 }
 
 #[test]
 fn default_allowance_applies_until_namespace_is_read() {
-    let usual = read("", 1, 0).allowance;
+    let usual = allowance(1, 0);
     let mut world = World::new();
     world.catalog = Catalog::new("http://x", &[]).allowing(usual);
-    let first = plain("first", "2026-01-01T00:00:00Z");
-    let text = DecisionSpec::of(&first, "ns-uid").to_text().unwrap();
-    let text: Arc<str> = text.into();
-    let mut known = found(first);
-    known.in_force = Some(SpecText {
-        digest: SpecDigest::of(&text),
-        text,
-    });
-    world.apply(Input::IngestorsListed(listing(known)));
-    world.apply(Input::Secret(hook(), values("a long secret")));
+    world.apply(listed(stored("first", json!({}), None)));
+    world.apply(usable("hook"));
     assert_eq!(*tenant_of(&world, "first").allowance(), usual);
 }

@@ -1,0 +1,77 @@
+//! Limits how much of something, such as connections, each client or namespace holds at once.
+
+use std::{collections::HashMap, hash::Hash, sync::Arc};
+
+use parking_lot::Mutex;
+
+/// Number of slots that each key holds. A key without any takes no memory.
+#[derive(Debug)]
+pub(super) struct Slots<K>(Arc<Mutex<HashMap<K, usize>>>);
+
+/// One slot of a key. It is free again when this value is dropped, which also happens when its task panics.
+#[derive(Debug)]
+pub(super) struct Slot<K: Eq + Hash> {
+    slots: Slots<K>,
+    key: K,
+    limit: usize,
+}
+
+impl<K: Clone + Eq + Hash> Slots<K> {
+    pub(super) fn new() -> Self {
+        Self(Arc::default())
+    }
+
+    /// Takes another slot for `key`, unless it already holds `limit` slots.
+    pub(super) fn try_acquire(&self, key: K, limit: usize) -> Option<Slot<K>> {
+        let mut counts = self.0.lock();
+        let held = counts.entry(key.clone()).or_default();
+        if *held >= limit {
+            return None;
+        }
+        *held += 1;
+        let slots = Self(Arc::clone(&self.0));
+        Some(Slot { slots, key, limit })
+    }
+}
+
+impl<K: Eq + Hash> Slot<K> {
+    /// Returns whether this slot's key holds so many that it will soon be refused more.
+    pub(super) fn is_crowded(&self) -> bool {
+        let held = self.slots.0.lock().get(&self.key).copied();
+        is_crowded(held.unwrap_or_default(), self.limit)
+    }
+}
+
+impl<K: Eq + Hash> Drop for Slot<K> {
+    fn drop(&mut self) {
+        let mut counts = self.slots.0.lock();
+        if let Some(held) = counts.get_mut(&self.key) {
+            *held -= 1;
+            if *held == 0 {
+                counts.remove(&self.key);
+            }
+        }
+    }
+}
+
+/// Returns whether three quarters of `limit` are in use.
+pub(super) const fn is_crowded(used: usize, limit: usize) -> bool {
+    used >= limit.saturating_sub(limit / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_key_has_its_own_limit() {
+        let slots = Slots::new();
+        let held = [slots.try_acquire("a", 2), slots.try_acquire("a", 2)];
+        assert!(held.iter().all(Option::is_some));
+        assert!(slots.try_acquire("a", 2).is_none());
+        assert!(slots.try_acquire("b", 2).is_some());
+        drop(held);
+        assert!(slots.try_acquire("a", 2).is_some());
+        assert!(slots.0.lock().is_empty());
+    }
+}
