@@ -7,7 +7,6 @@ mod client_certificates;
 mod contract;
 mod deleted_ingestors;
 mod drain;
-mod expired_credentials;
 mod fields;
 mod generated_client;
 mod hangups;

@@ -77,7 +77,7 @@ struct InterceptedSubscription {
     interceptor: Arc<dyn Interceptor>,
 }
 
-/// Returns a journal whose calls and answers `way` intercepts.
+/// Returns a journal whose calls and answers `interceptor` intercepts.
 pub(crate) fn intercept(source: Arc<dyn Source>, interceptor: impl Interceptor) -> Arc<dyn Source> {
     let interceptor = Arc::new(interceptor);
     Arc::new(InterceptedSource {

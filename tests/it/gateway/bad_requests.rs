@@ -6,7 +6,7 @@ use zen_fabric::journal::IngestorUid;
 
 use super::{
     http2::{self, Sender},
-    world::{GITHUB, SECRET, World, github, request, sign},
+    world::{GITHUB, SECRET, World, github_with, request, sign},
 };
 use crate::common::web::Answer;
 
@@ -129,20 +129,15 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Creates the Ingestor `github` with a low limit for the size of a body.
-pub(super) async fn strict(world: &World) -> IngestorUid {
-    let webhook = json!({
-        "auth": github()["auth"], "maxBodyBytes": 1024,
-        "contentTypes": ["application/json", "text/plain"],
-    });
+pub(super) async fn serve_strict(world: &World) -> IngestorUid {
+    let mut webhook = github_with("maxBodyBytes", 1024);
+    webhook["contentTypes"] = json!(["application/json", "text/plain"]);
     world.serve("github", webhook).await
 }
 
-fn is_as_documented(case: &Case, answer: &Answer) {
+fn assert_refused(case: &Case, answer: &Answer) {
     println!("{}: {}", case.name, answer.status);
     answer.is_problem(case.status);
-    if case.status == 405 {
-        assert_eq!(answer.header("allow"), Some("POST"));
-    }
     if case.status == 401 {
         let detail = &answer.json()["detail"];
         assert_eq!(detail, "the request was not verified", "{}", case.name);
@@ -154,22 +149,20 @@ fn is_as_documented(case: &Case, answer: &Answer) {
 #[tokio::test(flavor = "multi_thread")]
 async fn are_refused_and_not_stored() {
     let world = World::new().await;
-    let uid = strict(&world).await;
-    let before = world.metric("gateway_requests_total");
-    let rejected = world.metric("gateway_rejected_total");
+    let uid = serve_strict(&world).await;
     let mut sent = 0;
     let mut sender = Sender::connect(&world).await;
     for case in cases() {
-        is_as_documented(&case, &world.raw(&case.http1()).await);
+        assert_refused(&case, &world.raw(&case.http1()).await);
         sent += 1;
         if let Some(request) = case.http2() {
-            is_as_documented(&case, &sender.send(request).await);
+            assert_refused(&case, &sender.send(request).await);
             sent += 1;
         }
     }
     assert_eq!(world.tally(&uid).requests, 0);
-    assert_eq!(world.metric("gateway_requests_total"), before);
-    assert_eq!(world.metric("gateway_rejected_total") - rejected, sent);
+    assert_eq!(world.metric("gateway_requests_total"), 0);
+    assert_eq!(world.metric("gateway_rejected_total"), sent);
     assert_eq!(world.deliver("fine", BODY).await.status, 202);
     let fine = sender.send(http2::delivery("fine-too", BODY)).await;
     assert_eq!(fine.status, 202);

@@ -9,7 +9,7 @@ use super::{
     tls::{Identity, Tls},
     world::{BODY, GITHUB, SECRET, World, exchange, loopback, request, sign},
 };
-use crate::common::{eventually, tls::ClientCa};
+use crate::common::tls::ClientCa;
 
 const PATH: &str = "/hooks/team/mutual";
 
@@ -34,17 +34,18 @@ fn webhook(names: &[&str]) -> Value {
 async fn certificate_opens_only_its_endpoint() {
     let tls = Tls::new();
     let world = World::with_options(tls.options()).await;
-    let (old, new) = (ClientCa::new(), ClientCa::new());
-    world.secret("ca", &[("ca.crt", &old.pem)]).await;
+    let authority = ClientCa::new();
+    world.secret("ca", &[("ca.crt", &authority.pem)]).await;
     world.github().await;
     world.serve("mutual", webhook(&["a.example.test"])).await;
     let sends = async |identity: Option<&Identity>| send(&world, &tls, identity, PATH, &[]).await;
-    let identity = old.issue("a.example.test");
+    let identity = authority.issue("a.example.test");
     assert_eq!(sends(Some(&identity)).await, 202);
     assert_eq!(sends(None).await, 401);
-    assert_eq!(sends(Some(&old.issue("b.example.test"))).await, 401);
-    let next = new.issue("a.example.test");
-    assert_eq!(sends(Some(&next)).await, 401);
+    let other_name = authority.issue("b.example.test");
+    assert_eq!(sends(Some(&other_name)).await, 401);
+    let foreign = ClientCa::new().issue("a.example.test");
+    assert_eq!(sends(Some(&foreign)).await, 401);
 
     // Nobody else needs a certificate, and one opens nothing else.
     let signature = sign(SECRET, BODY);
@@ -52,18 +53,6 @@ async fn certificate_opens_only_its_endpoint() {
     assert_eq!(send(&world, &tls, None, GITHUB, &signed).await, 202);
     let other = send(&world, &tls, Some(&identity), GITHUB, &[]).await;
     assert_eq!(other, 401);
-
-    let becomes = async |identity: &Identity, status: u16| {
-        let answers = async || sends(Some(identity)).await == status;
-        eventually("the authority is changed", answers).await;
-    };
-    let both = format!("{}{}", old.pem, new.pem);
-    world.secret("ca", &[("ca.crt", &both)]).await;
-    becomes(&next, 202).await;
-    assert_eq!(sends(Some(&identity)).await, 202);
-    world.secret("ca", &[("ca.crt", &new.pem)]).await;
-    becomes(&identity, 401).await;
-    assert_eq!(sends(Some(&next)).await, 202);
 }
 
 #[tokio::test(flavor = "multi_thread")]

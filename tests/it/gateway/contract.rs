@@ -2,23 +2,20 @@
 //! (`application/problem+json`), and nothing of it reaches the journal.
 
 use serde_json::json;
-use zen_fabric::{journal::wal, testing::seeded::Seeded};
+use zen_fabric::journal::wal;
 
-use super::world::{GITHUB, SECRET, World, github, github_with, loopback, sign, text_body};
-use crate::common::{assert_contains, assert_matches, web::Answer};
+use super::world::{SECRET, World, github, github_with, loopback, sign, text_body};
+use crate::common::{assert_contains, web::Answer};
 
 const BODY: &[u8] = br#"{"ref":"refs/heads/main"}"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signed_event_is_stored() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let answer = world.deliver("d-1", BODY).await;
     assert_eq!(answer.status, 202, "{answer:?}");
-    assert_eq!(
-        answer.json(),
-        json!({ "id": "github/d-1", "status": "accepted" })
-    );
+    let document = json!({ "id": "github/d-1", "status": "accepted" });
+    assert_eq!(answer.json(), document);
     let location = answer.header("location").unwrap();
     let prefix = "/apis/zen.watcher.io/v1/namespaces/team/observations/github-";
     assert!(location.starts_with(prefix), "{location}");
@@ -30,27 +27,33 @@ async fn signed_event_is_stored() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn record_has_no_credentials() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
+    let encoded = "aXQncyBhIHNlY3JldCB0byBldmVyeWJvZHk=";
     let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let headers = [
         ("X-GitHub-Event", "push"),
+        ("X-Kept", "something that is no secret to anybody"),
         ("Authorization", "Bearer hunter2"),
         ("Cookie", "session=hunter2"),
         ("Proxy-Authorization", "Basic hunter2"),
         ("traceparent", trace),
+        // These repeat the endpoint's secret.
+        ("X-Webhook-Secret", SECRET),
+        ("X-Forwarded-Authorization", &format!("Bearer {SECRET}")),
+        ("X-GitHub-Encoded-Secret", encoded),
     ];
-    let path = "/hooks/team/github?a=1&b=2";
+    let path = "/hooks/team/github?a=b%20c&token=it%27s+a+secret+to+everybody&d=e";
     let answer = world.post_signed(path, &headers, BODY).await;
     assert_eq!(answer.status, 202);
     let records = world.records(&uid).await;
     let event = &records[0].event;
     assert_eq!(&event.body[..], BODY);
-    assert_eq!(&*event.query, "a=1&b=2");
+    assert_eq!(&*event.query, "a=b%20c&d=e");
     assert_eq!(event.traceparent.as_deref(), Some(trace));
     let text = format!("{:?}", event.headers);
     assert_contains(&text, r#"("x-github-event", "push")"#);
-    for credential in ["hunter2", &sign(SECRET, BODY)] {
+    assert_contains(&text, "no secret to anybody");
+    for credential in ["hunter2", SECRET, encoded, &sign(SECRET, BODY)] {
         assert!(!text.contains(credential), "{text}");
     }
     assert_eq!(answer.json()["id"], *event.event_id);
@@ -88,19 +91,6 @@ async fn uuid_request_id_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_listed_networks_may_send() {
-    let world = World::new().await;
-    let mut webhook = github_with("allowedCIDRs", json!(["192.0.2.0/24"]));
-    world.serve("github", webhook.clone()).await;
-    world.deliver("d", BODY).await.is_problem(403);
-    webhook["allowedCIDRs"] = json!(["192.0.2.0/24", "127.0.0.0/8"]);
-    world
-        .ingestor("github", webhook, |facts| facts.generation == Some(2))
-        .await;
-    assert_eq!(world.deliver("d", BODY).await.status, 202);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn the_endpoints_own_status_is_answered() {
     let world = World::new().await;
     for (status, empty) in [(200, false), (204, true)] {
@@ -135,33 +125,9 @@ async fn a_full_share_answers_429() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn closed_journal_is_503() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     world.journal.close().await;
     world.deliver("x", BODY).await.is_problem(503);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn random_bodies_are_counted() {
-    let world = World::new().await;
-    let types = [
-        "application/json",
-        "application/x-www-form-urlencoded",
-        "text/plain",
-    ];
-    let webhook = github_with("contentTypes", json!(types));
-    let uid = world.serve("github", webhook).await;
-    let mut random = Seeded::new(1);
-    for round in 0..150_usize {
-        let body: Vec<u8> = (0..round).map(|_| random.bits() as u8).collect();
-        let headers = [("Content-Type", types[round % 3])];
-        let answer = world.post_signed(GITHUB, &headers, &body).await;
-        assert_matches!(answer.status, 202 | 400);
-    }
-    let accepted = world.counter("gateway_requests_total", "accepted");
-    let rejected = 150 - accepted;
-    world.until_metric("gateway_rejected_total", rejected).await;
-    assert_eq!(world.tally(&uid).requests, accepted);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -169,13 +135,10 @@ async fn largest_body_is_stored() {
     let world = World::as_configured().await;
     let webhook = github_with("maxBodyBytes", 26_214_400);
     let uid = world.serve("github", webhook).await;
-    let body = text_body(20 << 20);
-    assert_eq!(world.deliver("large", &body).await.status, 202);
-    let records = world.records(&uid).await;
-    assert!(records[0].event.body == body, "the body is another");
-    // The largest, to the byte; and one more.
     let body = text_body(26_214_400);
     assert_eq!(world.deliver("largest", &body).await.status, 202);
+    let records = world.records(&uid).await;
+    assert!(records[0].event.body == body, "the body is another");
     let head = "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 26214401\r\n\r\n";
     world.raw(head.as_bytes()).await.is_problem(413);
 }

@@ -40,24 +40,21 @@ async fn loosen(world: &World) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unreadable_ingestor_is_kept() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     assert_eq!(world.deliver("one", BODY).await.status, 202);
     loosen(&world).await;
     let strange = json!({ "spec": { "normalize": { "severity": 7 } } });
     let kind = ApiResource::erase::<Ingestor>(&());
     let api = Api::<DynamicObject>::namespaced_with(world.client.clone(), "team", &kind);
     api.merge_patch("github", strange).await;
-    // A watch tells changes in order: once a later Ingestor is served, what came before it was
-    // seen.
+    // A watch tells changes in order: once a later Ingestor is served, what came before it was seen.
     world.serve("later", github()).await;
     let _restarted = world.another_gateway().await;
     // If a gateway forgot the Ingestor, it would have done so before it serves a later one.
     world.serve("latest", github()).await;
     assert!(world.journal.spec_in_force(&uid).is_some());
     assert_eq!(world.deliver("two", BODY).await.status, 202);
-    let replay = world.deliver("one", BODY).await;
-    assert!(replay.is_replay());
+    assert!(world.deliver("one", BODY).await.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,6 +72,8 @@ async fn forgetting_is_retried() {
     assert!(world.journal.spec_in_force(&uid).is_some());
     disk.set_faults(Faults::default());
     world.until_forgotten(&uid).await;
+    world.deliver("d", BODY).await.is_problem(404);
+    assert!(world.gateway.facts().facts(&uid).is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,8 +16,7 @@ use crate::common::{PATIENCE, eventually, found, soon};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn finishes_begun_requests() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let mut under_way = world.connect().await;
     let request = signed(GITHUB, &[("Expect", "100-continue")], BODY);
     send_head(&mut under_way, &request).await;
@@ -35,8 +34,7 @@ async fn finishes_begun_requests() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ends_at_the_deadline() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let mut stuck = world.connect().await;
     let whole = request("POST", GITHUB, &[], BODY);
     stuck.write_all(&whole[..whole.len() - 1]).await.unwrap();
@@ -51,8 +49,7 @@ async fn ignores_silent_connections() {
     let mut options = loopback();
     options.limits.header_timeout = hour;
     options.limits.idle_timeout = hour;
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let mut silent = world.connect().await;
     let mut served = world.connect().await;
     // This answer comes on a later connection: by then the gateway has accepted the silent one.
@@ -64,8 +61,7 @@ async fn ignores_silent_connections() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_until_balancers_notice() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let probe = request("GET", "/healthz", &[], b"");
     let healthy = world.raw(&probe).await;
     assert_eq!((healthy.status, &healthy.body[..]), (200, &b"ok\n"[..]));

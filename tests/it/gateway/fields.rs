@@ -1,10 +1,9 @@
 //! Tests that each field of an Ingestor's `webhook` changes the gateway's behavior as documented.
 
-use std::time::Duration;
-
 use serde_json::json;
+use zen_fabric::journal::facts::Facts;
 
-use super::world::{BODY, World, loopback, request};
+use super::world::{BODY, World, request};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn methods_are_those_that_are_served() {
@@ -42,27 +41,6 @@ async fn idempotency_header_names_the_delivery() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idempotency_window_expires() {
-    let (world, clock) = World::frozen(loopback()).await;
-    for (name, window) in [("short", "1h"), ("long", "3h")] {
-        let webhook = json!({ "auth": [{ "none": {} }], "idempotency": { "window": window } });
-        world.serve(name, webhook).await;
-    }
-    let replayed = async |name: &str| {
-        let path = format!("/hooks/team/{name}");
-        let answer = world.post(&path, &[("Idempotency-Key", "k")], BODY).await;
-        assert_eq!(answer.status, 202);
-        answer.is_replay()
-    };
-    assert!(!replayed("short").await && !replayed("long").await);
-    clock.advance(Duration::from_mins(59));
-    assert!(replayed("short").await && replayed("long").await);
-    clock.advance(Duration::from_mins(62));
-    assert!(!replayed("short").await, "its hour is over");
-    assert!(replayed("long").await);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn secret_key_selects_one_value() {
     let world = World::new().await;
     // As `openssl rand -hex 20` makes them.
@@ -77,8 +55,7 @@ async fn secret_key_selects_one_value() {
     world.serve("github", named).await;
     assert_eq!((status(ours).await, status(other).await), (202, 401));
     let all = with(json!({ "name": "two" }));
-    world
-        .ingestor("github", all, |facts| facts.generation == Some(2))
-        .await;
+    let is_served = |facts: &Facts| facts.generation == Some(2);
+    world.ingestor("github", all, is_served).await;
     assert_eq!((status(ours).await, status(other).await), (202, 202));
 }

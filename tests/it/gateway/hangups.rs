@@ -53,8 +53,7 @@ async fn hangup_is_counted_once() {
     assert_eq!(world.counter("gateway_requests_total", "replayed"), 0);
     assert_eq!(world.metric("gateway_rejected_total"), 0);
     // An event that was accepted in the sender's absence is remembered as any other.
-    let again = sender.send(delivery("7", BODY)).await;
-    assert!(again.is_replay());
+    assert!(sender.send(delivery("7", BODY)).await.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +106,6 @@ async fn failed_append_is_no_replay() {
         assert_eq!(accepted.status, 202, "{accepted:?}");
         assert!(!accepted.is_replay());
         assert_eq!(world.tally(&uid).requests, 1);
-        let replay = third.send(delivery("same", BODY)).await;
-        assert!(replay.is_replay());
+        assert!(third.send(delivery("same", BODY)).await.is_replay());
     }
 }

@@ -23,7 +23,7 @@ use zen_fabric::ops::time::{Clock as _, SystemClock};
 
 use super::{
     raw_http2::{HEADERS, RawHttp2},
-    world::{GITHUB, SECRET, World, loopback, sign},
+    world::{GITHUB, SECRET, World, loopback, sign, with_content_type},
 };
 use crate::common::{eventually, proof, soon, until, web::Answer};
 
@@ -66,15 +66,10 @@ pub(super) fn request(
     headers: &[(&str, &str)],
     body: &[u8],
 ) -> Request<Full<Bytes>> {
-    let mut request = Request::builder()
-        .method(method)
-        .uri(format!("http://hooks.example.test{path}"));
-    let typed = |(name, _): &(&str, &str)| name.eq_ignore_ascii_case("content-type");
-    if !headers.iter().any(typed) {
-        request = request.header("content-type", "application/json");
-    }
-    for (name, value) in headers.iter().filter(|(_, value)| *value != "\0absent") {
-        request = request.header(*name, *value);
+    let uri = format!("http://hooks.example.test{path}");
+    let mut request = Request::builder().method(method).uri(uri);
+    for (name, value) in with_content_type(headers) {
+        request = request.header(name, value);
     }
     request.body(Full::from(body.to_vec())).unwrap()
 }
@@ -91,8 +86,7 @@ pub(super) fn delivery(id: &str, body: &[u8]) -> Request<Full<Bytes>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn header_limit_holds() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let mut sender = Sender::connect(&world).await;
     let body = b"{}";
     let signature = sign(SECRET, body);
@@ -108,10 +102,8 @@ async fn header_limit_holds() {
     sender.send(with(33_000)).await.is_problem(431);
     sender.send(with(40_000)).await.is_problem(431);
     assert_eq!(sender.send(with(10)).await.status, 202);
-    assert_eq!(
-        world.counter("gateway_rejected_total", "headers_too_large"),
-        2
-    );
+    let rejected = world.counter("gateway_rejected_total", "headers_too_large");
+    assert_eq!(rejected, 2);
 }
 
 /// The gateway reads the rest of a body that is too large before it ends the stream. Some clients, such as curl,
@@ -119,8 +111,7 @@ async fn header_limit_holds() {
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_body_is_read_out() {
     const PIECES: usize = 30;
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let sent = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&sent);
     let pieces = futures::stream::iter(0..PIECES).map(move |_| {
@@ -143,8 +134,7 @@ async fn endless_header_times_out() {
     options.limits.idle_timeout = Duration::from_hours(1);
     // A ping without an answer ends the connection after this time, too.
     options.limits.body_timeout = Duration::from_hours(1);
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let mut idle = Sender::connect(&world).await;
     let mut stuck = RawHttp2::connect(&world).await;
     // A HEADERS frame that announces more.

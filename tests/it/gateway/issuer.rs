@@ -99,11 +99,9 @@ impl Issuer {
 
     /// Returns how often clients have requested a path from the test's server, with any query.
     pub(super) fn asked(&self, path: &str) -> usize {
-        let asked = self.pages.asked.lock().unwrap();
-        asked
-            .iter()
-            .filter(|one| one.split('?').next() == Some(path))
-            .count()
+        let targets = self.pages.asked.lock().unwrap();
+        let paths = targets.iter().filter_map(|target| target.split('?').next());
+        paths.filter(|asked| *asked == path).count()
     }
 
     pub(super) fn last_asked(&self) -> Option<String> {

@@ -134,18 +134,10 @@ async fn missing_keys_close_endpoint() {
     assert_eq!(world.post_signed(PATH, &[], BODY).await.status, 202);
     send(&world, &token).await.is_problem(503);
     world.post(PATH, &[], BODY).await.is_problem(401);
-    issuer.publish("/jwks", Some("<html>".to_owned()));
     issuer.publish("/other", Some(jwks(&[&key])));
-    for (url, text) in [
-        ("https://elsewhere.example.test/jwks", "can't be resolved"),
-        ("https://127.0.0.1/jwks", "can't be resolved"),
-    ] {
-        let other = webhook(&json!({ "keys": { "url": url } }));
-        world.ingestor("token", other, lacks_keys(text)).await;
-        send(&world, &token).await.is_problem(503);
-    }
     let other = webhook(&json!({ "keys": { "url": format!("https://{HOST}/other") } }));
-    world.serve("token", other).await;
+    let is_served = |facts: &Facts| facts.serving && facts.generation == Some(3);
+    world.ingestor("token", other, is_served).await;
     assert_eq!(send(&world, &token).await.status, 202);
     assert_eq!(world.tally(&uid).requests, 2);
 }

@@ -31,8 +31,7 @@ fn small() -> Options {
 async fn waiter_holds_no_body() {
     let mut options = small();
     options.limits.wait = Duration::from_hours(1);
-    let world = World::with_options(options).await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(options).await;
     let body = text_body(BODY_BYTES);
     let mut waiting = Vec::new();
     // Nobody works on events here: all of them wait.
@@ -83,8 +82,7 @@ async fn one_address_has_its_share() {
     let mut options = small();
     options.limits.bodies_bytes_per_address = BODY_BYTES;
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let body = text_body(BODY_BYTES);
     let from = |client| signed(GITHUB, &[("X-Forwarded-For", client)], &body);
     let mut held = world.connect().await;

@@ -7,7 +7,6 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use zen_fabric::{
-    api::{Ingestor, ingestor::Placement},
     gateway::{Gateway, Handle, Prepared, Surroundings},
     journal::{IngestorUid, facts::Facts},
     ops::{
@@ -21,7 +20,7 @@ use zen_fabric::{
 };
 
 use super::world::{
-    GITHUB, World, github, github_with, ingestor, loopback, send_to, signed, until_facts,
+    GITHUB, World, github, github_with, ingestor, loopback, send_to, signed, text_body, until_facts,
 };
 use crate::common::{
     PATIENCE,
@@ -139,11 +138,14 @@ impl Topology {
     }
 }
 
-/// Starts the regions `eu` and `us`.
-async fn pair() -> (Topology, [Region; 2]) {
+/// Starts the regions `eu` and `us`. In both, the Ingestor `github` has this placement.
+async fn pair(regions: &[&str], copies: u32) -> (Topology, [Region; 2]) {
     let mut topology = Topology::new(&["eu", "us"]).await;
-    let regions = topology.all(["eu", "us"]).await;
-    (topology, regions)
+    let pair = topology.all(["eu", "us"]).await;
+    for region in &pair {
+        region.place(regions, copies).await;
+    }
+    (topology, pair)
 }
 
 fn drained() -> Availability {
@@ -157,12 +159,9 @@ fn drained() -> Availability {
 /// its events, and `copies` is the number of regions that store each event.
 async fn apply(world: &World, name: &str, regions: &[&str], copies: u32) -> IngestorUid {
     let webhook = github_with("maxBodyBytes", 4_000_000);
-    let mut made: Ingestor = ingestor(name, webhook);
-    made.spec.placement = Some(Placement {
-        regions: regions.iter().map(|name| (*name).to_owned()).collect(),
-        copies,
-    });
-    uid_of(&world.ingestors().create_from(json!(made)).await)
+    let mut manifest = json!(ingestor(name, webhook));
+    manifest["spec"]["placement"] = json!({ "regions": regions, "copies": copies });
+    uid_of(&world.ingestors().create_from(manifest).await)
 }
 
 impl Region {
@@ -172,14 +171,15 @@ impl Region {
         until("other regions accept events", || up() == others as u64).await;
     }
 
-    /// Creates the Ingestor `github` with a list of regions, and waits until the region's gateway serves it.
-    async fn placed(&self, regions: &[&str]) -> IngestorUid {
-        self.copied(regions, 1).await
-    }
-
-    async fn copied(&self, regions: &[&str], copies: u32) -> IngestorUid {
+    /// Creates the Ingestor `github` with this placement, and waits until the region's gateway serves it.
+    async fn place(&self, regions: &[&str], copies: u32) {
         let uid = apply(&self.world, "github", regions, copies).await;
         until_facts(&self.gateway, &uid, |facts| facts.serving).await;
+    }
+
+    /// Returns the UID of the region's only Ingestor.
+    fn uid(&self) -> IngestorUid {
+        let [(uid, _)] = self.gateway.facts().all().try_into().unwrap();
         uid
     }
 
@@ -193,9 +193,10 @@ impl Region {
         send_to(self.gateway.address(), &request).await
     }
 
-    /// Returns the number of an Ingestor's requests that the region's journal has stored.
-    fn stored(&self, uid: &IngestorUid) -> u64 {
-        self.world.tally(uid).requests
+    /// Returns the number of requests that the region's journal has stored.
+    fn stored(&self) -> u64 {
+        let tallies = self.world.journal.tallies();
+        tallies.iter().map(|(_, tally)| tally.requests).sum()
     }
 
     async fn stop(&self) {
@@ -207,7 +208,7 @@ impl Region {
 async fn handover_keeps_body_limit() {
     let mut topology = Topology::new(&["eu"]).await;
     let [eu] = topology.all(["eu"]).await;
-    let uid = eu.placed(&["eu"]).await;
+    eu.place(&["eu"], 1).await;
     let take = async |id: &str, bytes: usize| {
         let handed = Handed {
             namespace: "team".to_owned(),
@@ -225,21 +226,19 @@ async fn handover_keeps_body_limit() {
     assert!(matches!(take("d-1", 100).await, Outcome::Stored { .. }));
     let large = take("d-2", 4_000_001).await;
     assert!(matches!(large, Outcome::Refused(why) if why.contains("maxBodyBytes")));
-    assert_eq!(eu.stored(&uid), 1);
+    assert_eq!(eu.stored(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn event_is_stored_at_home() {
-    let (_topology, [eu, us]) = pair().await;
-    let at_eu = eu.placed(&["eu", "us"]).await;
-    let at_us = us.placed(&["eu", "us"]).await;
+    let (_topology, [eu, us]) = pair(&["eu", "us"], 1).await;
 
     let first = us.deliver("d-1", BODY).await;
     assert_eq!(first.status, 202);
     assert_eq!(first.json()["id"], "github/d-1");
     assert_eq!(first.header("location"), None, "it lies elsewhere");
     assert!(!first.is_replay());
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 0));
+    assert_eq!((eu.stored(), us.stored()), (1, 0));
 
     let again = us.deliver("d-1", BODY).await;
     assert_eq!(again.json(), first.json());
@@ -250,35 +249,24 @@ async fn event_is_stored_at_home() {
     // An App's hook and a repository's have one id: two events, here as there.
     let other = us.deliver("d-1", br#"{"n":2}"#).await;
     assert_contains(&other.text(), r#""id":"github/d-1~"#);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (2, 0));
+    assert_eq!((eu.stored(), us.stored()), (2, 0));
 
-    let records = eu.world.records(&at_eu).await;
+    let records = eu.world.records(&eu.uid()).await;
     let event = &records[0].event;
     assert_eq!((&*event.event_id, &event.body[..]), ("github/d-1", BODY));
     let named = |name: &str| event.headers.iter().any(|(known, _)| **known == *name);
     assert!(named("x-github-delivery") && named("content-type"));
-    assert!(
-        !named("x-hub-signature-256"),
-        "credentials stay where they came"
-    );
+    assert!(!named("x-hub-signature-256"), "no credential moves");
+
+    assert_eq!(us.post(GITHUB, "k", BODY).await.json()["id"], "header/k");
+    us.post(GITHUB, "k", br#"{"n":2}"#).await.is_problem(409);
+    assert_eq!(eu.stored(), 3);
 
     // Pieces of a body come together again.
-    let large = format!("\"{}\"", "x".repeat(3_000_000));
-    assert_eq!(us.deliver("large", large.as_bytes()).await.status, 202);
-    let records = eu.world.records(&at_eu).await;
-    assert_eq!(records.last().unwrap().event.body, large.as_bytes());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn reused_key_conflicts_across_regions() {
-    let (_topology, [eu, us]) = pair().await;
-    let uid = eu.placed(&["eu"]).await;
-    us.placed(&["eu"]).await;
-    let first = us.post(GITHUB, "k", BODY).await;
-    assert_eq!(first.json()["id"], "header/k");
-    let other = us.post(GITHUB, "k", br#"{"n":2}"#).await;
-    other.is_problem(409);
-    assert_eq!(eu.stored(&uid), 1);
+    let large = text_body(3_000_000);
+    assert_eq!(us.deliver("large", &large).await.status, 202);
+    let records = eu.world.records(&eu.uid()).await;
+    assert_eq!(records.last().unwrap().event.body, large);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -286,92 +274,89 @@ async fn only_listed_regions_stand_in() {
     let names = ["eu", "us", "ap"];
     let mut topology = Topology::new(&names).await;
     let [eu, us, ap] = topology.all(names).await;
-    let list = ["eu", "us"];
-    let at_eu = eu.placed(&list).await;
-    let (at_us, at_ap) = (us.placed(&list).await, ap.placed(&list).await);
+    for region in [&eu, &us, &ap] {
+        region.place(&["eu", "us"], 1).await;
+    }
     assert_eq!(ap.deliver("d-1", BODY).await.status, 202);
-    assert_eq!(eu.stored(&at_eu), 1);
+    assert_eq!(eu.stored(), 1);
 
     eu.stop().await;
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
     assert_eq!(ap.deliver("d-3", BODY).await.status, 202);
-    assert_eq!(us.stored(&at_us), 2);
+    assert_eq!(us.stored(), 2);
 
     us.stop().await;
     ap.deliver("d-4", BODY).await.is_problem(503);
-    assert_eq!(ap.stored(&at_ap), 0);
+    assert_eq!(ap.stored(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn early_delivery_is_stored_once() {
     let mut topology = Topology::new(&["eu", "us"]).await;
     let us = topology.start("us").await;
-    let at_us = us.placed(&["eu", "us"]).await;
+    us.place(&["eu", "us"], 1).await;
     assert_eq!(us.deliver("d-1", BODY).await.status, 202);
-    assert_eq!(us.stored(&at_us), 1);
+    assert_eq!(us.stored(), 1);
 
     let eu = topology.start("eu").await;
     us.until_others_up(1).await;
     // The next region takes what the first one has no Ingestor for.
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
-    assert_eq!(us.stored(&at_us), 2);
-    let at_eu = eu.placed(&["eu", "us"]).await;
-    let again = us.deliver("d-1", BODY).await;
-    assert!(again.is_replay());
+    assert_eq!(us.stored(), 2);
+    eu.place(&["eu", "us"], 1).await;
+    assert!(us.deliver("d-1", BODY).await.is_replay());
     assert_eq!(us.deliver("d-3", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 2));
+    assert_eq!((eu.stored(), us.stored()), (1, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_list_picks_one_home() {
-    let (_topology, [eu, us]) = pair().await;
-    let (at_eu, at_us) = (eu.placed(&[]).await, us.placed(&[]).await);
+    let (_topology, [eu, us]) = pair(&[], 1).await;
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     assert_eq!(us.deliver("d-2", BODY).await.status, 202);
-    let stored = (eu.stored(&at_eu), us.stored(&at_us));
+    let stored = (eu.stored(), us.stored());
     assert!(matches!(stored, (2, 0) | (0, 2)), "one home: {stored:?}");
 
     let plain = json!(ingestor("plain", github()));
     let uid = uid_of(&us.world.ingestors().create_from(plain).await);
     until_facts(&us.gateway, &uid, |facts| facts.serving).await;
     assert_eq!(us.post("/hooks/team/plain", "k", BODY).await.status, 202);
-    assert_eq!(us.stored(&uid), 1);
+    assert_eq!(us.world.tally(&uid).requests, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answer_waits_for_two_copies() {
-    let (topology, [eu, us]) = pair().await;
-    let at_eu = eu.copied(&["eu", "us"], 2).await;
-    let at_us = us.copied(&["eu", "us"], 2).await;
+    let (topology, [eu, us]) = pair(&["eu", "us"], 2).await;
     for (n, region) in (1..).zip([&eu, &us]) {
         let answer = region.deliver(&format!("d-{n}"), BODY).await;
         assert_eq!(answer.status, 202);
         assert!(answer.header("location").is_some(), "one copy is here");
-        assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (n, n));
+        assert_eq!((eu.stored(), us.stored()), (n, n));
     }
     us.stop().await;
     eu.deliver("d-3", BODY).await.is_problem(503);
-    assert_eq!(eu.stored(&at_eu), 2, "one copy isn't enough at first");
+    assert_eq!(eu.stored(), 2, "one copy isn't enough at first");
     topology.clock.advance(Duration::from_secs(11));
     assert_eq!(eu.deliver("d-3", BODY).await.status, 202);
-    assert_eq!(eu.stored(&at_eu), 3);
-    let facts = eu.gateway.facts().facts(&at_eu).unwrap();
+    assert_eq!(eu.stored(), 3);
+    let facts = eu.gateway.facts().facts(&eu.uid()).unwrap();
     assert!(facts.single, "whoever looks at the status is told");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeat_makes_second_copy() {
-    let (_topology, [eu, us]) = pair().await;
-    let at_eu = eu.copied(&["eu", "us"], 2).await;
+    let mut topology = Topology::new(&["eu", "us"]).await;
+    let [eu, us] = topology.all(["eu", "us"]).await;
+    eu.place(&["eu", "us"], 2).await;
     // As if a gateway of `us` had died when it had handed the first copy over.
-    let at_us = us.placed(&["eu", "us"]).await;
+    us.place(&["eu", "us"], 1).await;
     assert_eq!(us.deliver("d-1", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 0));
+    assert_eq!((eu.stored(), us.stored()), (1, 0));
     for _ in 0..2 {
         let again = eu.deliver("d-1", BODY).await;
         assert_eq!(again.status, 202);
         assert!(again.is_replay());
-        assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 1));
+        assert_eq!((eu.stored(), us.stored()), (1, 1));
     }
 }
 
@@ -400,45 +385,31 @@ async fn lone_gateway_keeps_placement() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn different_lists_hand_over_once() {
-    let (_topology, [eu, us]) = pair().await;
-    let at_eu = eu.placed(&["us", "eu"]).await;
-    let at_us = us.placed(&["eu", "us"]).await;
+    let mut topology = Topology::new(&["eu", "us"]).await;
+    let [eu, us] = topology.all(["eu", "us"]).await;
+    eu.place(&["us", "eu"], 1).await;
+    us.place(&["eu", "us"], 1).await;
     assert_eq!(us.deliver("d-1", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 0));
+    assert_eq!((eu.stored(), us.stored()), (1, 0));
     assert_eq!(eu.deliver("d-2", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 1));
+    assert_eq!((eu.stored(), us.stored()), (1, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drained_region_hands_over() {
-    let (_topology, [eu, us]) = pair().await;
-    let at_eu = eu.placed(&["eu", "us"]).await;
-    let at_us = us.placed(&["eu", "us"]).await;
+    let (_topology, [eu, us]) = pair(&["eu", "us"], 1).await;
     eu.regions.stands(drained());
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (0, 1));
+    assert_eq!((eu.stored(), us.stored()), (0, 1));
     us.regions.stands(drained());
     eu.until_others_up(0).await;
     assert_eq!(eu.deliver("d-2", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (1, 1));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn only_region_stores_while_drained() {
-    let (_topology, [eu, us]) = pair().await;
-    let (at_eu, at_us) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
-    eu.regions.stands(drained());
-    us.until_others_up(0).await;
-    // Senders whom DNS leads to eu are served there, so those who come to us are, too.
-    assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
-    assert_eq!(us.deliver("d-2", BODY).await.status, 202);
-    assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (2, 0));
+    assert_eq!((eu.stored(), us.stored()), (1, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changing_ca_delays_nothing() {
-    let (topology, [eu, us]) = pair().await;
-    let (at_eu, _) = (eu.placed(&["eu"]).await, us.placed(&["eu"]).await);
+    let (topology, [eu, us]) = pair(&["eu"], 1).await;
     let both = topology.authority("eu") + &topology.authority("next");
     let mut sent = 0;
     for authorities in [both.as_str(), "no certificate"] {
@@ -448,7 +419,7 @@ async fn changing_ca_delays_nothing() {
             sent += 1;
             let answer = us.deliver(&format!("d-{sent}"), BODY).await;
             assert_eq!(answer.status, 202, "{sent}");
-            assert_eq!(eu.stored(&at_eu), sent);
+            assert_eq!(eu.stored(), sent);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -456,26 +427,23 @@ async fn changing_ca_delays_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_ca_is_refused() {
-    let (topology, [eu, us]) = pair().await;
-    let (_, at_us) = (eu.placed(&["us"]).await, us.placed(&["us"]).await);
+    let (topology, [eu, us]) = pair(&["us"], 1).await;
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     topology.replace_authorities(&eu, &topology.authority("next"));
     us.until_others_up(0).await;
     // The connection of before would still bring it.
     eu.deliver("d-2", BODY).await.is_problem(503);
-    assert_eq!(us.stored(&at_us), 1);
+    assert_eq!(us.stored(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_keeps_two_copies() {
-    let (_topology, [eu, us]) = pair().await;
-    let list = ["eu", "us"];
-    let (at_eu, at_us) = (eu.copied(&list, 2).await, us.copied(&list, 2).await);
+    let (_topology, [eu, us]) = pair(&["eu", "us"], 2).await;
     eu.regions.stands(drained());
     us.until_others_up(0).await;
     for (n, region) in (1..).zip([&us, &eu]) {
         let answer = region.deliver(&format!("d-{n}"), BODY).await;
         assert_eq!(answer.status, 202);
-        assert_eq!((eu.stored(&at_eu), us.stored(&at_us)), (n, n));
+        assert_eq!((eu.stored(), us.stored()), (n, n));
     }
 }

@@ -4,13 +4,12 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
 use zen_fabric::journal::facts::{Facts, SecretState::Missing};
 
-use super::world::{BODY, SECRET, World};
+use super::world::{BODY, SECRET, World, loopback};
 use crate::common::{api::ApiExt as _, eventually, found, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn secret_rotates_without_restart() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let status = async |secret: &str| world.post_with_secret(secret).await.status;
     let becomes = async |secret: &str, expected: u16| {
         let answers = async || status(secret).await == expected;
@@ -42,7 +41,9 @@ async fn missing_secret_closes_endpoint() {
     assert_eq!(world.deliver("d", BODY).await.status, 202);
     world.api::<Secret>().delete_named("later").await;
     world.facts(&uid, is_missing).await;
-    world.deliver("e", BODY).await.is_problem(503);
+    let answer = world.deliver("e", BODY).await;
+    answer.is_problem(503);
+    assert_eq!(answer.json()["title"], "The endpoint is closed");
     assert_eq!(world.tally(&uid).requests, 1);
 }
 
@@ -69,20 +70,8 @@ async fn earlier_secret_is_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleted_ingestor_is_forgotten() {
-    let world = World::new().await;
-    let uid = world.github().await;
-    assert!(world.journal.spec_in_force(&uid).is_some());
-    world.ingestors().delete_named("github").await;
-    world.until_forgotten(&uid).await;
-    world.deliver("d", BODY).await.is_problem(404);
-    assert!(world.gateway.facts().facts(&uid).is_none());
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn replay_keeps_its_location() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let first = world.deliver("one", BODY).await;
     let location = first.header("location").unwrap();
     let change = async |spec: serde_json::Value| {

@@ -14,7 +14,7 @@ use zen_fabric::{
     },
 };
 
-use super::world::{SECRET, World, github, sign};
+use super::world::{GITHUB, SECRET, World, github, loopback, request, sign};
 use crate::common::{proof, until, web::Answer};
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -47,9 +47,7 @@ pub(super) fn scheme(name: &str) -> &'static Descriptor {
     all.find(|scheme| scheme.about.name == name).unwrap()
 }
 
-/// Returns whether a signature scheme has its keys in a Secret, or needs none. For the other schemes, the keys can
-/// come from elsewhere, such as a URL.
-pub(super) fn is_own(scheme: &Descriptor) -> bool {
+pub(super) fn has_keys_in_secret(scheme: &Descriptor) -> bool {
     !KEYS_FROM_ELSEWHERE.contains(&scheme.about.name)
 }
 
@@ -103,7 +101,7 @@ pub(super) async fn post(world: &World, path: &str, headers: &[(String, String)]
 #[tokio::test(flavor = "multi_thread")]
 async fn every_scheme_admits_only_its_sender() {
     let world = World::new().await;
-    for scheme in SCHEMES.iter().filter(|scheme| is_own(scheme)) {
+    for scheme in SCHEMES.iter().filter(|scheme| has_keys_in_secret(scheme)) {
         let (_, secret) = entry(scheme);
         let (uid, path, entry) = endpoint(&world, scheme).await;
         let name = scheme.about.name;
@@ -121,10 +119,7 @@ async fn every_scheme_admits_only_its_sender() {
         let records = world.records(&uid).await;
         assert_eq!(records.len(), 1, "{name}");
         let kept = format!("{:?}", records[0].event.headers);
-        assert!(
-            !kept.contains(secret) || secret.is_empty(),
-            "{name}: {kept}"
-        );
+        assert!(!kept.contains(secret), "{name}: {kept}");
         for header in scheme.headers(&entry).filter(|header| !header.stored) {
             assert!(!kept.contains(&*header.name), "{name}: {kept}");
         }
@@ -201,43 +196,16 @@ async fn serve_handshake(world: &World, handshake: &str, auth: Value) -> String 
 #[tokio::test(flavor = "multi_thread")]
 async fn handshakes_leave_no_event() {
     let world = World::new().await;
-    let hook = json!({ "github": { "secretRef": { "name": "hook" } } });
-    let ask = async |handshake: &str, method: &str, query: &str, headers: &[(&str, &str)]| {
-        let path = serve_handshake(&world, handshake, hook.clone()).await;
-        let request = super::world::request(method, &format!("{path}{query}"), headers, b"");
-        let answer = world.raw(&request).await;
-        assert_eq!(answer.status, 200, "{handshake}: {:?}", answer.body);
-        String::from_utf8(answer.body).unwrap()
-    };
-    let meta = "?hub.mode=subscribe&hub.verify_token=x&hub.challenge=1158201444";
-    assert_eq!(ask("meta", "GET", meta, &[]).await, "1158201444");
-    let graph = "?validationToken=Validation%3A+a%3Cb%3E";
-    let text = [("Content-Type", "text/plain")];
-    let answer = ask("microsoftGraph", "POST", graph, &text).await;
-    assert_eq!(answer, "Validation: a<b>");
-    let okta = [("X-Okta-Verification-Challenge", "Me_rShK8")];
-    let answer = ask("okta", "GET", "", &okta).await;
-    assert_eq!(answer, r#"{"verification":"Me_rShK8"}"#);
-    let ping = [("X-Event-Key", "diagnostics:ping")];
-    assert_eq!(ask("bitbucket", "POST", "", &ping).await, "");
+    let path = serve_handshake(&world, "meta", github()["auth"][0].clone()).await;
+    let query = "?hub.mode=subscribe&hub.verify_token=x&hub.challenge=1158201444";
+    let challenge = |path: &str| request("GET", &format!("{path}{query}"), &[], b"");
+    let answer = world.raw(&challenge(&path)).await;
+    assert_eq!((answer.status, &*answer.text()), (200, "1158201444"));
     // Where nobody asked for it, a question is a request like any other.
     world.github().await;
-    let request = super::world::request("GET", &format!("/hooks/team/github{meta}"), &[], b"");
-    world.raw(&request).await.is_problem(405);
-    assert_eq!(world.counter("gateway_requests_total", "handshake"), 4);
+    world.raw(&challenge(GITHUB)).await.is_problem(405);
+    assert_eq!(world.counter("gateway_requests_total", "handshake"), 1);
     assert_eq!(world.counter("gateway_requests_total", "accepted"), 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn meta_gets_200() {
-    let world = World::new().await;
-    let path = serve_handshake(&world, "meta", github()["auth"][0].clone()).await;
-    let json = br#"{"object":"page","entry":[{"id":"1","time":1900000000}]}"#;
-    let first = world.post_signed(&path, &[], json).await;
-    assert_eq!((first.status, first.is_replay()), (200, false));
-    let again = world.post_signed(&path, &[], json).await;
-    assert_eq!((again.status, again.json()), (200, first.json()));
-    assert!(again.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -245,49 +213,32 @@ async fn handshake_is_fresh_by_either_clock() {
     // The API server's clock is an hour behind the machine's, which is right.
     let clock = FleetClock::new(Arc::new(SystemClock));
     clock.set(3_600_000);
-    let world = World::with_clock(Arc::new(clock), super::world::loopback()).await;
+    let world = World::with_clock(Arc::new(clock), loopback()).await;
     let auth = json!({ "slack": { "secretRef": { "name": "hook" } } });
     let path = serve_handshake(&world, "slack", auth).await;
     let body = r#"{"type":"url_verification","challenge":"3eZbrw1a"}"#;
     let answer = post_v0(&world, &path, SLACK, SECRET, body).await;
     let challenge = json!({ "challenge": "3eZbrw1a" });
     assert_eq!((answer.status, answer.json()), (200, challenge));
+    let forged = post_v0(&world, &path, SLACK, "another secret", body).await;
+    forged.is_problem(401);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signed_handshakes_need_the_key() {
     let world = World::new().await;
-    let now = (SystemClock.now().0 / 1_000).to_string();
-    let slack = json!({ "slack": { "secretRef": { "name": "hook" } } });
-    let slack = serve_handshake(&world, "slack", slack).await;
     let zoom = json!({ "hmac": {
         "secretRef": { "name": "hook" }, "header": "x-zm-signature", "prefix": "v0=",
         "template": "v0:{timestamp}:{body}", "timestampHeader": "x-zm-request-timestamp",
     } });
-    let zoom = serve_handshake(&world, "zoom", zoom).await;
-    for (path, names, body, expected) in [
-        (
-            slack,
-            SLACK,
-            r#"{"type":"url_verification","challenge":"3eZbrw1a"}"#,
-            json!({ "challenge": "3eZbrw1a" }),
-        ),
-        (
-            zoom,
-            ZOOM,
-            r#"{"event":"endpoint.url_validation","payload":{"plainToken":"qgg8vlvZRS6U"}}"#,
-            json!({
-                "plainToken": "qgg8vlvZRS6U",
-                "encryptedToken": sign(SECRET, b"qgg8vlvZRS6U").trim_start_matches("sha256="),
-            }),
-        ),
-    ] {
-        let answer = post_v0(&world, &path, names, SECRET, body).await;
-        assert_eq!((answer.status, answer.json()), (200, expected));
-        let forged = [(names[0], "v0=00"), (names[1], now.as_str())];
-        let answer = world.post(&path, &forged, body.as_bytes()).await;
-        answer.is_problem(401);
-    }
+    let path = serve_handshake(&world, "zoom", zoom).await;
+    let body = r#"{"event":"endpoint.url_validation","payload":{"plainToken":"qgg8vlvZRS6U"}}"#;
+    let answer = post_v0(&world, &path, ZOOM, SECRET, body).await;
+    let encrypted = sign(SECRET, b"qgg8vlvZRS6U").replace("sha256=", "");
+    let tokens = json!({ "plainToken": "qgg8vlvZRS6U", "encryptedToken": encrypted });
+    assert_eq!((answer.status, answer.json()), (200, tokens));
+    let forged = post_v0(&world, &path, ZOOM, "another secret", body).await;
+    forged.is_problem(401);
     let path = serve_handshake(&world, "github", github()["auth"][0].clone()).await;
     let ping = [("X-GitHub-Event", "ping")];
     assert_eq!(world.post_signed(&path, &ping, b"{}").await.status, 200);

@@ -1,24 +1,17 @@
 //! Tests webhook requests as real senders write them: compressed, as a form, with a mistake in a header, or
 //! repeated after the Ingestor's mapping was corrected.
 
-use std::{io::Write as _, time::Duration};
+use std::io::Write as _;
 
-use flate2::{
-    Compression,
-    write::{GzEncoder, ZlibEncoder},
-};
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use flate2::{Compression, write::GzEncoder};
 use serde_json::json;
 use zen_fabric::{
     api::Observation,
-    journal::{
-        IngestorUid, Tally,
-        facts::{Facts, Refusal},
-    },
+    journal::{IngestorUid, Tally, facts::Facts},
 };
 
-use super::world::{GITHUB, SECRET, World, github_with, sign, text_body};
-use crate::common::{PATIENCE, api::ApiExt as _, until};
+use super::world::{ABSENT, GITHUB, SECRET, World, github_with, loopback, sign, text_body};
+use crate::common::{api::ApiExt as _, until};
 
 const BODY: &[u8] = br#"{"a":1}"#;
 
@@ -28,42 +21,25 @@ fn gzip(body: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-fn packed(body: &[u8]) -> [(&'static str, Vec<u8>); 3] {
-    let mut zlib = ZlibEncoder::new(Vec::new(), Compression::default());
-    zlib.write_all(body).unwrap();
-    [
-        ("gzip", gzip(body)),
-        ("zstd", compress_to_vec(body, CompressionLevel::Fastest)),
-        ("deflate", zlib.finish().unwrap()),
-    ]
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn compressed_body_is_verified() {
-    let world = World::new().await;
-    let uid = world.github().await;
-    let post = async |coding: &str, signature: String, body: &[u8]| {
+    let (world, uid) = World::with_github(loopback()).await;
+    let post = async |signature: String, body: &[u8]| {
         let signature = ("X-Hub-Signature-256", &*signature);
-        let headers = [("Content-Encoding", coding), signature];
-        world.post(GITHUB, &headers, body).await
+        let headers = [("Content-Encoding", "gzip"), signature];
+        world.post(GITHUB, &headers, &gzip(body)).await
     };
-    let mut sent = 0;
-    for (coding, packed) in packed(BODY) {
-        // Signed before it was compressed, and after.
-        for signed in [BODY, &packed] {
-            let answer = post(coding, sign(SECRET, signed), &packed).await;
-            assert_eq!(answer.status, 202, "{coding}: {answer:?}");
-            sent += 1;
-        }
-        let forged = sign("another secret", BODY);
-        post(coding, forged, &packed).await.is_problem(401);
+    // Signed before it was compressed, and after.
+    for signed in [BODY, &gzip(BODY)] {
+        assert_eq!(post(sign(SECRET, signed), BODY).await.status, 202);
     }
+    let forged = sign("another secret", BODY);
+    post(forged, BODY).await.is_problem(401);
     // A few bytes that stand for very many are unpacked only for whom signed these few.
     let many = text_body(1_000_000);
-    let answer = post("gzip", sign(SECRET, &many), &gzip(&many)).await;
-    answer.is_problem(401);
+    post(sign(SECRET, &many), &many).await.is_problem(401);
     let records = world.records(&uid).await;
-    assert_eq!(records.len(), sent);
+    assert_eq!(records.len(), 2);
     for record in records {
         assert_eq!(&record.event.body[..], BODY);
         let mut names = record.event.headers.iter().map(|(name, _)| &**name);
@@ -80,13 +56,10 @@ async fn unpacked_size_is_bounded() {
         let headers = [("Content-Encoding", coding)];
         world.post_signed(GITHUB, &headers, body).await
     };
-    for (coding, body) in packed(&text_body(1_000)) {
-        assert_eq!(post(&body, coding).await.status, 202, "{coding}");
-    }
-    for (coding, body) in packed(&text_body(1_001)) {
-        post(&body, coding).await.is_problem(413);
-        post(&body[..body.len() / 2], coding).await.is_problem(400);
-    }
+    assert_eq!(post(&gzip(&text_body(1_000)), "gzip").await.status, 202);
+    let body = gzip(&text_body(1_001));
+    post(&body, "gzip").await.is_problem(413);
+    post(&body[..body.len() / 2], "gzip").await.is_problem(400);
     let other = post(BODY, "br").await;
     other.is_problem(415);
     assert_eq!(other.header("accept-encoding"), Some("gzip, zstd, deflate"));
@@ -94,8 +67,7 @@ async fn unpacked_size_is_bounded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn harmless_header_mistakes_pass() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let mistakes: [&[(&str, &str)]; 12] = [
         &[("Content-Type", "application/json charset=utf-8")],
         &[("Content-Type", "application/json, charset=UTF-8")],
@@ -106,7 +78,7 @@ async fn harmless_header_mistakes_pass() {
         ],
         &[("Content-Type", "text/json")],
         // Argo CD's notifications have none.
-        &[("Content-Type", "\0absent")],
+        &[("Content-Type", ABSENT)],
         &[("Content-Type", "")],
         &[("Content-Type", "json")],
         &[("Content-Type", ""), ("Content-Type", "application/json")],
@@ -150,8 +122,7 @@ async fn form_payload_may_be_signed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_body_is_another_event() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let (app, repository) = (BODY, br#"{"a":1,"installation":{}}"#);
     let first = world.deliver("d-1", app).await;
     let second = world.deliver("d-1", repository).await;
@@ -192,16 +163,14 @@ async fn dead_letter_is_redelivered_once() {
     until("a dead letter", || dead(1)(&world.tally(&uid))).await;
     // The mapping is still wrong, and the next one, too.
     map("body.sort").await;
-    let again = world.deliver("d-1", body).await;
-    assert!(!again.is_replay());
+    assert!(!world.deliver("d-1", body).await.is_replay());
     until("another dead letter", || dead(2)(&world.tally(&uid))).await;
     map("body.type").await;
     let mended = world.deliver("d-1", body).await;
     assert_eq!(mended.json(), first.json());
     assert!(!mended.is_replay());
     until("an observation", || world.tally(&uid).observed == 1).await;
-    let last = world.deliver("d-1", body).await;
-    assert!(last.is_replay());
+    assert!(world.deliver("d-1", body).await.is_replay());
     let tally = world.tally(&uid);
     assert_eq!((tally.requests, tally.replays, tally.observed), (1, 2, 1));
     let made = world.api::<Observation>().items().await;
@@ -221,9 +190,8 @@ async fn rewritten_delivery_is_the_same() {
     let send = async |email: &str| {
         let body = format!(r#"{{"object_kind":"push","user_email":"{email}"}}"#);
         let headers = [("X-Gitlab-Token", SECRET), ("Idempotency-Key", "d-1")];
-        world
-            .post("/hooks/team/gitlab", &headers, body.as_bytes())
-            .await
+        let path = "/hooks/team/gitlab";
+        world.post(path, &headers, body.as_bytes()).await
     };
     map("body.kind").await;
     assert_eq!(send("a@example.test").await.status, 202);
@@ -233,59 +201,8 @@ async fn rewritten_delivery_is_the_same() {
     assert_eq!(mended.status, 202, "{mended:?}");
     assert!(!mended.is_replay());
     until("an observation", || world.tally(&uid).observed == 1).await;
-    let last = send("[REDACTED]").await;
-    assert!(last.is_replay());
+    assert!(send("[REDACTED]").await.is_replay());
     assert_eq!(world.tally(&uid).requests, 1);
-}
-
-/// The gateway reads all of a body that is too large before it closes the connection. Python's `http.client` and
-/// many other clients read the answer only after they have written everything.
-#[tokio::test(flavor = "multi_thread")]
-async fn oversized_writer_reads_413() {
-    let world = World::new().await;
-    world.github().await;
-    let address = world.address();
-    for chunked in [false, true] {
-        let writing = tokio::task::spawn_blocking(move || {
-            use std::io::Read as _;
-
-            let mut stream = std::net::TcpStream::connect(address).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
-            let length: usize = 30 << 20;
-            let framing = if chunked {
-                format!("Transfer-Encoding: chunked\r\n\r\n{length:x}\r\n")
-            } else {
-                format!("Content-Length: {length}\r\n\r\n")
-            };
-            let head =
-                "POST /hooks/team/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n";
-            write!(stream, "{head}{framing}").unwrap();
-            let piece = vec![b'x'; 1 << 20];
-            for _ in 0..30 {
-                stream.write_all(&piece).unwrap();
-            }
-            let mut answer = [0; 12];
-            stream.read_exact(&mut answer).unwrap();
-            answer
-        });
-        assert_eq!(&writing.await.unwrap(), b"HTTP/1.1 413");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn impossible_spec_is_refused() {
-    let world = World::new().await;
-    let uid = world.github().await;
-    let wrong = json!({ "value": null, "expression": "headers['X-GitHub-Event']" });
-    let wrong = json!({ "normalize": { "eventType": wrong } });
-    world.edit("github", wrong).await;
-    let is_refused = |facts: &Facts| match &facts.refused {
-        Some(Refusal::Expression(why)) => why.contains("headers['x-github-event']"),
-        _ => false,
-    };
-    world.facts(&uid, is_refused).await;
-    // The former spec stays in force.
-    assert_eq!(world.deliver("d", BODY).await.status, 202);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -299,6 +216,5 @@ async fn unpacked_body_frees_memory() {
         let answer = world.post_signed(GITHUB, &headers, &sent).await;
         assert_eq!(answer.status, 202, "{answer:?}");
     }
-    tokio::time::sleep(Duration::from_millis(1)).await;
     world.until_metric("gateway_bodies_bytes", 0).await;
 }

@@ -29,8 +29,7 @@ async fn send(stream: &mut impl Socket, headers: &[(&str, &str)]) -> u16 {
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_sender_moves_until_it_signs() {
     let tls = Tls::new();
-    let world = World::with_options(tls.options()).await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(tls.options()).await;
     let connect = async || tls.connect(&world, None).await.unwrap();
     let (mut stranger, mut sender) = (connect().await, connect().await);
     let signature = sign(SECRET, BODY);
@@ -53,8 +52,7 @@ async fn refused_sender_moves_until_it_signs() {
 async fn pipelined_answers_keep_order() {
     const TURNS: usize = 20;
     let tls = Tls::new();
-    let world = World::with_options(tls.options()).await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(tls.options()).await;
     let signed = |more| signed(GITHUB, &[more], BODY);
     let refused = request("POST", GITHUB, &[], BODY).repeat(9);
     let turn = [refused, signed(("X-Turn", "1"))].concat();
@@ -78,8 +76,7 @@ async fn pipelined_answers_keep_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_finishes_slow_lane() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let (mut idle, mut under_way) = (world.connect().await, world.connect().await);
     for stream in [&mut idle, &mut under_way] {
         for _ in 0..MANY {
@@ -99,8 +96,7 @@ async fn drain_finishes_slow_lane() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_2_moves_too() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let mut sender = Sender::connect(&world).await;
     for _ in 0..MANY {
         let unsigned = http2::request("POST", GITHUB, &[], BODY);
@@ -131,8 +127,7 @@ async fn limited_sender_moves() {
 async fn proxy_never_moves() {
     let mut options = loopback();
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let mut proxy = world.connect().await;
     for _ in 0..MANY {
         let stranger = [("X-Forwarded-For", "192.0.2.1")];

@@ -93,8 +93,7 @@ async fn subscription_and_notifications_work() {
 
     let note = sns.message("Notification", "4", TOPIC);
     assert_eq!(send(&world, &note).await.status, 202);
-    let again = send(&world, &note).await;
-    assert!(again.is_replay());
+    assert!(send(&world, &note).await.is_replay());
     send(&world, b"hello").await.is_problem(401);
     assert_eq!(issuer.asked(PEM), 1);
     until("one is counted", || world.tally(&uid).requests == 1).await;

@@ -6,7 +6,7 @@ use tokio::io::AsyncWriteExt as _;
 use zen_fabric::gateway::limits::Quota;
 
 use super::{
-    bad_requests::{cases, strict},
+    bad_requests::{cases, serve_strict},
     http2::{self, Sender},
     world::{BODY, GITHUB, World, loopback, signed},
 };
@@ -55,9 +55,8 @@ async fn ended_requests_leave_nothing() {
     // Else the last rounds would only meet the limit of failing requests.
     options.limits.address = Quota::new(1_000_000, 1_000_000);
     let world = World::with_options(options).await;
-    strict(&world).await;
-    let before = levels(&world);
-    assert_eq!(before, [0; 4]);
+    serve_strict(&world).await;
+    assert_eq!(levels(&world), [0; 4]);
     for round in 0..12 {
         let mut sender = Sender::connect(&world).await;
         for case in cases() {

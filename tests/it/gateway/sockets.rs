@@ -18,8 +18,7 @@ async fn impatient() -> World {
     options.limits.header_timeout = Duration::from_millis(200);
     options.limits.body_timeout = Duration::from_millis(200);
     options.limits.idle_timeout = Duration::from_millis(400);
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     world
 }
 
@@ -59,8 +58,7 @@ async fn a_slow_body_is_answered_408() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn truncated_body_is_400() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let mut stream = world.connect().await;
     let mut half = request("POST", GITHUB, &[], BODY);
     half.pop();
@@ -75,8 +73,7 @@ async fn truncated_body_is_400() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ambiguous_length_is_refused() {
-    let world = World::new().await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(loopback()).await;
     let signature = sign(SECRET, BODY);
     let post = async |lengths: &str| {
         let head = format!("{HEAD}X-Hub-Signature-256: {signature}\r\n{lengths}");
@@ -135,34 +132,22 @@ async fn garbage_counts_as_failure() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_body_is_refused_early() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let text = format!("{HEAD}Content-Length: 999999999\r\nExpect: 100-continue\r\n\r\n");
     world.raw(text.as_bytes()).await.is_problem(413);
-    let large = vec![b'x'; 2_000_000];
-    world.post(GITHUB, &[], &large).await.is_problem(413);
-    let chunks = format!("{:x}\r\n{}\r\n0\r\n\r\n", 2_000_000, "x".repeat(2_000_000));
-    let text = format!("{HEAD}Transfer-Encoding: chunked\r\n\r\n{chunks}");
-    let mut stream = world.connect().await;
-    // The gateway may stop reading before everything is written.
-    let (mut read, mut write) = stream.split();
-    let writing = async { drop(write.write_all(text.as_bytes()).await) };
-    let reading = async {
-        let mut bytes = Vec::new();
-        while !bytes.windows(4).any(|window| window == b"\r\n\r\n") {
-            assert!(read.read_buf(&mut bytes).await.unwrap() > 0);
-        }
-        bytes
-    };
-    let (bytes, ()) = tokio::join!(reading, writing);
-    let answer = String::from_utf8_lossy(&bytes);
-    assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
+    // Like Python's `http.client` and many others, this client reads the answer only after it has written everything.
+    // So the gateway must read on before it closes the connection.
+    let large = "x".repeat(30 << 20);
+    let answer = world.post(GITHUB, &[], large.as_bytes()).await;
+    answer.is_problem(413);
+    let chunk = format!("{:x}\r\n{large}", large.len());
+    let text = format!("{HEAD}Transfer-Encoding: chunked\r\n\r\n{chunk}");
+    world.raw(text.as_bytes()).await.is_problem(413);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn early_refusal_announces_close() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let post = |path: &str, more: &str| {
         format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\n{more}\r\n\r\n")
     };

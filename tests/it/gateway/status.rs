@@ -7,26 +7,20 @@ use k8s_openapi::api::events::v1::Event;
 use serde_json::{Value, json};
 use zen_fabric::api::{IngestorStatus, ingestor::RefusedRequests};
 
-use super::world::{BODY, GITHUB, World};
+use super::world::{BODY, GITHUB, World, loopback};
 use crate::common::{
-    PATIENCE,
     api::{ApiExt as _, ingestor_manifest},
-    assert_contains, assert_matches, eventually,
+    assert_contains, assert_matches, eventually, found,
 };
 
 impl World {
     /// Waits until the status of an Ingestor is as `done` requires, and returns it.
     async fn status(&self, name: &str, done: impl Fn(&IngestorStatus) -> bool) -> IngestorStatus {
-        let began = Instant::now();
-        loop {
+        let matching = async || {
             let status = self.ingestors().get(name).await.unwrap().status;
-            let status = status.unwrap_or_default();
-            if done(&status) {
-                return status;
-            }
-            assert!(began.elapsed() < PATIENCE, "{status:#?}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+            status.filter(&done)
+        };
+        found("the status is as expected", matching).await
     }
 
     /// Sends a webhook request that is signed with a wrong secret, and returns the request id in the answer.
@@ -39,18 +33,14 @@ impl World {
 }
 
 fn refusals<'a>(status: &'a IngestorStatus, reason: &str) -> Option<&'a RefusedRequests> {
-    status
-        .refused_requests
-        .iter()
-        .find(|one| one.reason == reason)
+    let mut entries = status.refused_requests.iter();
+    entries.find(|entry| entry.reason == reason)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_reported() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     world.engine().await;
-    let before = world.counter("gateway_unverified_total", "bad_signature");
     world.forge().await;
     world.forge().await;
     let id = world.forge().await;
@@ -70,7 +60,7 @@ async fn refusals_are_reported() {
     assert!(forged.message.contains("X-Hub-Signature-256"), "{forged:?}");
     let typed = &refusals(&status, "media_type").unwrap().message;
     assert_contains(typed, r#""text/\"><b>""#);
-    let counted = world.counter("gateway_unverified_total", "bad_signature") - before;
+    let counted = world.counter("gateway_unverified_total", "bad_signature");
     assert_eq!(counted, 3);
     let of_endpoint = r#"ingestor="github",namespace="team""#;
     let rejected = world.counter("gateway_endpoint_rejected_total", of_endpoint);
@@ -83,12 +73,10 @@ async fn refusals_are_reported() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_cost_few_writes() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     world.engine().await;
-    world
-        .status("github", |status| !status.conditions.is_empty())
-        .await;
+    let has_conditions = |status: &IngestorStatus| !status.conditions.is_empty();
+    world.status("github", has_conditions).await;
     let (began, writes) = (Instant::now(), world.metric("engine_status_writes_total"));
     let mut sent = 0;
     while began.elapsed() < Duration::from_secs(6) {

@@ -70,12 +70,10 @@ async fn namespace_sets_replay_window() {
     let uid = world.serve("github", webhook).await;
     assert_eq!(deliver(&world, "github", "a").await.status, 202);
     clock.advance(Duration::from_hours(1));
-    let again = deliver(&world, "github", "a").await;
-    assert!(again.is_replay());
+    assert!(deliver(&world, "github", "a").await.is_replay());
     assert_eq!(world.tally(&uid).requests, 1);
     clock.advance(Duration::from_hours(2));
-    let anew = deliver(&world, "github", "a").await;
-    assert!(!anew.is_replay());
+    assert!(!deliver(&world, "github", "a").await.is_replay());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,8 +99,7 @@ async fn bodies_leave_room_for_others() {
     let mut options = loopback();
     options.limits.body_bytes = 1_000;
     options.limits.bodies_bytes_per_tenant = 1_000;
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let forged = [("X-Hub-Signature-256", "sha256=00")];
     let held = request("POST", GITHUB, &forged, &[b' '; 900]);
     let mut first = world.connect().await;

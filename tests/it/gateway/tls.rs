@@ -89,8 +89,7 @@ type Connected = std::io::Result<TlsStream<TcpStream>>;
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_http_1_and_2() {
     let tls = Tls::new();
-    let world = World::with_options(tls.options()).await;
-    let uid = world.github().await;
+    let (world, uid) = World::with_github(tls.options()).await;
     assert!(world.gateway.url().starts_with("https://"));
     let mut stream = tls.connect(&world, None).await.unwrap();
     let answered = exchange(&mut stream, &signed(GITHUB, &[], BODY)).await;

@@ -21,7 +21,7 @@ use zen_fabric::{
     ops::telemetry::TRACES,
 };
 
-use super::world::{GITHUB, World};
+use super::world::{GITHUB, World, loopback};
 use crate::common::{api::ApiExt as _, until};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
@@ -90,8 +90,7 @@ impl SpanCollector {
 async fn event_is_one_trace() {
     let collector = SpanCollector::new();
     let spans = &collector.spans;
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     world.engine().await;
 
     let traceparent = format!("00-{TRACE}-{SENDER}-01");
@@ -116,10 +115,8 @@ async fn event_is_one_trace() {
     assert!(decide.end_time <= write.start_time);
     let status = attribute(&request, "http.response.status_code");
     assert_eq!(status, Some(Value::I64(202)));
-    assert_eq!(
-        attribute(&request, "zen.event.id"),
-        Some("github/one".into())
-    );
+    let event_id = attribute(&request, "zen.event.id");
+    assert_eq!(event_id, Some("github/one".into()));
 
     let made = world.api::<Observation>().items().await;
     let annotations = made[0].metadata.annotations.as_ref().unwrap();
@@ -131,8 +128,7 @@ async fn event_is_one_trace() {
 async fn a_refused_requests_span_says_why() {
     let collector = SpanCollector::new();
     let spans = &collector.spans;
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let traceparent = format!("00-{TRACE}-{SENDER}-01");
     let headers = [
         ("X-Hub-Signature-256", "sha256=00"),
@@ -144,10 +140,8 @@ async fn a_refused_requests_span_says_why() {
     let request = spans.find("request").unwrap();
     let status = attribute(&request, "http.response.status_code");
     assert_eq!(status, Some(Value::I64(401)));
-    assert_eq!(
-        attribute(&request, "error.type"),
-        Some("unauthorized".into())
-    );
+    let error_type = attribute(&request, "error.type");
+    assert_eq!(error_type, Some("unauthorized".into()));
     assert_eq!(request.status, Status::Unset, "the sender's error");
     assert!(spans.find("append").is_none());
 }

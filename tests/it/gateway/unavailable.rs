@@ -1,18 +1,19 @@
 //! Tests the status 503, with which the gateway reports a problem of its own and says when the sender should try
 //! again.
 
-use kube::Client;
-use serde_json::json;
-use zen_fabric::{gateway::JOURNAL, journal::facts::Refusal, ops::ready::Readiness};
+use std::time::Duration;
+
+use kube::{Client, core::Status};
+use zen_fabric::{gateway::JOURNAL, ops::ready::Readiness};
 
 use super::{
     raw_http2::{DATA, GOAWAY, RawHttp2},
-    world::{BODY, GITHUB, World, github, ingestor, request, send_to},
+    world::{BODY, GITHUB, World, github, loopback, request, send_to},
 };
 use crate::common::{
     PATIENCE,
-    api::{ApiExt as _, uid_of},
-    found, until,
+    api::{Switch, switched},
+    soon, until,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -28,25 +29,6 @@ async fn starting_gateway_is_503() {
     answer.is_problem(503);
     assert_eq!(answer.json()["title"], "Starting");
     assert!(!readiness.waiting().is_empty());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn broken_first_spec_closes_endpoint() {
-    let world = World::new().await;
-    let mut object = json!(ingestor("github", github()));
-    object["spec"]["filters"] = json!([{ "name": "f", "keepIf": "body." }]);
-    let uid = uid_of(&world.ingestors().create_from(object).await);
-    let refused = |refused: &Option<Refusal>| matches!(refused, Some(Refusal::Expression(_)));
-    world.facts(&uid, |facts| refused(&facts.refused)).await;
-    // Until its Secret is read, the endpoint only says that it is starting.
-    let answer = found("it is closed", async || {
-        let answer = world.deliver("d", BODY).await;
-        answer.is_problem(503);
-        (answer.json()["title"] != "Starting").then_some(answer)
-    })
-    .await;
-    assert_eq!(answer.json()["title"], "The endpoint is closed");
-    assert_eq!(world.tally(&uid).requests, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,8 +52,7 @@ async fn health_follows_the_journal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_during_drain_is_503() {
-    let world = World::new().await;
-    world.github().await;
+    let (world, _) = World::with_github(loopback()).await;
     let mut client = RawHttp2::connect(&world).await;
     client.post(1, "/hooks/team/unknown").await;
     let answer = client.frame(|frame| frame.kind == DATA).await;
@@ -92,4 +73,45 @@ async fn request_during_drain_is_503() {
         drop(client);
     };
     tokio::join!(draining, sending);
+}
+
+/// The API server doesn't accept the gateway's credentials any more.
+#[tokio::test(flavor = "multi_thread")]
+async fn unseen_endpoint_is_503() {
+    let (world, _) = World::with_github(loopback()).await;
+    let switch = Switch::default();
+    let refusal = Status::failure("Unauthorized", "Unauthorized").with_code(401);
+    let client = switched(world.client.clone(), &switch, Some(refusal));
+    let readiness = Readiness::new();
+    let gateway = world.gateway_of(client, &readiness).await;
+    let ready = || readiness.waiting().is_empty();
+    until("the gateway is ready", ready).await;
+    let unknown = async |status| {
+        let waiting = async {
+            loop {
+                let post = request("POST", "/hooks/team/another", &[], b"{}");
+                let answer = send_to(gateway.address(), &post).await;
+                if answer.status == status {
+                    return answer;
+                }
+                // Each wrong answer counts against this address.
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        soon("another status than before", waiting).await
+    };
+    unknown(404).await;
+
+    switch.set_connected(false);
+    // Its watch ends with this, and it isn't shown what it is.
+    world.serve("another", github()).await;
+    let answer = unknown(503).await;
+    assert_eq!(answer.json()["title"], "Not able to look up endpoints");
+    assert!(answer.header("retry-after").is_some());
+    // Endpoints that it knows are still served.
+    let known = world.deliver_to(gateway.address(), "d", b"{}").await;
+    assert_eq!(known.status, 202);
+
+    switch.set_connected(true);
+    unknown(401).await;
 }

@@ -21,7 +21,7 @@ use super::{
 #[tokio::test(flavor = "multi_thread")]
 async fn truncated_signature_is_refused() {
     let world = World::new().await;
-    let own = SCHEMES.iter().filter(|scheme| schemes::is_own(scheme));
+    let own = SCHEMES.iter().filter(|it| schemes::has_keys_in_secret(it));
     for scheme in own.filter(|scheme| scheme.about.secret.is_some()) {
         let (_, path, entry) = schemes::endpoint(&world, scheme).await;
         let good = schemes::signed(&world, scheme, &path, "delivery-1-of-the-test");
@@ -53,7 +53,7 @@ async fn truncated_signature_is_refused() {
 }
 
 /// Creates a webhook endpoint that accepts tokens only with these claims.
-async fn takes_tokens(world: &World, key: &Key, claims: &Value) {
+async fn serve_tokens(world: &World, key: &Key, claims: &Value) {
     keys::config_map(world, &keys::jwks(&[key])).await;
     let source = json!({ "keys": { "configMapRef": { "name": "keys" } }, "claims": claims });
     let webhook = keys::webhook(&source);
@@ -66,7 +66,7 @@ async fn takes_tokens(world: &World, key: &Key, claims: &Value) {
 async fn foreign_account_is_refused() {
     let (world, key) = (World::new().await, Key::new("a"));
     let claims = json!([{ "name": "email", "values": ["push@ours.example.test"] }]);
-    takes_tokens(&world, &key, &claims).await;
+    serve_tokens(&world, &key, &claims).await;
     for (more, status) in [
         (json!({ "email": "push@ours.example.test" }), 202),
         (json!({ "email": "push@theirs.example.test" }), 401),
@@ -83,7 +83,7 @@ async fn foreign_account_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn non_numeric_time_is_refused() {
     let (world, key) = (World::new().await, Key::new("a"));
-    takes_tokens(&world, &key, &json!([])).await;
+    serve_tokens(&world, &key, &json!([])).await;
     let later = SystemClock.now().0 / 1_000 + 300;
     let text = later.to_string();
     assert_eq!(keys::send(&world, &key.token(&json!({}))).await.status, 202);
@@ -109,8 +109,7 @@ async fn rapid_reset_is_disconnected() {
     let mut options = loopback();
     // A ping without an answer ends the connection after this time, too.
     options.limits.body_timeout = Duration::from_hours(1);
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let mut other = Sender::connect(&world).await;
     let post = header(GITHUB);
     let cancel = 8_u32.to_be_bytes();
@@ -145,8 +144,7 @@ async fn continuation_flood_is_cut_off() {
     // Time alone is not what ends it.
     options.limits.header_timeout = Duration::from_hours(1);
     options.limits.idle_timeout = Duration::from_hours(1);
-    let world = World::with_options(options).await;
-    world.github().await;
+    let (world, _) = World::with_github(options).await;
     let post = header(GITHUB);
     // A field `x` of 120 bytes, without compression, as often as a frame has room for it.
     let field = [&[0, 1, b'x', 120][..], &[b'v'; 120]].concat();

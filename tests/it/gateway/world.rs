@@ -3,11 +3,9 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use hmac::{Hmac, KeyInit as _, Mac as _};
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{Api, Client, api::PostParams};
 use serde_json::{Value, json};
-use sha2::Sha256;
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -17,7 +15,7 @@ use zen_fabric::{
     api::Ingestor,
     embedded::{self, Server},
     engine::start::{self as engine, Engine, Ports},
-    gateway::{Gateway, Handle, Options, Surroundings, sign::hex},
+    gateway::{Gateway, Handle, Options, Surroundings, sign},
     journal::{
         IngestorUid, Journal, Local, Millis, Record, Tally,
         facts::Facts,
@@ -51,6 +49,9 @@ pub(super) const GITHUB: &str = "/hooks/team/github";
 /// Body of the events whose content doesn't matter.
 pub(super) const BODY: &[u8] = b"{}";
 
+/// Value for a header that a request must not have.
+pub(super) const ABSENT: &str = "\0absent";
+
 pub(super) struct World {
     pub(super) client: Client,
     pub(super) journal: Arc<dyn Journal>,
@@ -69,6 +70,13 @@ pub(super) fn loopback() -> Options {
 impl World {
     pub(super) async fn new() -> Self {
         Self::with_options(loopback()).await
+    }
+
+    /// Starts a gateway that serves the Ingestor `github`, and returns that Ingestor's UID, too.
+    pub(super) async fn with_github(options: Options) -> (Self, IngestorUid) {
+        let world = Self::with_options(options).await;
+        let uid = world.github().await;
+        (world, uid)
     }
 
     pub(super) async fn with_log(options: Options, log: wal::Options) -> Self {
@@ -273,18 +281,17 @@ impl World {
         self.raw(&signed(path, headers, body)).await
     }
 
-    /// Sends a webhook request to the Ingestor `github` that is signed with this secret.
+    /// Sends a request to the Ingestor `github` that is signed with this secret.
     pub(super) async fn post_with_secret(&self, secret: &str) -> Answer {
         let headers = [("X-Hub-Signature-256", &*sign(secret, BODY))];
         self.post(GITHUB, &headers, BODY).await
     }
 
-    /// Sends a signed webhook request like those of GitHub to the gateway.
+    /// Sends a signed delivery with this id to the Ingestor `github`.
     pub(super) async fn deliver(&self, id: &str, body: &[u8]) -> Answer {
         self.deliver_to(self.address(), id, body).await
     }
 
-    /// Sends a signed webhook request like those of GitHub to the gateway at this address.
     pub(super) async fn deliver_to(&self, gateway: SocketAddr, id: &str, body: &[u8]) -> Answer {
         let request = signed(GITHUB, &[("X-GitHub-Delivery", id)], body);
         send_to(gateway, &request).await
@@ -298,7 +305,6 @@ impl World {
         fetch_all(&subscribe_all(&*self.journal).await, uid).await
     }
 
-    /// Returns the sum of a Prometheus metric of the gateway, as [`counter`] does.
     pub(super) fn counter(&self, name: &str, label: &str) -> u64 {
         counter(&self.registry, name, label)
     }
@@ -365,9 +371,7 @@ pub(super) fn text_body(bytes: usize) -> Vec<u8> {
 }
 
 pub(super) fn sign(secret: &str, body: &[u8]) -> String {
-    let mut mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).unwrap();
-    mac.update(body);
-    format!("sha256={}", hex(&mac.finalize().into_bytes()))
+    sign::github(secret.as_bytes(), body)
 }
 
 /// Creates the bytes of a POST request that is signed like those of GitHub, and has these headers, too.
@@ -378,17 +382,23 @@ pub(super) fn signed(path: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u
     request("POST", path, &headers, body)
 }
 
-/// Creates the bytes of an HTTP/1.1 request. `Content-Type` is JSON unless the headers say otherwise.
+/// Adds JSON as the `Content-Type` unless the headers have one, and removes headers with the value [`ABSENT`].
+pub(super) fn with_content_type<'a>(headers: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+    let mut headers = headers.to_vec();
+    let is_type = |(name, _): &(&str, &str)| name.eq_ignore_ascii_case("content-type");
+    if !headers.iter().any(is_type) {
+        headers.insert(0, ("Content-Type", "application/json"));
+    }
+    headers.retain(|(_, value)| *value != ABSENT);
+    headers
+}
+
 pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Vec<u8> {
     let mut text = format!(
         "{method} {path} HTTP/1.1\r\nHost: hooks.example.test\r\nContent-Length: {}\r\n",
         body.len()
     );
-    let is_type = |(name, _): &(&str, &str)| name.eq_ignore_ascii_case("content-type");
-    if !headers.iter().any(is_type) {
-        text.push_str("Content-Type: application/json\r\n");
-    }
-    for (name, value) in headers.iter().filter(|(_, value)| *value != "\0absent") {
+    for (name, value) in with_content_type(headers) {
         text.push_str(&format!("{name}: {value}\r\n"));
     }
     text.push_str("\r\n");
