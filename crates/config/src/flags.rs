@@ -27,7 +27,7 @@ impl Flags {
         self
     }
 
-    fn take(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
+    fn read_matches(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
         let flags = SETTINGS.iter().filter(|setting| setting.flag);
         for setting in flags.filter(|setting| is_wanted(setting)) {
             if let Some(value) = matches.get_one::<String>(setting.name) {
@@ -46,7 +46,7 @@ pub use RoleFlags as Of;
 
 impl<const ROLE: u8> Args for RoleFlags<ROLE> {
     fn augment_args(command: Command) -> Command {
-        augment(command, |setting| setting.roles.any(Roles::new(ROLE)))
+        add_arguments(command, |setting| setting.roles.any(Roles::new(ROLE)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -63,12 +63,12 @@ impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         self.0
-            .take(matches, |setting| setting.roles.any(Roles::new(ROLE)));
+            .read_matches(matches, |setting| setting.roles.any(Roles::new(ROLE)));
         Ok(())
     }
 }
 
-fn augment(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
+fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
     let mut config = Config::default();
     SETTINGS
         .iter()
@@ -106,7 +106,7 @@ fn argument(setting: &Setting, config: &mut Config) -> Arg {
 
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        augment(command, |_| true)
+        add_arguments(command, |_| true)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -122,7 +122,7 @@ impl FromArgMatches for Flags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.take(matches, |_| true);
+        self.read_matches(matches, |_| true);
         Ok(())
     }
 }

@@ -204,13 +204,13 @@ impl Loaded {
 /// `zen-fabric-gateway` gives every Pod of its namespace `ZEN_FABRIC_GATEWAY_PORT=tcp://10.0.0.1:8084` and some
 /// more (`enableServiceLinks`).
 fn is_service_link(name: &str, value: &str) -> bool {
-    let link = ["tcp://", "udp://", "sctp://"]
+    let is_url = ["tcp://", "udp://", "sctp://"]
         .iter()
         .any(|scheme| value.starts_with(scheme));
-    let part = ["_TCP_", "_UDP_", "_SCTP_"]
+    let is_port_detail = ["_TCP_", "_UDP_", "_SCTP_"]
         .iter()
         .any(|protocol| name.contains(protocol));
-    link || part || name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
+    is_url || is_port_detail || name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
 }
 
 fn unknown_variable(variable: String) -> Problem {

@@ -76,8 +76,8 @@ impl Gateway {
     /// to send its body.
     #[must_use]
     pub fn notice(&self) -> Duration {
-        let rest = self.drain_timeout.saturating_sub(self.body_timeout);
-        self.shutdown_delay.min(rest)
+        let latest_start = self.drain_timeout.saturating_sub(self.body_timeout);
+        self.shutdown_delay.min(latest_start)
     }
 
     /// Returns the longest time that a request may take from the end of its header to its answer.
@@ -104,9 +104,9 @@ impl Config {
         // event's id, too.
         let headers = gateway.max_header_bytes.0.saturating_mul(4);
         // The request target of 8 KiB at most, and digests, times and lengths.
-        let others = Bytes::kib(16).0;
+        let overhead = Bytes::kib(16).0;
         let body = gateway.max_body_bytes.0;
-        Bytes(body.saturating_add(headers).saturating_add(others))
+        Bytes(body.saturating_add(headers).saturating_add(overhead))
     }
 
     /// Returns the maximum size of one Ingestor's unprocessed events in the journal.

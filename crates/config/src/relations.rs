@@ -93,7 +93,7 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
         ("zone", Some(&fleet.zone).filter(|zone| !zone.is_empty())),
     ];
     for (name, text) in names {
-        problems.require(text.is_none_or(|text| is_name(text)), name, || {
+        problems.require(text.is_none_or(|text| is_dns_name(text)), name, || {
             "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most"
                 .to_owned()
         });
@@ -145,7 +145,7 @@ fn check_threads(config: &Config, problems: &mut Problems) {
     });
 }
 
-fn is_name(text: &str) -> bool {
+fn is_dns_name(text: &str) -> bool {
     text.len() <= LABEL && is_subdomain(text)
 }
 
@@ -326,14 +326,16 @@ fn check_ports(config: &Config, problems: &mut Problems) {
         (admin, Some(journal)),
         (gateway, Some(journal)),
     ];
-    for ((one, bind, port), other) in pairs {
-        let Some((other, other_bind, other_port)) = other else {
+    for ((name, bind, port), other_socket) in pairs {
+        let Some((other_socket, other_bind, other_port)) = other_socket else {
             continue;
         };
-        let meet = port == other_port && overlap(bind, other_bind);
-        problems.require(port == 0 || !meet, &format!("{one}, {other}"), || {
-            format!("both are {port}")
-        });
+        let collides = port == other_port && overlap(bind, other_bind);
+        problems.require(
+            port == 0 || !collides,
+            &format!("{name}, {other_socket}"),
+            || format!("both are {port}"),
+        );
     }
 }
 
@@ -341,9 +343,9 @@ const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Returns whether two sockets on these addresses can't have the same port. A socket on all addresses overlaps with
 /// every other.
-fn overlap(one: IpAddr, other: IpAddr) -> bool {
-    let (one, other) = (one.to_canonical(), other.to_canonical());
-    one == other || one.is_unspecified() || other.is_unspecified()
+fn overlap(first: IpAddr, second: IpAddr) -> bool {
+    let (first, second) = (first.to_canonical(), second.to_canonical());
+    first == second || first.is_unspecified() || second.is_unspecified()
 }
 
 fn is_loopback(address: IpAddr) -> bool {
@@ -372,7 +374,7 @@ const SEGMENT: (Bytes, Bytes) = (Bytes::kib(4), Bytes::gib(1));
 
 /// Maximum number of idempotency keys that the journal may remember. They take about 7 GiB of memory, at 110 bytes
 /// a key.
-const KEYS: u64 = 1 << 26;
+const MAX_KEYS: u64 = 1 << 26;
 
 fn check_journal(config: &Config, problems: &mut Problems) {
     let journal = &config.journal;
@@ -402,8 +404,8 @@ fn check_journal(config: &Config, problems: &mut Problems) {
         "journal-segment-bytes",
         || format!("must be from {} to {}", SEGMENT.0, SEGMENT.1),
     );
-    problems.require(journal.keys <= KEYS, "journal-keys", || {
-        format!("must not be above {KEYS}")
+    problems.require(journal.keys <= MAX_KEYS, "journal-keys", || {
+        format!("must not be above {MAX_KEYS}")
     });
     problems.require(
         journal.letter_bytes.0 <= journal.total_bytes.0 / 2,

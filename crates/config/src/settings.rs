@@ -58,7 +58,7 @@ impl Roles {
         Self(bits)
     }
 
-    const fn and(self, other: Self) -> Self {
+    const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
@@ -70,16 +70,16 @@ impl Roles {
 }
 
 const DEV: Roles = Roles::DEV;
-const GATEWAY: Roles = Roles::GATEWAY.and(DEV);
-const CORE: Roles = Roles::CORE.and(DEV);
-const EVERY: Roles = GATEWAY.and(CORE);
+const GATEWAY: Roles = Roles::GATEWAY.union(DEV);
+const CORE: Roles = Roles::CORE.union(DEV);
+const EVERY: Roles = GATEWAY.union(CORE);
 /// Roles of the settings that are flags of the command `zen-fabric core`, but not of `zen-fabric dev`, which sets
 /// these values itself for the cores that it starts.
 const REPLICA: Roles = Roles::CORE;
 /// Roles of the settings that are flags of the command `zen-fabric gateway`, but not of `zen-fabric dev`, which
 /// picks a free port for its gateway itself and tells it to its cores.
 const SERVED: Roles = Roles::GATEWAY;
-const PEER: Roles = Roles::CORE.and(Roles::GATEWAY);
+const PEER: Roles = Roles::CORE.union(Roles::GATEWAY);
 
 impl Setting {
     /// Returns the name of the setting's environment variable, such as `ZEN_FABRIC_GATEWAY_PORT` for
