@@ -58,7 +58,7 @@ const MAX_HEADER: usize = 16 << 10;
 
 /// Number of requests to `/metrics` that are answered at once; further ones wait. So a kubelet probe is never held
 /// up by many of them.
-const GATHERING: usize = 1;
+const MAX_CONCURRENT_SCRAPES: usize = 1;
 
 /// Time limit from the first byte of a request's header to its last.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -101,13 +101,13 @@ impl Admin {
     /// # Errors
     /// The admin port can't be opened, for example because another process uses it.
     pub async fn bind(address: IpAddr, port: u16) -> Result<Self, BindError> {
-        let wanted = SocketAddr::new(address, port);
-        let failed = |source| BindError {
-            address: wanted,
+        let requested = SocketAddr::new(address, port);
+        let bind_error = |source| BindError {
+            address: requested,
             source,
         };
-        let listener = TcpListener::bind(wanted).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
+        let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
+        let address = listener.local_addr().map_err(bind_error)?;
         Ok(Self { listener, address })
     }
 
@@ -121,7 +121,7 @@ impl Admin {
     pub fn serve(self, router: Router, tasks: &Tasks) {
         let connections = tasks.clone();
         tasks.spawn("admin", async move {
-            accept(self.listener, router, connections).await;
+            accept_connections(self.listener, router, connections).await;
         });
     }
 }
@@ -134,7 +134,9 @@ impl Late {
     /// Returns a router that passes every request on to the routes that [`Late::attach`] is given. Before that
     /// call, it answers 503.
     pub fn routes(&self) -> Router {
-        Router::new().fallback(late).with_state(self.clone())
+        Router::new()
+            .fallback(forward_if_attached)
+            .with_state(self.clone())
     }
 
     /// Attaches the routes of `router`, which answered 503 before. Only the first call has an effect.
@@ -143,7 +145,7 @@ impl Late {
     }
 }
 
-async fn late(State(late): State<Late>, request: Request<Body>) -> Response {
+async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -> Response {
     let Some(router) = late.0.get() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response();
     };
@@ -155,8 +157,8 @@ async fn late(State(late): State<Late>, request: Request<Body>) -> Response {
 
 /// Returns the routes `/livez`, `/readyz` and `/metrics`, which need no token.
 pub fn probes(probes: Probes) -> Router {
-    let gathering = Arc::new(Semaphore::new(GATHERING));
-    let metrics = move |state| metrics_text(state, Arc::clone(&gathering));
+    let scrapes = Arc::new(Semaphore::new(MAX_CONCURRENT_SCRAPES));
+    let metrics = move |state| metrics_text(state, Arc::clone(&scrapes));
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
@@ -181,30 +183,30 @@ pub fn contract(document: String) -> Router {
 /// conditions (readiness gates) that are met, as that of a Kubernetes API server does.
 async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Response {
     let gates = probes.readiness.gates();
-    let ready = gates.iter().all(|(_, why)| why.is_none());
-    let verbose = query.is_some_and(|query| {
+    let is_ready = gates.iter().all(|(_, reason)| reason.is_none());
+    let is_verbose = query.is_some_and(|query| {
         let mut pairs = query.split('&');
         pairs.any(|pair| pair.split('=').next() == Some("verbose"))
     });
-    let text = if verbose {
+    let text = if is_verbose {
         let mut text: String = gates
             .iter()
-            .map(|(gate, why)| match why {
+            .map(|(gate, reason)| match reason {
                 None => format!("[+]{gate} ok\n"),
-                Some(why) => format!("[-]{gate} failed: {why}\n"),
+                Some(reason) => format!("[-]{gate} failed: {reason}\n"),
             })
             .collect();
-        text.push_str(if ready { "ready\n" } else { "not ready\n" });
+        text.push_str(if is_ready { "ready\n" } else { "not ready\n" });
         text
-    } else if ready {
+    } else if is_ready {
         "ok\n".to_owned()
     } else {
         gates
             .into_iter()
-            .filter_map(|(gate, why)| Some(format!("waiting for {gate}: {}\n", why?)))
+            .filter_map(|(gate, reason)| Some(format!("waiting for {gate}: {}\n", reason?)))
             .collect()
     };
-    let status = if ready {
+    let status = if is_ready {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
@@ -212,8 +214,8 @@ async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Resp
     (status, text).into_response()
 }
 
-async fn metrics_text(State(probes): State<Probes>, gathering: Arc<Semaphore>) -> Response {
-    let _turn = gathering.acquire().await;
+async fn metrics_text(State(probes): State<Probes>, scrapes: Arc<Semaphore>) -> Response {
+    let _permit = scrapes.acquire().await;
     match metrics::text(&probes.registry) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (
@@ -224,7 +226,7 @@ async fn metrics_text(State(probes): State<Probes>, gathering: Arc<Semaphore>) -
     }
 }
 
-async fn accept(listener: TcpListener, router: Router, tasks: Tasks) {
+async fn accept_connections(listener: TcpListener, router: Router, tasks: Tasks) {
     let stop = tasks.token();
     let mut connections = Connections::new(MAX_CONNECTIONS);
     loop {
@@ -234,8 +236,9 @@ async fn accept(listener: TcpListener, router: Router, tasks: Tasks) {
         };
         match accepted {
             Ok((stream, peer)) => {
-                let open = connections.open();
-                let connection = serve_connection(stream, peer, router.clone(), open, stop.clone());
+                let tracked = connections.open();
+                let connection =
+                    serve_connection(stream, peer, router.clone(), tracked, stop.clone());
                 tasks.spawn_contained("admin-connection", connection);
             }
             Err(error) => {
@@ -250,14 +253,14 @@ async fn serve_connection(
     stream: TcpStream,
     peer: SocketAddr,
     router: Router,
-    open: Arc<Connection>,
+    tracked: Arc<Connection>,
     stop: CancellationToken,
 ) {
-    let requests = Arc::clone(&open);
+    let requests = Arc::clone(&tracked);
     let service = hyper::service::service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         let answer = router.clone().oneshot(request.map(Body::new));
-        let busy = requests.busy();
+        let busy = requests.is_busy();
         async move {
             let _busy = busy;
             let answer = tokio::time::timeout(REQUEST_TIMEOUT, answer).await;
@@ -275,7 +278,7 @@ async fn serve_connection(
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
-        () = open.evicted() => return,
+        () = tracked.eviction() => return,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -33,11 +33,11 @@ pub struct Reading {
 /// it runs evenly between two corrections, even if somebody sets the machine's clock meanwhile.
 #[derive(Debug)]
 pub struct FleetClock {
-    own: Arc<dyn Clock>,
-    began: Instant,
+    local: Arc<dyn Clock>,
+    started_at: Instant,
     /// The API server's time at the instant `began`, in milliseconds since the Unix epoch. [`UNSET`]: that isn't
     /// known yet, and this clock shows the machine's time.
-    origin: AtomicI64,
+    start_millis: AtomicI64,
 }
 
 const UNSET: i64 = i64::MIN;
@@ -47,26 +47,26 @@ impl Reading {
     /// and 0 if the two may be equal.
     #[must_use]
     pub const fn ahead(&self) -> i64 {
-        let least = self
+        let min_offset = self
             .asked
             .0
             .saturating_sub(self.server.0.saturating_add(999));
-        let most = self.answered.0.saturating_sub(self.server.0);
-        if least <= 0 && most >= 0 {
+        let max_offset = self.answered.0.saturating_sub(self.server.0);
+        if min_offset <= 0 && max_offset >= 0 {
             return 0;
         }
         // Not the sum by two, which could overflow.
-        least / 2 + most / 2
+        min_offset / 2 + max_offset / 2
     }
 }
 
 impl FleetClock {
     #[must_use]
-    pub fn new(own: Arc<dyn Clock>) -> Self {
+    pub fn new(local: Arc<dyn Clock>) -> Self {
         Self {
-            began: own.instant(),
-            own,
-            origin: AtomicI64::new(UNSET),
+            started_at: local.instant(),
+            local,
+            start_millis: AtomicI64::new(UNSET),
         }
     }
 
@@ -74,36 +74,39 @@ impl FleetClock {
     /// many milliseconds the machine's clock is ahead; it is negative if the clock is behind. Up to a difference of
     /// [`TOLERATED`], the machine's clock is used as it is: it is more exact, because it isn't rounded.
     pub fn set(&self, ahead: i64) {
-        let wrong = if ahead.saturating_abs() > TOLERATED {
+        let correction = if ahead.saturating_abs() > TOLERATED {
             ahead
         } else {
             0
         };
-        let now = self.own.now().0.saturating_sub(wrong);
-        let origin = now.saturating_sub(self.passed());
-        self.origin.store(origin, Ordering::Relaxed);
+        let now = self.local.now().0.saturating_sub(correction);
+        let start_millis = now.saturating_sub(self.elapsed_millis());
+        self.start_millis.store(start_millis, Ordering::Relaxed);
     }
 
-    fn passed(&self) -> i64 {
-        let passed = self.own.instant().saturating_duration_since(self.began);
-        i64::try_from(passed.as_millis()).unwrap_or(i64::MAX)
+    fn elapsed_millis(&self) -> i64 {
+        let elapsed = self
+            .local
+            .instant()
+            .saturating_duration_since(self.started_at);
+        i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX)
     }
 }
 
 impl Clock for FleetClock {
     fn now(&self) -> Millis {
-        match self.origin.load(Ordering::Relaxed) {
-            UNSET => self.own.now(),
-            origin => Millis(origin.saturating_add(self.passed())),
+        match self.start_millis.load(Ordering::Relaxed) {
+            UNSET => self.local.now(),
+            start_millis => Millis(start_millis.saturating_add(self.elapsed_millis())),
         }
     }
 
     fn instant(&self) -> Instant {
-        self.own.instant()
+        self.local.instant()
     }
 
     fn own(&self) -> Millis {
-        self.own.now()
+        self.local.now()
     }
 }
 

@@ -21,18 +21,18 @@ pub fn is_obeyed(char: char) -> bool {
 impl<W: Write> Write for Escaped<W> {
     /// Writes all bytes at once, so that a line of a log stays whole.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut plain = Vec::with_capacity(bytes.len());
+        let mut escaped = Vec::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {
             for char in chunk.valid().chars() {
                 if is_obeyed(char) {
-                    write!(plain, "\\u{:04x}", u32::from(char))?;
+                    write!(escaped, "\\u{:04x}", u32::from(char))?;
                 } else {
-                    plain.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes());
+                    escaped.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes());
                 }
             }
-            plain.extend_from_slice(chunk.invalid());
+            escaped.extend_from_slice(chunk.invalid());
         }
-        self.0.write_all(&plain)?;
+        self.0.write_all(&escaped)?;
         Ok(bytes.len())
     }
 

@@ -101,8 +101,8 @@ impl Collector for Nameless {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let mut all = self.0.gather();
-        all.retain(|family| {
+        let mut families = self.0.gather();
+        families.retain(|family| {
             let labels = family
                 .get_metric()
                 .iter()
@@ -111,7 +111,7 @@ impl Collector for Nameless {
                 .into_iter()
                 .all(|label| ![INGESTOR, "destination"].contains(&label.name()))
         });
-        all
+        families
     }
 }
 

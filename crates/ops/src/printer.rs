@@ -15,11 +15,11 @@ use tracing::warn;
 
 /// Maximum number of texts that wait to be written to the process's output. While the queue is full, new ones are
 /// dropped.
-const WAITING: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 
 /// Maximum time for which [`Printer::tell`] waits until somebody reads the process's output. A reader that works
 /// needs only milliseconds.
-const PATIENCE: Duration = Duration::from_secs(1);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes texts to the process's output in order, on a thread of its own, so that a pipe that nobody reads holds up
 /// nothing else.
@@ -28,13 +28,13 @@ pub struct Printer {
     queue: SyncSender<Text>,
     /// True if the last text for the process's output was dropped, because too many texts waited to be written.
     /// Only the first of several drops in a row is logged.
-    full: AtomicBool,
+    was_full: AtomicBool,
 }
 
 #[derive(Debug)]
 struct Text {
     text: String,
-    written: Option<oneshot::Sender<io::Result<()>>>,
+    result_sender: Option<oneshot::Sender<io::Result<()>>>,
 }
 
 impl Printer {
@@ -44,13 +44,13 @@ impl Printer {
     /// # Errors
     /// The thread can't be started.
     pub fn start(out: Box<dyn Write + Send>) -> io::Result<Self> {
-        let (queue, texts) = sync_channel(WAITING);
+        let (queue, texts) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new()
             .name("printer".to_owned())
             .spawn(move || write_all(&texts, out))?;
         Ok(Self {
             queue,
-            full: AtomicBool::new(false),
+            was_full: AtomicBool::new(false),
         })
     }
 
@@ -58,7 +58,7 @@ impl Printer {
     pub fn line(&self, line: &str) {
         self.enqueue(Text {
             text: format!("{line}\n"),
-            written: None,
+            result_sender: None,
         });
     }
 
@@ -68,11 +68,14 @@ impl Printer {
     /// # Errors
     /// The text can't be written, for example because the reader of the pipe is gone.
     pub async fn tell(&self, text: String) -> io::Result<()> {
-        let (written, outcome) = oneshot::channel();
-        let written = Some(written);
-        self.enqueue(Text { text, written });
-        match tokio::time::timeout(PATIENCE, outcome).await {
-            Ok(Ok(outcome)) => outcome,
+        let (result_sender, result) = oneshot::channel();
+        let result_sender = Some(result_sender);
+        self.enqueue(Text {
+            text,
+            result_sender,
+        });
+        match tokio::time::timeout(WRITE_TIMEOUT, result).await {
+            Ok(Ok(result)) => result,
             // The queue was full, or the write didn't end in time: nobody reads.
             Ok(Err(_)) | Err(_) => Ok(()),
         }
@@ -80,24 +83,28 @@ impl Printer {
 
     fn enqueue(&self, text: Text) {
         let full = self.queue.try_send(text).is_err();
-        if full && !self.full.swap(full, Ordering::Relaxed) {
+        if full && !self.was_full.swap(full, Ordering::Relaxed) {
             warn!("nobody reads this process's output; what it would be told there is left out");
         } else if !full {
-            self.full.store(false, Ordering::Relaxed);
+            self.was_full.store(false, Ordering::Relaxed);
         }
     }
 }
 
 fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
     let mut has_warned = false;
-    for Text { text, written } in texts {
-        let outcome = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-        match written {
+    for Text {
+        text,
+        result_sender,
+    } in texts
+    {
+        let result = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        match result_sender {
             // This fails when nobody waits for the outcome any more.
-            Some(written) => drop(written.send(outcome)),
+            Some(result_sender) => drop(result_sender.send(result)),
             // The process works on without a reader of its output.
             None => {
-                if let Err(error) = outcome
+                if let Err(error) = result
                     && !std::mem::replace(&mut has_warned, true)
                 {
                     warn!(%error, "this process's output can't be written; not logged again");
@@ -148,7 +155,7 @@ mod tests {
         // Far more than a pipe holds, and than may wait.
         let (done, all) = mpsc::channel();
         let printing = std::thread::spawn(move || {
-            (0..4 * WAITING).for_each(|_| printer.line(&much));
+            (0..4 * QUEUE_CAPACITY).for_each(|_| printer.line(&much));
             done.send(()).unwrap();
             printer
         });
@@ -159,6 +166,9 @@ mod tests {
         drop(printer);
         let written = io::read_to_string(&mut reader).unwrap();
         let lines = written.lines().count();
-        assert!((WAITING..2 * WAITING).contains(&lines), "{lines}");
+        assert!(
+            (QUEUE_CAPACITY..2 * QUEUE_CAPACITY).contains(&lines),
+            "{lines}"
+        );
     }
 }

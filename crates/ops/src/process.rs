@@ -13,11 +13,11 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 /// # Errors
 /// The kernel refuses the request.
 pub fn forbid_core_dumps() -> io::Result<()> {
-    let none = Rlimit {
+    let zero = Rlimit {
         current: Some(0),
         maximum: Some(0),
     };
-    setrlimit(Resource::Core, none)?;
+    setrlimit(Resource::Core, zero)?;
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     Ok(())

@@ -18,7 +18,7 @@ pub struct Readiness {
 #[must_use = "a gate that is never opened keeps the process from being ready"]
 pub struct Gate {
     name: &'static str,
-    all: Readiness,
+    readiness: Readiness,
 }
 
 impl Readiness {
@@ -34,7 +34,7 @@ impl Readiness {
     pub fn gate(&self, name: &'static str) -> Gate {
         let gate = Gate {
             name,
-            all: self.clone(),
+            readiness: self.clone(),
         };
         gate.shut("starting");
         gate
@@ -47,7 +47,7 @@ impl Readiness {
         let gates = self.gates.lock();
         gates
             .iter()
-            .filter_map(|(name, why)| Some((*name, why.clone()?)))
+            .filter_map(|(name, reason)| Some((*name, reason.clone()?)))
             .collect()
     }
 
@@ -66,7 +66,7 @@ impl Readiness {
         let gates = self.gates.lock();
         gates
             .iter()
-            .map(|(name, why)| (*name, why.clone()))
+            .map(|(name, reason)| (*name, reason.clone()))
             .collect()
     }
 }
@@ -77,13 +77,13 @@ impl Gate {
         self.set(None);
     }
 
-    /// Shuts the readiness gate, for the reason `why`.
-    pub fn shut(&self, why: impl Into<String>) {
-        self.set(Some(why.into()));
+    /// Shuts the readiness gate, for the reason `reason`.
+    pub fn shut(&self, reason: impl Into<String>) {
+        self.set(Some(reason.into()));
     }
 
-    fn set(&self, why: Option<String>) {
-        let mut gates = self.all.gates.lock();
-        gates.insert(self.name, why);
+    fn set(&self, reason: Option<String>) {
+        let mut gates = self.readiness.gates.lock();
+        gates.insert(self.name, reason);
     }
 }

@@ -15,15 +15,15 @@ use serde::Serialize;
 pub use RecentEvent as Kept;
 
 /// Maximum number of recent events that are kept of one Ingestor for the admin port's web page.
-const MOST_PER_INGESTOR: usize = 200;
+const MAX_PER_INGESTOR: usize = 200;
 
 /// Largest payload that is kept for the admin port's web page, in bytes. Larger events are kept without their
 /// payload.
-const PAYLOAD: usize = 64 * 1_024;
+const MAX_PAYLOAD_BYTES: usize = 64 * 1_024;
 
 /// Maximum number of events that are copied for the admin port's web page in one second, in addition to the first
 /// of each Ingestor. More would cost senders time.
-const PER_SECOND: u32 = 200;
+const MAX_COPIES_PER_SECOND: u32 = 200;
 
 /// One row on the admin port's web page: an event and its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -79,13 +79,13 @@ pub struct Entry {
 /// Newest accepted events of all Ingestors, in memory. With a limit of 0 bytes, nothing is kept.
 #[derive(Debug)]
 pub struct Recent {
-    bytes: usize,
+    max_bytes: usize,
     memory: Mutex<Memory>,
 }
 
 #[derive(Debug, Default)]
 struct Memory {
-    used: usize,
+    used_bytes: usize,
     last_id: u64,
     entries: BTreeMap<u64, Entry>,
     by_ingestor: HashMap<IngestorUid, IngestorEvents>,
@@ -99,17 +99,17 @@ struct Memory {
 struct IngestorEvents {
     bytes: usize,
     ids: VecDeque<u64>,
-    second: i64,
+    newest_second: i64,
 }
 
 impl Recent {
-    /// Creates an empty store for recent events of at most `bytes`. The events' numbers begin at the time `now`, so
+    /// Creates an empty store for recent events of at most `max_bytes`. The events' numbers begin at the time `now`, so
     /// that a web page that stays open during a restart doesn't confuse new events with old ones.
     #[must_use]
-    pub fn new(bytes: u64, now: Millis) -> Self {
+    pub fn new(max_bytes: u64, now: Millis) -> Self {
         let last_id = u64::try_from(now.0).unwrap_or_default() * 1_000;
         Self {
-            bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+            max_bytes: usize::try_from(max_bytes).unwrap_or(usize::MAX),
             memory: Mutex::new(Memory {
                 last_id,
                 ..Memory::default()
@@ -119,7 +119,7 @@ impl Recent {
 
     #[must_use]
     pub const fn is_on(&self) -> bool {
-        self.bytes > 0
+        self.max_bytes > 0
     }
 
     /// Copies an event before it is appended to the journal, if it is to be shown on the web page. Also returns
@@ -129,7 +129,7 @@ impl Recent {
         if !self.is_on() || !self.memory.lock().within_copy_budget(event) {
             return None;
         }
-        let has_payload = event.body.len() <= PAYLOAD;
+        let has_payload = event.body.len() <= MAX_PAYLOAD_BYTES;
         // The sender's body may be a part of a larger buffer, which would stay, too.
         let body = if has_payload {
             Bytes::copy_from_slice(&event.body)
@@ -144,17 +144,18 @@ impl Recent {
     }
 
     /// Stores a recent event for the web page, once it is durable in the journal.
-    pub fn keep(&self, kept: RecentEvent) {
-        self.memory.lock().keep(kept, self.bytes);
+    pub fn keep(&self, recent: RecentEvent) {
+        self.memory.lock().insert(recent, self.max_bytes);
     }
 
     /// Returns the newest events of an Ingestor, newest first. With an empty name, returns those of all Ingestors.
     #[must_use]
-    pub fn newest(&self, ingestor: &str, most: usize) -> Vec<Entry> {
+    pub fn newest(&self, ingestor: &str, limit: usize) -> Vec<Entry> {
         let memory = self.memory.lock();
-        let all = memory.entries.values().rev();
-        let wanted = all.filter(|entry| ingestor.is_empty() || *entry.kept.ingestor == *ingestor);
-        wanted.take(most).cloned().collect()
+        let entries = memory.entries.values().rev();
+        let matching =
+            entries.filter(|entry| ingestor.is_empty() || *entry.kept.ingestor == *ingestor);
+        matching.take(limit).cloned().collect()
     }
 
     #[must_use]
@@ -174,28 +175,28 @@ impl Memory {
     fn within_copy_budget(&mut self, event: &Event) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
-        let is_first = events.is_none_or(|events| events.second != second);
+        let is_first = events.is_none_or(|events| events.newest_second != second);
         if self.second.0 != second {
             self.second = (second, 0);
         }
         self.second.1 += 1;
-        is_first || self.second.1 <= PER_SECOND
+        is_first || self.second.1 <= MAX_COPIES_PER_SECOND
     }
 
-    fn keep(&mut self, kept: RecentEvent, bytes: usize) {
-        let (size, uid) = (kept.size(), kept.record.event.ingestor.clone());
-        if size > bytes {
+    fn insert(&mut self, recent: RecentEvent, max_bytes: usize) {
+        let (size, uid) = (recent.size(), recent.record.event.ingestor.clone());
+        if size > max_bytes {
             return;
         }
         if self
             .by_ingestor
             .get(&uid)
-            .is_some_and(|events| events.ids.len() >= MOST_PER_INGESTOR)
+            .is_some_and(|events| events.ids.len() >= MAX_PER_INGESTOR)
         {
             self.drop_oldest(&uid);
         }
         // The Ingestor with the most bytes gives way, so that a busy one doesn't push out a quiet one.
-        while self.used + size > bytes {
+        while self.used_bytes + size > max_bytes {
             let largest = self
                 .by_ingestor
                 .iter()
@@ -206,14 +207,14 @@ impl Memory {
             self.drop_oldest(&largest);
         }
         self.last_id += 1;
-        self.used += size;
+        self.used_bytes += size;
         let events = self.by_ingestor.entry(uid).or_default();
         events.bytes += size;
         events.ids.push_back(self.last_id);
-        events.second = kept.record.event.accepted_at.0.div_euclid(1_000);
+        events.newest_second = recent.record.event.accepted_at.0.div_euclid(1_000);
         let entry = Entry {
             id: self.last_id,
-            kept: Arc::new(kept),
+            kept: Arc::new(recent),
             row: None,
         };
         self.entries.insert(self.last_id, entry);
@@ -225,7 +226,7 @@ impl Memory {
         };
         let oldest = events.ids.pop_front();
         if let Some(oldest) = oldest.and_then(|id| self.entries.remove(&id)) {
-            self.used -= oldest.kept.size();
+            self.used_bytes -= oldest.kept.size();
             events.bytes -= oldest.kept.size();
         }
         if events.ids.is_empty() {

@@ -35,9 +35,9 @@ pub enum Signal {
 pub struct Signals {
     signals: BoxStream<'static, Signal>,
     /// How often [`Signal::Interrupt`] has come.
-    interrupts: usize,
+    sigint_count: usize,
     /// True if [`Signal::Terminate`] has come.
-    terminated: bool,
+    got_sigterm: bool,
 }
 
 /// A process that is stopping, because a signal has come or an essential part of it has failed.
@@ -62,7 +62,7 @@ pub enum Aborted {
 #[derive(Clone, Debug)]
 pub struct Budget {
     clock: Arc<dyn Clock>,
-    until: Instant,
+    deadline: Instant,
 }
 
 impl Budget {
@@ -71,9 +71,9 @@ impl Budget {
     pub fn of(grace: Duration, clock: Arc<dyn Clock>) -> Self {
         let now = clock.instant();
         // A grace period that is too long to be added counts as one without end.
-        let until = now.checked_add(grace);
+        let deadline = now.checked_add(grace);
         Self {
-            until: until.unwrap_or_else(|| now + FOR_EVER),
+            deadline: deadline.unwrap_or_else(|| now + FOR_EVER),
             clock,
         }
     }
@@ -81,7 +81,8 @@ impl Budget {
     /// Returns the time until the supervisor of this process, such as the kubelet, kills it.
     #[must_use]
     pub fn left(&self) -> Duration {
-        self.until.saturating_duration_since(self.clock.instant())
+        self.deadline
+            .saturating_duration_since(self.clock.instant())
     }
 
     /// Returns half of the time that is left until the process is killed. One step of the stop may take at most
@@ -121,8 +122,8 @@ impl Signals {
     pub fn from_stream(signals: BoxStream<'static, Signal>) -> Self {
         Self {
             signals,
-            interrupts: 0,
-            terminated: false,
+            sigint_count: 0,
+            got_sigterm: false,
         }
     }
 
@@ -131,14 +132,14 @@ impl Signals {
         let Some(signal) = self.signals.next().await else {
             return std::future::pending().await;
         };
-        self.interrupts += usize::from(signal == Signal::Interrupt);
-        self.terminated |= signal == Signal::Terminate;
+        self.sigint_count += usize::from(signal == Signal::Interrupt);
+        self.got_sigterm |= signal == Signal::Terminate;
         signal
     }
 
     /// Waits until the user has pressed Ctrl-C twice. If a Ctrl-C has begun the stop, it counts as the first.
     async fn second_interrupt(&mut self) {
-        while self.interrupts < 2 {
+        while self.sigint_count < 2 {
             self.next().await;
         }
     }
@@ -163,7 +164,7 @@ impl Draining {
     /// waits. After Ctrl-C, or if one of its parts has failed, it shouldn't.
     #[must_use]
     pub fn leaves_time(&self) -> bool {
-        self.signals.terminated && self.signals.interrupts == 0
+        self.signals.got_sigterm && self.signals.sigint_count == 0
     }
 
     /// Runs `drain`, which finishes the process's work, to its end, unless a second SIGINT comes or `grace` is
@@ -179,7 +180,7 @@ impl Draining {
         let outcome = tokio::select! {
             // A drain that has ended has ended, whatever comes at the same moment.
             biased;
-            done = drain => Ok(done),
+            result = drain => Ok(result),
             () = self.signals.second_interrupt() => Err(Aborted::Signal),
             () = tokio::time::sleep(grace) => Err(Aborted::GraceOver(grace)),
         };
@@ -207,8 +208,8 @@ mod tests {
 
     const LONG: Duration = Duration::from_hours(1);
 
-    fn signals(of: Vec<Signal>) -> Signals {
-        Signals::from_stream(stream::iter(of).chain(stream::pending()).boxed())
+    fn signals(sequence: Vec<Signal>) -> Signals {
+        Signals::from_stream(stream::iter(sequence).chain(stream::pending()).boxed())
     }
 
     async fn first(mut signals: Signals) -> Draining {

@@ -38,11 +38,11 @@ pub const TRACES: &str = "zen_fabric_traces";
 /// Log target of the Kubernetes client that is off, unless a log filter names it. The client logs an error there
 /// for each failed connection, ten a second while a server is away. The caller logs the same failure, with its
 /// cause.
-const TWICE: &str = "kube_client::client::builder";
+const NOISY_TARGET: &str = "kube_client::client::builder";
 
 /// Maps the module names that users write in log filters to the crates that contain these modules. If no other
 /// entry fits, the last one replaces the beginning of the name: `zen_fabric::journal` becomes `zen_fabric_journal`.
-const CRATES: [(&str, &str); 5] = [
+const MODULE_TO_CRATE: [(&str, &str); 5] = [
     ("zen_fabric::cli", "zen_fabric_operate"),
     ("zen_fabric::coordination::edge", "zen_fabric_fleet"),
     ("zen_fabric::journal::remote", "zen_fabric_remote"),
@@ -51,7 +51,7 @@ const CRATES: [(&str, &str); 5] = [
 ];
 
 /// Crates whose log lines a filter also selects if it names the module or crate that offers their work.
-const PARTS: [(&str, &str); 5] = [
+const CRATE_TO_PART: [(&str, &str); 5] = [
     ("zen_fabric_engine", "zen_fabric_controllers"),
     ("zen_fabric_gateway::send", "zen_fabric_outbound"),
     ("zen_fabric_gateway=", "zen_fabric_outbound="),
@@ -94,7 +94,7 @@ pub enum Error {
 #[derive(Debug)]
 #[must_use = "the last spans are lost unless it is flushed"]
 pub struct Telemetry {
-    provider: Option<SdkTracerProvider>,
+    tracer_provider: Option<SdkTracerProvider>,
 }
 
 impl Telemetry {
@@ -114,24 +114,30 @@ impl Telemetry {
     where
         W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
     {
-        let named = &config.log_filter;
-        let crates = CRATES.iter().fold(named.clone(), |filter, (module, name)| {
-            filter.replace(module, name)
-        });
-        let parts = PARTS.iter().fold(crates.clone(), |filter, (whole, part)| {
-            filter.replace(whole, part)
-        });
+        let by_module = &config.log_filter;
+        let by_crate = MODULE_TO_CRATE
+            .iter()
+            .fold(by_module.clone(), |filter, (module, name)| {
+                filter.replace(module, name)
+            });
+        let by_part = CRATE_TO_PART
+            .iter()
+            .fold(by_crate.clone(), |filter, (whole, part)| {
+                filter.replace(whole, part)
+            });
         let filter = EnvFilter::builder()
-            .parse(format!("{TWICE}=off,{named},{crates},{parts},{TRACES}=off"))
+            .parse(format!(
+                "{NOISY_TARGET}=off,{by_module},{by_crate},{by_part},{TRACES}=off"
+            ))
             .map_err(Error::Filter)?;
-        let provider = provider(config)?;
+        let provider = tracer_provider(config)?;
         let subscriber: Sink = match &provider {
             // Without a layer for traces the filter is one of the whole subscriber: spans that it
             // turns off are never made. A filter of one layer would only keep them from that layer.
             None => Box::new(
                 Registry::default()
                     .with(filter)
-                    .with(lines(config.log_format, writer)),
+                    .with(log_layer(config.log_format, writer)),
             ),
             Some(provider) => {
                 let traces = tracing_opentelemetry::layer()
@@ -141,22 +147,27 @@ impl Telemetry {
                     .with_filter(Targets::new().with_target(TRACES, LevelFilter::INFO));
                 Box::new(
                     Registry::default()
-                        .with(lines(config.log_format, writer).with_filter(filter))
+                        .with(log_layer(config.log_format, writer).with_filter(filter))
                         .with(traces),
                 )
             }
         };
-        Ok((subscriber, Self { provider }))
+        Ok((
+            subscriber,
+            Self {
+                tracer_provider: provider,
+            },
+        ))
     }
 
-    /// Sends the spans that are still queued, for at most five seconds, or for `left` if that is shorter.
-    pub async fn flush(self, left: Duration) {
-        let Some(provider) = self.provider else {
+    /// Sends the spans that are still queued, for at most five seconds, or for `time_left` if that is shorter.
+    pub async fn flush(self, time_left: Duration) {
+        let Some(provider) = self.tracer_provider else {
             return;
         };
         // This blocks until the exporter's thread is done, which needs this runtime to send.
         let flushed = tokio::task::spawn_blocking(move || {
-            provider.shutdown_with_timeout(left.min(FLUSH_TIMEOUT))
+            provider.shutdown_with_timeout(time_left.min(FLUSH_TIMEOUT))
         })
         .await;
         if let Ok(Err(error)) = flushed {
@@ -165,7 +176,7 @@ impl Telemetry {
     }
 }
 
-fn lines<S, W>(format: config::LogFormat, writer: W) -> Box<dyn Layer<S> + Send + Sync>
+fn log_layer<S, W>(format: config::LogFormat, writer: W) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'s> LookupSpan<'s>,
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
@@ -177,7 +188,7 @@ where
     }
 }
 
-fn provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvider>, Error> {
+fn tracer_provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvider>, Error> {
     let Some(endpoint) = &config.otlp_endpoint else {
         return Ok(None);
     };
@@ -185,7 +196,7 @@ fn provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvider>, Err
         .otlp_headers
         .as_ref()
         .map_or(Ok(MetadataMap::new()), |headers| {
-            metadata(headers.expose_secret())
+            parse_headers(headers.expose_secret())
         })?;
     let mut exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_tonic()
@@ -222,7 +233,7 @@ fn is_https(endpoint: &str) -> bool {
 }
 
 /// Reads the headers for the trace collector from `name=value,name=value`.
-fn metadata(text: &str) -> Result<MetadataMap, Error> {
+fn parse_headers(text: &str) -> Result<MetadataMap, Error> {
     let mut headers = http::HeaderMap::new();
     for (index, entry) in text.split(',').enumerate() {
         let header = entry.trim().split_once('=').and_then(|(name, value)| {

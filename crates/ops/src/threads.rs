@@ -59,10 +59,10 @@ impl Threads {
         Tasks::on(self.handle.clone())
     }
 
-    /// Runs the future `making` on the calling thread. The connections that it opens and the tasks that it starts
+    /// Runs the future `future` on the calling thread. The connections that it opens and the tasks that it starts
     /// are served by the threads of this runtime.
-    pub async fn make<F: Future>(&self, making: F) -> F::Output {
-        TokioContext::new(making, self.handle.clone()).await
+    pub async fn make<F: Future>(&self, future: F) -> F::Output {
+        TokioContext::new(future, self.handle.clone()).await
     }
 }
 

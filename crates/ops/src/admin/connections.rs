@@ -11,16 +11,16 @@ use tokio_util::sync::CancellationToken;
 /// The open connections to the admin port, the oldest first.
 #[derive(Debug)]
 pub(super) struct Connections {
-    most: usize,
-    all: Vec<Weak<Connection>>,
+    limit: usize,
+    tracked: Vec<Weak<Connection>>,
 }
 
 /// An open connection to the admin port. The value is dropped when the connection ends.
 #[derive(Debug, Default)]
 pub(super) struct Connection {
     /// True if a request is being answered.
-    busy: AtomicBool,
-    evicted: CancellationToken,
+    is_busy: AtomicBool,
+    eviction: CancellationToken,
 }
 
 /// Marks a connection to the admin port as busy until this value is dropped.
@@ -28,47 +28,47 @@ pub(super) struct Connection {
 pub(super) struct BusyGuard(Arc<Connection>);
 
 impl Connections {
-    pub(super) const fn new(most: usize) -> Self {
-        let all = Vec::new();
-        Self { most, all }
+    pub(super) const fn new(limit: usize) -> Self {
+        let tracked = Vec::new();
+        Self { limit, tracked }
     }
 
     /// Adds a connection. If there are too many, the oldest idle one is closed, or the oldest of all if none is
     /// idle.
     pub(super) fn open(&mut self) -> Arc<Connection> {
-        self.all.retain(|one| one.strong_count() > 0);
-        if self.all.len() >= self.most {
-            let is_idle = |one: &Weak<Connection>| {
-                let open = one.upgrade();
-                open.is_none_or(|open| !open.busy.load(Ordering::Relaxed))
+        self.tracked.retain(|weak| weak.strong_count() > 0);
+        if self.tracked.len() >= self.limit {
+            let is_idle = |weak: &Weak<Connection>| {
+                let connection = weak.upgrade();
+                connection.is_none_or(|connection| !connection.is_busy.load(Ordering::Relaxed))
             };
-            let oldest = self.all.iter().position(is_idle).unwrap_or(0);
-            if let Some(open) = self.all.remove(oldest).upgrade() {
-                open.evicted.cancel();
+            let victim = self.tracked.iter().position(is_idle).unwrap_or(0);
+            if let Some(connection) = self.tracked.remove(victim).upgrade() {
+                connection.eviction.cancel();
             }
         }
-        let open = Arc::new(Connection::default());
-        self.all.push(Arc::downgrade(&open));
-        open
+        let connection = Arc::new(Connection::default());
+        self.tracked.push(Arc::downgrade(&connection));
+        connection
     }
 }
 
 impl Connection {
     /// Marks the connection as busy until the returned value is dropped, which is when the request is answered.
-    pub(super) fn busy(self: &Arc<Self>) -> BusyGuard {
-        self.busy.store(true, Ordering::Relaxed);
+    pub(super) fn is_busy(self: &Arc<Self>) -> BusyGuard {
+        self.is_busy.store(true, Ordering::Relaxed);
         BusyGuard(Arc::clone(self))
     }
 
     /// Waits until the connection must be closed to make room for a newer one.
-    pub(super) async fn evicted(&self) {
-        self.evicted.cancelled().await;
+    pub(super) async fn eviction(&self) {
+        self.eviction.cancelled().await;
     }
 }
 
 impl Drop for BusyGuard {
     fn drop(&mut self) {
-        self.0.busy.store(false, Ordering::Relaxed);
+        self.0.is_busy.store(false, Ordering::Relaxed);
     }
 }
 
@@ -80,15 +80,15 @@ mod tests {
     fn oldest_idle_connection_is_evicted() {
         let mut connections = Connections::new(3);
         let [busy, idle, newer] = [(); 3].map(|()| connections.open());
-        let answering = busy.busy();
+        let answering = busy.is_busy();
         let probe = connections.open();
-        let evicted = |of: [&Connection; 4]| of.map(|open| open.evicted.is_cancelled());
+        let evicted = |of: [&Connection; 4]| of.map(|open| open.eviction.is_cancelled());
         let all = || evicted([&busy, &idle, &newer, &probe]);
         assert_eq!(all(), [false, true, false, false]);
         drop(answering);
         drop(newer);
         let _next = connections.open();
-        let left = [&busy, &idle, &probe].map(|open| open.evicted.is_cancelled());
+        let left = [&busy, &idle, &probe].map(|open| open.eviction.is_cancelled());
         assert_eq!(left, [false, true, false], "one has ended by itself");
     }
 }

@@ -27,8 +27,8 @@ use journal::{AppendError, DeadLetter, Journal, facts::FactSource};
 
 /// Number of dead letters on a page of the list, unless the caller asks for another number, which may be 500 at
 /// most.
-const PAGE: usize = 100;
-const PAGE_LIMIT: usize = 500;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 500;
 
 /// Reason of a dead letter whose event id the sender has used before, for another payload.
 pub const KEY_REUSED: &str = "KeyReused";
@@ -106,8 +106,8 @@ impl IntoResponse for ErrorResponse {
             status: status.as_u16(),
             detail,
         };
-        let kind = [(header::CONTENT_TYPE, "application/problem+json")];
-        (status, kind, Json(problem)).into_response()
+        let content_type = [(header::CONTENT_TYPE, "application/problem+json")];
+        (status, content_type, Json(problem)).into_response()
     }
 }
 
@@ -126,7 +126,7 @@ impl Events {
         }
     }
 
-    async fn letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
+    async fn find_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
         let id = name.parse::<wire::LetterName>()?;
         self.journal
             .letter(id.0)
@@ -165,7 +165,10 @@ async fn list(
     State(events): State<Events>,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<wire::Page>, ErrorResponse> {
-    let limit = query.limit.unwrap_or(PAGE).clamp(1, PAGE_LIMIT);
+    let limit = query
+        .limit
+        .unwrap_or(DEFAULT_PAGE_SIZE)
+        .clamp(1, MAX_PAGE_SIZE);
     let after = query
         .after
         .map(|name| name.parse::<wire::LetterName>())
@@ -178,10 +181,10 @@ async fn list(
     let items: Vec<wire::Summary> = letters
         .into_iter()
         .map(|letter| {
-            let whose = names
+            let ingestor = names
                 .entry(letter.ingestor.clone())
                 .or_insert_with_key(|uid| events.identify_ingestor(uid));
-            wire::Summary::of(letter, whose.clone())
+            wire::Summary::new(letter, ingestor.clone())
         })
         .collect();
     let next = (items.len() == limit)
@@ -190,19 +193,21 @@ async fn list(
     Ok(Json(wire::Page { items, next }))
 }
 
-type Name = Path<(String, String, String)>;
+type LetterPath = Path<(String, String, String)>;
 
 async fn show(
     State(events): State<Events>,
-    Path((log, position, index)): Name,
+    Path((log, position, index)): LetterPath,
 ) -> Result<Json<wire::Detail>, ErrorResponse> {
-    let letter = events.letter(&format!("{log}/{position}/{index}")).await?;
+    let letter = events
+        .find_letter(&format!("{log}/{position}/{index}"))
+        .await?;
     let event = &letter.event;
     let text = std::str::from_utf8(&event.body).ok().map(str::to_owned);
     let body_base64 = text.is_none().then(|| BASE64_STANDARD.encode(&event.body));
     let headers = event.headers.iter();
     Ok(Json(wire::Detail {
-        summary: wire::Summary::of(letter.summary(), events.identify_ingestor(&event.ingestor)),
+        summary: wire::Summary::new(letter.summary(), events.identify_ingestor(&event.ingestor)),
         headers: headers
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
@@ -214,10 +219,10 @@ async fn show(
 
 async fn replay(
     State(events): State<Events>,
-    Path((log, position, index)): Name,
+    Path((log, position, index)): LetterPath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<wire::Replayed>), ErrorResponse> {
-    let asked: wire::Replay = if body.is_empty() {
+    let request: wire::Replay = if body.is_empty() {
         wire::Replay::default()
     } else {
         serde_json::from_slice(&body).map_err(|error| {
@@ -228,13 +233,13 @@ async fn replay(
         })?
     };
     let name = format!("{log}/{position}/{index}");
-    let letter = events.letter(&name).await?;
+    let letter = events.find_letter(&name).await?;
     let uid = &letter.event.ingestor;
-    let routed = events
+    let is_routed = events
         .facts
         .facts(uid)
         .is_some_and(|facts| facts.generation.is_some());
-    let spec = events.journal.spec_in_force(uid).filter(|_| routed);
+    let spec = events.journal.spec_in_force(uid).filter(|_| is_routed);
     let Some(spec) = spec else {
         return Err(ErrorResponse(
             StatusCode::NOT_FOUND,
@@ -247,7 +252,7 @@ async fn replay(
     let event_id = event.event_id.to_string();
     let record = events
         .journal
-        .replay(event, asked.force)
+        .replay(event, request.force)
         .await
         .map_err(|error| replay_error(&name, &error))?;
     let replayed = wire::Replayed {

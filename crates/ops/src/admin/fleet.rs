@@ -148,12 +148,15 @@ impl Status {
     /// its own answer, all else from the answer with the newest `ShardMap`. Returns `None` if there is no answer.
     #[must_use]
     pub fn merged(answers: Vec<Self>) -> Option<Self> {
-        let own: BTreeMap<String, Member> = answers
+        let self_reports: BTreeMap<String, Member> = answers
             .iter()
             .filter_map(|answer| {
-                let me = answer.answered_by.as_ref()?;
-                let member = answer.members.iter().find(|member| member.holder == *me)?;
-                Some((me.clone(), member.clone()))
+                let holder = answer.answered_by.as_ref()?;
+                let member = answer
+                    .members
+                    .iter()
+                    .find(|member| member.holder == *holder)?;
+                Some((holder.clone(), member.clone()))
             })
             .collect();
         let waits = answers.iter().flat_map(|answer| answer.waits.clone());
@@ -162,9 +165,9 @@ impl Status {
             .into_iter()
             .max_by_key(|answer| (answer.version, answer.term))?;
         for member in &mut newest.members {
-            if let Some(known) = own.get(&member.holder) {
-                member.gate.clone_from(&known.gate);
-                member.backlog = known.backlog;
+            if let Some(self_report) = self_reports.get(&member.holder) {
+                member.gate.clone_from(&self_report.gate);
+                member.backlog = self_report.backlog;
             }
         }
         newest.waits = waits;

@@ -79,7 +79,7 @@ async fn retire(
     State(gateway): State<Arc<dyn Retiring>>,
     Query(query): Query<RetireQuery>,
 ) -> Response {
-    let done = if query.undo {
+    let result = if query.undo {
         // Says whether there was anything to take back.
         gateway.undo().map(|retired| Retirement {
             retired,
@@ -88,11 +88,12 @@ async fn retire(
     } else {
         gateway.retire(query.end).map(|()| gateway.standing())
     };
-    match done {
-        Ok(standing) => Json(standing).into_response(),
+    match result {
+        Ok(retirement) => Json(retirement).into_response(),
         Err(error) => {
-            let why = format!("change the retirement beside the journal: {error}; it is as it was");
-            ErrorResponse(StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
+            let detail =
+                format!("change the retirement beside the journal: {error}; it is as it was");
+            ErrorResponse(StatusCode::INTERNAL_SERVER_ERROR, detail).into_response()
         }
     }
 }

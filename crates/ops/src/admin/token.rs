@@ -33,9 +33,9 @@ pub const PAGE_FILE: &str = "page-token";
 /// Token that callers must send to the guarded routes of the admin port (`Authorization: Bearer`).
 #[derive(Clone, Debug)]
 pub struct Token {
-    text: SecretString,
+    secret: SecretString,
     /// A second token. Callers may send either of the two. `None`: only the first one is accepted.
-    other: Option<SecretString>,
+    alternative: Option<SecretString>,
 }
 
 /// Error when a file with the admin port's token or URL could not be written or read.
@@ -55,20 +55,20 @@ impl Token {
     /// The random source or the disk fails. One of the two files may have been written then.
     pub fn write(data_dir: &Path, address: SocketAddr) -> Result<Self, FileError> {
         let token = Self::generate(&data_dir.join(TOKEN_FILE))?;
-        replace(&data_dir.join(URL_FILE), &format!("http://{address}"))?;
+        write_atomically(&data_dir.join(URL_FILE), &format!("http://{address}"))?;
         Ok(token)
     }
 
-    /// Creates a token for the admin port's web page, and writes it into `data_dir`. If `keeps` is set and an
+    /// Creates a token for the admin port's web page, and writes it into `data_dir`. If `reuse` is set and an
     /// earlier process has left a token there, that one is used again, so that an open page works on after a
     /// restart.
     ///
     /// # Errors
     /// The random source or the disk fails.
-    pub fn write_page(data_dir: &Path, keeps: bool) -> Result<Self, FileError> {
+    pub fn write_page(data_dir: &Path, reuse: bool) -> Result<Self, FileError> {
         let path = data_dir.join(PAGE_FILE);
         match fs::read_to_string(&path) {
-            Ok(text) if keeps && text.len() == LENGTH => Ok(Self::from_text(text)),
+            Ok(text) if reuse && text.len() == TOKEN_LENGTH => Ok(Self::from_text(text)),
             Ok(_) | Err(_) => Self::generate(&path),
         }
     }
@@ -83,14 +83,14 @@ impl Token {
                 source: io::Error::other(error),
             })?;
         let text = BASE64_URL_SAFE_NO_PAD.encode(random);
-        replace(path, &text)?;
+        write_atomically(path, &text)?;
         Ok(Self::from_text(text))
     }
 
     fn from_text(text: String) -> Self {
         Self {
-            text: SecretString::from(text),
-            other: None,
+            secret: SecretString::from(text),
+            alternative: None,
         }
     }
 
@@ -98,7 +98,7 @@ impl Token {
     #[must_use]
     pub fn or(self, other: &Self) -> Self {
         Self {
-            other: Some(other.text.clone()),
+            alternative: Some(other.secret.clone()),
             ..self
         }
     }
@@ -107,7 +107,7 @@ impl Token {
     /// don't send to servers.
     #[must_use]
     pub fn link(&self, admin_url: &str) -> String {
-        format!("{admin_url}/#{}", self.text.expose_secret())
+        format!("{admin_url}/#{}", self.secret.expose_secret())
     }
 
     /// Reads the admin port's token and URL from `data_dir`.
@@ -141,11 +141,11 @@ impl Token {
     /// Returns the value of an `Authorization` header that shows this token.
     #[must_use]
     pub fn bearer(&self) -> String {
-        format!("Bearer {}", self.text.expose_secret())
+        format!("Bearer {}", self.secret.expose_secret())
     }
 
     fn accepts(&self, authorization: &[u8]) -> bool {
-        let mut tokens = std::iter::once(&self.text).chain(&self.other);
+        let mut tokens = std::iter::once(&self.secret).chain(&self.alternative);
         tokens.any(|token| {
             let bearer = format!("Bearer {}", token.expose_secret());
             bearer.as_bytes().ct_eq(authorization).into()
@@ -155,46 +155,46 @@ impl Token {
     /// Returns whether a request shows this token.
     #[must_use]
     pub fn is_shown(&self, request: &Request) -> bool {
-        let shown = request.headers().get(header::AUTHORIZATION);
-        shown.is_some_and(|value| self.accepts(value.as_bytes()))
+        let authorization = request.headers().get(header::AUTHORIZATION);
+        authorization.is_some_and(|value| self.accepts(value.as_bytes()))
     }
 }
 
 /// Writes a file of mode 0600 beside `path` and moves it there, so that a reader finds the old text
 /// or the new.
-fn replace(path: &Path, text: &str) -> Result<(), FileError> {
-    let failed = |source| FileError {
+fn write_atomically(path: &Path, text: &str) -> Result<(), FileError> {
+    let write_error = |source| FileError {
         attempt: "write",
         path: path.to_owned(),
         source,
     };
-    let fresh = path.with_extension("new");
-    match fs::remove_file(&fresh) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
+    let temporary = path.with_extension("new");
+    match fs::remove_file(&temporary) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         Ok(()) | Err(_) => {}
     }
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
-        .open(&fresh)
-        .map_err(failed)?;
-    file.write_all(text.as_bytes()).map_err(failed)?;
-    fs::rename(&fresh, path).map_err(failed)
+        .open(&temporary)
+        .map_err(write_error)?;
+    file.write_all(text.as_bytes()).map_err(write_error)?;
+    fs::rename(&temporary, path).map_err(write_error)
 }
 
 /// Length of a token: 32 bytes in base64.
-const LENGTH: usize = 43;
+const TOKEN_LENGTH: usize = 43;
 
 /// Returns the answer 403 if a request doesn't come from this machine's loopback address. `None`: it does, and may
 /// go on.
 fn refuse_unless_loopback(request: &Request) -> Option<Response> {
-    let loopback = request
+    let is_loopback = request
         .extensions()
         .get::<ConnectInfo<SocketAddr>>()
         .is_some_and(|peer| peer.0.ip().to_canonical().is_loopback());
-    let why = "only from this machine; through `kubectl port-forward` in a cluster\n";
-    (!loopback).then(|| (StatusCode::FORBIDDEN, why).into_response())
+    let message = "only from this machine; through `kubectl port-forward` in a cluster\n";
+    (!is_loopback).then(|| (StatusCode::FORBIDDEN, message).into_response())
 }
 
 /// Passes a request on to its route if it comes from this machine's loopback address, and refuses it otherwise.
@@ -214,8 +214,9 @@ pub async fn to_known_host(request: Request, next: Next) -> Response {
     {
         return next.run(request).await;
     }
-    let why = "ask for localhost, an IP address, or a name within the cluster that ends in .svc\n";
-    (StatusCode::MISDIRECTED_REQUEST, why).into_response()
+    let message =
+        "ask for localhost, an IP address, or a name within the cluster that ends in .svc\n";
+    (StatusCode::MISDIRECTED_REQUEST, message).into_response()
 }
 
 /// Returns whether a header `Host` has an address, or a name that nobody can have on the internet.
@@ -224,11 +225,11 @@ fn is_private_host(host: Option<&str>) -> bool {
         return false;
     };
     let name = host.host().trim_end_matches('.').to_ascii_lowercase();
-    let ends = [".localhost", ".svc", ".cluster.local", ".internal"];
+    let private_suffixes = [".localhost", ".svc", ".cluster.local", ".internal"];
     !name.contains('.')
         || name.starts_with('[')
         || name.parse::<Ipv4Addr>().is_ok()
-        || ends.iter().any(|end| name.ends_with(end))
+        || private_suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 
 /// Passes a request on to its route if it comes from this machine's loopback address and shows the token, and
@@ -239,10 +240,10 @@ pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> 
     }
     if !token.is_shown(&request) {
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
-        let why = format!(
+        let message = format!(
             "show the token in `{TOKEN_FILE}` of the data directory; `zen-fabric page` prints the page's link\n"
         );
-        return (StatusCode::UNAUTHORIZED, challenge, why).into_response();
+        return (StatusCode::UNAUTHORIZED, challenge, message).into_response();
     }
     next.run(request).await
 }
@@ -269,7 +270,7 @@ mod tests {
         assert!(second.accepts(read.bearer().as_bytes()));
         assert!(!first.accepts(read.bearer().as_bytes()));
         assert!(!second.accepts(b""));
-        assert!(!format!("{second:?}").contains(second.text.expose_secret()));
+        assert!(!format!("{second:?}").contains(second.secret.expose_secret()));
     }
 
     #[test]

@@ -167,7 +167,7 @@ impl IngestorTally {
 }
 
 impl Summary {
-    pub(super) fn of(letter: LetterSummary, ingestor: Whose) -> Self {
+    pub(super) fn new(letter: LetterSummary, ingestor: Whose) -> Self {
         Self {
             id: LetterName(letter.id).to_string(),
             ingestor,

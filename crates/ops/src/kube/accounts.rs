@@ -25,9 +25,9 @@ impl CoreAccount {
     /// # Errors
     /// The API server doesn't answer.
     pub async fn ask(client: &Client) -> Result<Option<Self>, Failure> {
-        let kind = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
+        let body = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
-        let call = Call::new(Verb::Create, "own name", path).with(kind.to_string());
+        let call = Call::new(Verb::Create, "own name", path).with(body.to_string());
         let review: Value = match call::send_for(client, call).await {
             Ok(review) => review,
             // The API of `dev` has no users.
@@ -56,13 +56,14 @@ impl CoreAccount {
 /// the namespace's own `account`, to which earlier releases granted such rights.
 #[must_use]
 pub fn users(core: Option<&CoreAccount>, account: &str, namespace: &str) -> Vec<String> {
-    let named = |namespace: &str, name: &str| format!("system:serviceaccount:{namespace}:{name}");
-    let elsewhere = core.map(|core| {
+    let user_name =
+        |namespace: &str, name: &str| format!("system:serviceaccount:{namespace}:{name}");
+    let preferred = core.map(|core| {
         let name = CoreAccount::elsewhere(account, namespace);
-        named(&core.namespace, &name)
+        user_name(&core.namespace, &name)
     });
-    elsewhere
+    preferred
         .into_iter()
-        .chain([named(namespace, account)])
+        .chain([user_name(namespace, account)])
         .collect()
 }

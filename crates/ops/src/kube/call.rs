@@ -74,7 +74,7 @@ impl Call {
         }
     }
 
-    fn failed(&self, cause: Cause) -> Failure {
+    fn failure(&self, cause: Cause) -> Failure {
         Failure {
             verb: self.verb,
             object: self.object.clone(),
@@ -109,7 +109,7 @@ async fn exchange_in_time(
 ) -> Result<(HeaderMap, Bytes), Failure> {
     let answer = tokio::time::timeout(TIME_LIMIT, exchange(client, &call, users)).await;
     let outcome = answer.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
-    outcome.map_err(|cause| call.failed(cause))
+    outcome.map_err(|cause| call.failure(cause))
 }
 
 /// Sends a request and reads the object in a 2xx answer.
@@ -201,22 +201,22 @@ pub async fn begin(
     call: &Call,
     users: &[String],
 ) -> Result<Response<Body>, Cause> {
-    let Some((last, others)) = users.split_last() else {
+    let Some((last_user, first_users)) = users.split_last() else {
         return begin_as(client, call, None).await;
     };
-    for user in others {
-        let answer = begin_as(client, call, Some(user)).await?;
-        if answer.status() != StatusCode::FORBIDDEN {
-            return Ok(answer);
+    for user in first_users {
+        let response = begin_as(client, call, Some(user)).await?;
+        if response.status() != StatusCode::FORBIDDEN {
+            return Ok(response);
         }
-        let (head, body) = answer.into_parts();
+        let (head, body) = response.into_parts();
         let body = read_body(body).await?;
         // An admission policy or a quota has other words, and would refuse the next user, too.
         if !String::from_utf8_lossy(&body).contains(" cannot ") {
             return Ok(Response::from_parts(head, Body::from(body)));
         }
     }
-    begin_as(client, call, Some(last)).await
+    begin_as(client, call, Some(last_user)).await
 }
 
 async fn begin_as(
@@ -244,19 +244,19 @@ async fn read_body(body: Body) -> Result<Bytes, Cause> {
     Ok(body.to_bytes())
 }
 
-/// Reads the rest of the body of an API server's answer. Returns `None` if it is longer than `most` bytes.
-pub async fn read_within(mut body: Body, most: usize) -> Result<Option<Bytes>, Cause> {
-    let mut whole = BytesMut::new();
+/// Reads the rest of the body of an API server's answer. Returns `None` if it is longer than `max_bytes` bytes.
+pub async fn read_within(mut body: Body, max_bytes: usize) -> Result<Option<Bytes>, Cause> {
+    let mut buffer = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(cause_of)?.into_data() else {
             continue;
         };
-        if whole.len() + data.len() > most {
+        if buffer.len() + data.len() > max_bytes {
             return Ok(None);
         }
-        whole.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok(Some(whole.freeze()))
+    Ok(Some(buffer.freeze()))
 }
 
 /// Encodes a byte for the query of a URL, such as `%20`.

@@ -55,15 +55,15 @@ pub enum Error {
 /// # Errors
 /// The file can't be read, or names no usable cluster.
 pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
-    let refused = |source| Error::Kubeconfig {
+    let kubeconfig_error = |source| Error::Kubeconfig {
         path: path.to_owned(),
         source: Box::new(source),
     };
-    let file = Kubeconfig::read_from(path).map_err(refused)?;
+    let file = Kubeconfig::read_from(path).map_err(kubeconfig_error)?;
     let options = KubeConfigOptions::default();
     let config = Config::from_custom_kubeconfig(file, &options)
         .await
-        .map_err(refused)?;
+        .map_err(kubeconfig_error)?;
     let server = config.cluster_url.to_string();
     Ok((from_config(config)?, server))
 }

@@ -74,18 +74,22 @@ pub const LONGEST_MESSAGE: usize = 1_024;
 impl Cause {
     /// Creates the cause of a failed request from the API server's answer, which has an error status.
     ///
-    /// `header` is the answer's `Retry-After` in seconds, which priority and fairness sends with a
+    /// `retry_after` is the answer's `Retry-After` in seconds, which priority and fairness sends with a
     /// body that is no `Status`.
     #[must_use]
-    pub fn from_answer(code: u16, header: Option<u64>, body: &[u8]) -> Self {
+    pub fn from_answer(code: u16, retry_after: Option<u64>, body: &[u8]) -> Self {
         let parsed = serde_json::from_slice::<Status>(body).ok();
         let status = parsed.unwrap_or_else(|| {
             let text = String::from_utf8_lossy(body);
             Status::failure(text.trim(), "")
         });
         let details = status.details.as_ref();
-        let in_body = details.map_or(0, |details| u64::from(details.retry_after_seconds));
-        let seconds = header.into_iter().chain([in_body]).max().unwrap_or(0);
+        let body_seconds = details.map_or(0, |details| u64::from(details.retry_after_seconds));
+        let seconds = retry_after
+            .into_iter()
+            .chain([body_seconds])
+            .max()
+            .unwrap_or(0);
         Self::Refused {
             code,
             reason: truncate_message(&status.reason),
@@ -122,49 +126,49 @@ fn truncate_message(text: &str) -> String {
 }
 
 /// Words before a quoted value in an API server's message, such as `Invalid value: "a b"`.
-const QUOTES: &str = " value: ";
+const VALUE_MARKER: &str = " value: ";
 
 /// Longest text between braces, in bytes, that is surely no object. It may be a regular expression or an example.
-const NO_OBJECT: usize = 200;
+const MAX_HARMLESS_BRACES: usize = 200;
 
 /// Replaces texts and objects that an API server's message quotes by `…`: they may have passwords in them, and the
 /// message goes into statuses, logs and chats. Paths, numbers and reasons stay.
 fn without_values(message: &str) -> String {
-    let mut kept = String::with_capacity(message.len());
+    let mut redacted = String::with_capacity(message.len());
     let mut rest = message;
-    while let Some((before, after)) = rest.split_once(QUOTES) {
-        let (value, others) = after.split_at(value_length(after));
+    while let Some((before, after)) = rest.split_once(VALUE_MARKER) {
+        let (value, tail) = after.split_at(value_length(after));
         // The text behind `Required value: ` is the reason.
-        let is_open = before.ends_with("Required")
+        let is_harmless = before.ends_with("Required")
             || value
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b"-+.".contains(&byte));
-        kept.extend([before, QUOTES, if is_open { value } else { "…" }]);
-        rest = others;
+        redacted.extend([before, VALUE_MARKER, if is_harmless { value } else { "…" }]);
+        rest = tail;
     }
-    kept.push_str(rest);
+    redacted.push_str(rest);
     // Admission webhooks quote objects in forms of their own.
-    if let (Some(from), Some(to)) = (kept.find('{'), kept.rfind('}'))
-        && let Some(quoted) = kept.get(from..=to)
-        && (quoted.len() > NO_OBJECT || quoted.contains('"'))
+    if let (Some(start), Some(end)) = (redacted.find('{'), redacted.rfind('}'))
+        && let Some(quoted) = redacted.get(start..=end)
+        && (quoted.len() > MAX_HARMLESS_BRACES || quoted.contains('"'))
     {
-        kept.replace_range(from..=to, "…");
+        redacted.replace_range(start..=end, "…");
     }
-    kept
+    redacted
 }
 
 /// Returns the length of the value at the beginning of `text`, as JSON or in Go's syntax. What follows it is `: ` and
 /// the reason, or the next error of a list.
 fn value_length(text: &str) -> usize {
-    let (mut depth, mut is_text, mut is_escaped) = (0_usize, false, false);
-    for (at, byte) in text.bytes().enumerate() {
+    let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
+    for (index, byte) in text.bytes().enumerate() {
         match byte {
             _ if is_escaped => is_escaped = false,
-            b'\\' if is_text => is_escaped = true,
-            b'"' => is_text = !is_text,
-            _ if is_text => {}
+            b'\\' if in_string => is_escaped = true,
+            b'"' => in_string = !in_string,
+            _ if in_string => {}
             b'{' | b'[' | b'(' => depth += 1,
-            b':' | b',' | b']' if depth == 0 => return at,
+            b':' | b',' | b']' if depth == 0 => return index,
             b'}' | b']' | b')' => depth = depth.saturating_sub(1),
             _ => {}
         }

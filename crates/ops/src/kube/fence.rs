@@ -21,7 +21,7 @@ pub const APPROVAL: &str = "zen-fabric-approval";
 
 /// Time after the creation of an admission policy from which on the API server surely applies it. One second was
 /// measured.
-const IN_FORCE: Duration = Duration::from_secs(10);
+const ACTIVATION_DELAY: Duration = Duration::from_secs(10);
 
 /// Plural names of the two kinds that an admission policy needs: the policy itself and its binding.
 pub const KINDS: [&str; 2] = [
@@ -82,9 +82,9 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
         if policy.is_empty() {
             policy = object.metadata.uid.unwrap_or_default();
         }
-        let made = object.metadata.creation_timestamp;
-        let made = made.map_or(i64::MAX, |at| at.0.as_millisecond());
-        since = since.max(Millis(made).plus(IN_FORCE));
+        let created_at = object.metadata.creation_timestamp;
+        let created_at = created_at.map_or(i64::MAX, |at| at.0.as_millisecond());
+        since = since.max(Millis(created_at).plus(ACTIVATION_DELAY));
     }
     Ok(Approvals::CheckedSince { since, policy })
 }

@@ -7,7 +7,7 @@ use http_body_util::BodyExt as _;
 /// Maximum length of a line in an API server's answer, in bytes, unless [`Lines::cut_at`] sets another. The largest
 /// object in etcd has 1.5 MiB. As JSON it may be six times as long, because a control character takes six bytes
 /// there.
-const MOST: usize = 10 * 1024 * 1024;
+const DEFAULT_MAX_BYTES: usize = 10 * 1024 * 1024;
 
 /// Error that interrupts reading the body of an answer.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -33,14 +33,14 @@ pub struct Lines<B> {
     /// Number of bytes at the beginning of the buffer that are known to have no line end, and aren't searched
     /// again.
     scanned: usize,
-    most: usize,
+    max_bytes: usize,
     overflow: Overflow,
     /// True if the last line that was returned is cut.
     is_cut: bool,
     /// True if the rest of a line that was cut is still to come and must be skipped.
-    skips: bool,
+    skip_to_line_end: bool,
     /// Returns a last line that has no line end.
-    has_rest: bool,
+    keep_unterminated: bool,
 }
 
 impl<B> Lines<B>
@@ -53,20 +53,20 @@ where
             body,
             buffer: BytesMut::new(),
             scanned: 0,
-            most: MOST,
+            max_bytes: DEFAULT_MAX_BYTES,
             overflow: Overflow::Fails,
             is_cut: false,
-            skips: false,
-            has_rest: false,
+            skip_to_line_end: false,
+            keep_unterminated: false,
         }
     }
 
-    /// Cuts lines that are longer than `most` bytes, instead of failing.
+    /// Cuts lines that are longer than `max_bytes` bytes, instead of failing.
     #[must_use]
-    pub fn cut_at(self, most: usize) -> Self {
+    pub fn cut_at(self, max_bytes: usize) -> Self {
         let overflow = Overflow::IsCut;
         Self {
-            most,
+            max_bytes,
             overflow,
             ..self
         }
@@ -74,9 +74,9 @@ where
 
     /// Sets whether to return a last line that has no line end.
     #[must_use]
-    pub fn with_rest(self, counts: bool) -> Self {
+    pub fn with_rest(self, keep_unterminated: bool) -> Self {
         Self {
-            has_rest: counts,
+            keep_unterminated,
             ..self
         }
     }
@@ -90,11 +90,11 @@ where
     /// dropped, unless [`with_rest`](Self::with_rest) was set.
     pub async fn next(&mut self) -> Result<Option<BytesMut>, Error> {
         loop {
-            let rest = self.buffer.get(self.scanned..).unwrap_or_default();
-            if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let unscanned = self.buffer.get(self.scanned..).unwrap_or_default();
+            if let Some(end) = unscanned.iter().position(|byte| *byte == b'\n') {
                 let mut line = self.buffer.split_to(self.scanned + end + 1);
                 self.scanned = 0;
-                if std::mem::take(&mut self.skips) {
+                if std::mem::take(&mut self.skip_to_line_end) {
                     continue;
                 }
                 line.truncate(line.trim_ascii_end().len());
@@ -102,25 +102,27 @@ where
                     continue;
                 }
                 self.is_cut =
-                    self.overflow == Overflow::IsCut && truncate_at_char(&mut line, self.most);
+                    self.overflow == Overflow::IsCut && truncate_at_char(&mut line, self.max_bytes);
                 return Ok(Some(line));
             }
-            if self.skips {
+            if self.skip_to_line_end {
                 self.buffer.clear();
             }
             self.scanned = self.buffer.len();
-            if self.scanned > self.most {
+            if self.scanned > self.max_bytes {
                 if self.overflow == Overflow::Fails {
-                    return Err(TooLong(self.most).into());
+                    return Err(TooLong(self.max_bytes).into());
                 }
                 let mut line = std::mem::take(&mut self.buffer);
                 self.scanned = 0;
-                (self.is_cut, self.skips) = (truncate_at_char(&mut line, self.most), true);
+                (self.is_cut, self.skip_to_line_end) =
+                    (truncate_at_char(&mut line, self.max_bytes), true);
                 return Ok(Some(line));
             }
             let Some(frame) = self.body.frame().await else {
-                let counts = std::mem::take(&mut self.has_rest) && !self.buffer.is_empty();
-                if !counts {
+                let has_last_line =
+                    std::mem::take(&mut self.keep_unterminated) && !self.buffer.is_empty();
+                if !has_last_line {
                     return Ok(None);
                 }
                 self.buffer.extend_from_slice(b"\n");
@@ -133,16 +135,18 @@ where
     }
 }
 
-/// Cuts a line to `most` bytes, or to a little less so that no character is cut in two. Returns whether the line
+/// Cuts a line to `max_bytes` bytes, or to a little less so that no character is cut in two. Returns whether the line
 /// was longer.
-fn truncate_at_char(line: &mut BytesMut, most: usize) -> bool {
-    if line.len() <= most {
+fn truncate_at_char(line: &mut BytesMut, max_bytes: usize) -> bool {
+    if line.len() <= max_bytes {
         return false;
     }
-    let begins = |at: usize| line.get(at).is_none_or(|byte| byte & 0xc0 != 0x80);
+    let is_char_boundary = |index: usize| line.get(index).is_none_or(|byte| byte & 0xc0 != 0x80);
     // A character has four bytes at most.
-    let end = (most.saturating_sub(3)..=most).rev().find(|at| begins(*at));
-    line.truncate(end.unwrap_or(most));
+    let end = (max_bytes.saturating_sub(3)..=max_bytes)
+        .rev()
+        .find(|index| is_char_boundary(*index));
+    line.truncate(end.unwrap_or(max_bytes));
     true
 }
 

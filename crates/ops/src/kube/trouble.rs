@@ -31,11 +31,11 @@ pub const MISSING_WAIT: Duration = Duration::from_secs(4);
 /// The last logged failure of something that is tried again and again, such as a watch.
 #[derive(Clone, Debug)]
 struct LoggedFailure<K> {
-    what: K,
-    at: Instant,
+    kind: K,
+    logged_at: Instant,
     /// When the same failure last happened, whether or not it was logged again.
-    failed: Instant,
-    wait: Duration,
+    failed_at: Instant,
+    log_pause: Duration,
 }
 
 /// Decides whether to log a failure of something that is tried again and again, so that the same failure isn't
@@ -51,14 +51,19 @@ impl<K> Default for Trouble<K> {
 }
 
 impl Trouble {
-    /// Logs why the watch of `what` is interrupted, unless that was logged a short while ago. Returns how long to
+    /// Logs why the watch of `resource` is interrupted, unless that was logged a short while ago. Returns how long to
     /// wait beyond the usual pause.
-    pub fn interrupted(&mut self, what: &str, error: &watcher::Error, now: Instant) -> Duration {
+    pub fn interrupted(
+        &mut self,
+        resource: &str,
+        error: &watcher::Error,
+        now: Instant,
+    ) -> Duration {
         let code = code(error);
-        if self.is_news(code, now) && !tell(what, code, now) {
+        if self.is_news(code, now) && !tell(resource, code, now) {
             warn!(
                 error = error as &dyn std::error::Error,
-                "watch of {what} interrupted; it is tried again"
+                "watch of {resource} interrupted; it is tried again"
             );
         }
         if code == Some(404) {
@@ -72,24 +77,24 @@ impl Trouble {
 impl<K: PartialEq> Trouble<K> {
     /// Returns whether to log a failure that has happened `now`. It is logged if it differs from the last one, and
     /// again after a while if it goes on.
-    pub fn is_news(&mut self, what: K, now: Instant) -> bool {
-        let since = |then| now.saturating_duration_since(then);
-        if let Some(logged) = &mut self.0
-            && logged.what == what
-            && since(std::mem::replace(&mut logged.failed, now)) < RECOVERED_AFTER
+    pub fn is_news(&mut self, kind: K, now: Instant) -> bool {
+        let elapsed = |then| now.saturating_duration_since(then);
+        if let Some(last) = &mut self.0
+            && last.kind == kind
+            && elapsed(std::mem::replace(&mut last.failed_at, now)) < RECOVERED_AFTER
         {
-            let again = since(logged.at) >= logged.wait;
-            if again {
-                logged.at = now;
-                logged.wait = (logged.wait * 2).min(LONGEST_LOG_PAUSE);
+            let is_due = elapsed(last.logged_at) >= last.log_pause;
+            if is_due {
+                last.logged_at = now;
+                last.log_pause = (last.log_pause * 2).min(LONGEST_LOG_PAUSE);
             }
-            return again;
+            return is_due;
         }
         self.0 = Some(LoggedFailure {
-            what,
-            at: now,
-            failed: now,
-            wait: LOG_AGAIN_AFTER,
+            kind,
+            logged_at: now,
+            failed_at: now,
+            log_pause: LOG_AGAIN_AFTER,
         });
         true
     }
@@ -97,14 +102,14 @@ impl<K: PartialEq> Trouble<K> {
 
 /// Logs a failed watch if only people can fix the cause, and returns false for any other failure. Refused
 /// credentials are logged once for all watches of the process, because all have the same.
-pub fn tell(what: &str, code: Option<u16>, now: Instant) -> bool {
+pub fn tell(resource: &str, code: Option<u16>, now: Instant) -> bool {
     static CREDENTIALS: Mutex<Trouble<()>> = Mutex::new(Trouble(None));
-    let Some(why) = explained(what, code) else {
+    let Some(explanation) = explained(resource, code) else {
         return false;
     };
     let mut credentials = CREDENTIALS.lock();
     if code != Some(401) || credentials.is_news((), now) {
-        warn!("{why}");
+        warn!("{explanation}");
     }
     true
 }

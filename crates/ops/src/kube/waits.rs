@@ -15,14 +15,14 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::fro
 pub struct Waits {
     next: Duration,
     /// Number of events that the watch has delivered since its last error, such as a changed object.
-    worked: u32,
+    events_since_error: u32,
 }
 
 impl Default for Waits {
     fn default() -> Self {
         Self {
             next: BACKOFF.0,
-            worked: 0,
+            events_since_error: 0,
         }
     }
 }
@@ -33,7 +33,7 @@ impl Iterator for Waits {
     fn next(&mut self) -> Option<Duration> {
         let wait = self.next;
         self.next = (wait * 2).min(BACKOFF.1);
-        self.worked = 0;
+        self.events_since_error = 0;
         // A quarter of jitter, so that many processes don't come back at one moment.
         Some(wait.mul_f64(0.75 + 0.25 * rand::random::<f64>()))
     }
@@ -44,8 +44,8 @@ impl Backoff for Waits {
     /// first event proves nothing: a watch of the `kube` crate begins with the event `Init`, before it has sent any
     /// request.
     fn reset(&mut self) {
-        self.worked = self.worked.saturating_add(1);
-        if self.worked > 1 {
+        self.events_since_error = self.events_since_error.saturating_add(1);
+        if self.events_since_error > 1 {
             self.next = BACKOFF.0;
         }
     }

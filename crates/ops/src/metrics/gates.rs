@@ -34,10 +34,10 @@ impl Collector for Gates {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        for (gate, why) in self.readiness.gates() {
+        for (gate, shut_reason) in self.readiness.gates() {
             self.ready
                 .with_label_values(&[gate])
-                .set(why.is_none().into());
+                .set(shut_reason.is_none().into());
         }
         self.ready.collect()
     }

@@ -11,17 +11,17 @@ use prometheus::{
 /// Metrics of this process: resident memory, open files and CPU time; absent where there is no `/proc`.
 #[derive(Debug)]
 pub(super) struct Process {
-    resident: Gauge,
-    files: Gauge,
-    cpu: Gauge,
+    resident_bytes: Gauge,
+    open_files: Gauge,
+    cpu_seconds: Gauge,
 }
 
 impl Process {
     pub(super) fn new() -> prometheus::Result<Self> {
         Ok(Self {
-            resident: Gauge::new("process_resident_memory_bytes", "Resident memory")?,
-            files: Gauge::new("process_open_fds", "Open file descriptors")?,
-            cpu: Gauge::new(
+            resident_bytes: Gauge::new("process_resident_memory_bytes", "Resident memory")?,
+            open_files: Gauge::new("process_open_fds", "Open file descriptors")?,
+            cpu_seconds: Gauge::new(
                 "process_cpu_seconds",
                 "User and system CPU time since the start",
             )?,
@@ -29,7 +29,7 @@ impl Process {
     }
 
     fn gauges(&self) -> [&Gauge; 3] {
-        [&self.resident, &self.files, &self.cpu]
+        [&self.resident_bytes, &self.open_files, &self.cpu_seconds]
     }
 }
 
@@ -47,10 +47,10 @@ impl Collector for Process {
             .and_then(|text| text.split(' ').nth(1)?.parse::<u32>().ok())
         {
             let page = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
-            self.resident.set(f64::from(pages) * f64::from(page));
+            self.resident_bytes.set(f64::from(pages) * f64::from(page));
         }
         if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-            self.files.set(f64::from(
+            self.open_files.set(f64::from(
                 u32::try_from(entries.count()).unwrap_or(u32::MAX),
             ));
         }
@@ -58,7 +58,7 @@ impl Collector for Process {
             .ok()
             .and_then(|text| cpu_seconds(&text))
         {
-            self.cpu.set(seconds);
+            self.cpu_seconds.set(seconds);
         }
         self.gauges()
             .into_iter()

@@ -36,23 +36,23 @@ pub fn request_span(head: &Parts) -> Span {
         otel.kind = "server", http.request.method = %head.method,
     );
     if !span.is_disabled() {
-        under(&span, traceparent(head));
+        set_parent(&span, traceparent(head));
     }
     span
 }
 
 /// Records the outcome of a request on its tracing span: the status and, if the request was refused, why.
-pub fn answered(span: &Span, status: StatusCode, refused: Option<&'static str>) {
+pub fn answered(span: &Span, status: StatusCode, refusal: Option<&'static str>) {
     if span.is_disabled() {
         return;
     }
     span.set_attribute("http.response.status_code", i64::from(status.as_u16()));
-    if let Some(reason) = refused {
+    if let Some(reason) = refusal {
         span.set_attribute("error.type", reason);
     }
     // A refused request is the sender's error, not the server's.
     if status.is_server_error() {
-        span.set_status(Status::error(refused.unwrap_or_default()));
+        span.set_status(Status::error(refusal.unwrap_or_default()));
     }
 }
 
@@ -75,7 +75,7 @@ pub fn append_span() -> Span {
 pub fn decide_span(traceparent: Option<&str>) -> Span {
     let span = info_span!(target: TRACES, parent: None, "decide", otel.kind = "consumer");
     if !span.is_disabled() {
-        under(&span, traceparent);
+        set_parent(&span, traceparent);
     }
     span
 }
@@ -90,7 +90,7 @@ pub fn write_span<'a>(name: &str, mut traceparents: impl Iterator<Item = Option<
         otel.kind = "client", zen.observation = name,
     );
     if !span.is_disabled() {
-        under(&span, traceparents.next().flatten());
+        set_parent(&span, traceparents.next().flatten());
         for other in traceparents.flatten().filter_map(parse_traceparent) {
             span.add_link(other);
         }
@@ -112,9 +112,9 @@ pub fn failed(span: &Span, reason: &'static str, message: &str) {
 pub fn carry_on(span: &Span, traceparent: Option<&str>) -> Option<String> {
     if !span.is_disabled() {
         let context = span.context();
-        let own = context.span().span_context().clone();
-        if own.is_valid() {
-            return Some(format_traceparent(&own));
+        let span_context = context.span().span_context().clone();
+        if span_context.is_valid() {
+            return Some(format_traceparent(&span_context));
         }
     }
     traceparent
@@ -122,7 +122,7 @@ pub fn carry_on(span: &Span, traceparent: Option<&str>) -> Option<String> {
         .map(str::to_owned)
 }
 
-fn under(span: &Span, traceparent: Option<&str>) {
+fn set_parent(span: &Span, traceparent: Option<&str>) {
     if let Some(parent) = traceparent.and_then(parse_traceparent)
         && let Err(error) = span.set_parent(Context::new().with_remote_span_context(parent))
     {
@@ -136,15 +136,15 @@ pub fn parse_traceparent(text: &str) -> Option<SpanContext> {
     let mut parts = text.split('-');
     let (version, trace, span, flags) =
         (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-    let lower_hex = |part: &str, length| {
+    let is_hex = |part: &str, length| {
         part.len() == length && part.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
     };
-    let shaped = version == "00"
-        && lower_hex(trace, 32)
-        && lower_hex(span, 16)
-        && lower_hex(flags, 2)
+    let is_well_formed = version == "00"
+        && is_hex(trace, 32)
+        && is_hex(span, 16)
+        && is_hex(flags, 2)
         && parts.next().is_none();
-    if !shaped {
+    if !is_well_formed {
         return None;
     }
     let context = SpanContext::new(

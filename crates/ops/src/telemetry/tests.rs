@@ -175,12 +175,12 @@ fn only_a_well_formed_traceparent_is_read() {
 
 #[test]
 fn bad_otlp_header_is_not_quoted() {
-    let error = metadata("a=b, secret token").unwrap_err();
+    let error = parse_headers("a=b, secret token").unwrap_err();
     assert_eq!(
         error.to_string(),
         "a header for the collector is not a list of name=value: entry 2"
     );
-    let headers = metadata("x-api-key = abc=,b=c").unwrap();
+    let headers = parse_headers("x-api-key = abc=,b=c").unwrap();
     assert_eq!(headers.get("x-api-key").unwrap(), "abc=");
 }
 
