@@ -47,14 +47,14 @@ use wire::{
 
 /// Maximum number of frames that wait to be sent to one other replica, each of at most [`MOST_FRAME`] bytes. So
 /// many come together within a second when many buckets change their owners.
-const QUEUE: usize = 256;
+const QUEUE_CAPACITY: usize = 256;
 
 /// How long a new connection waits for the other replica's first frame.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Estimated overhead of each frame, in bytes: the headers of gRPC, of HTTP/2, of a TLS record, and
 /// of TCP and IP together.
-const FRAMING: usize = 5 + 9 + 22 + 52;
+const FRAME_OVERHEAD: usize = 5 + 9 + 22 + 52;
 
 /// Pauses between attempts to connect to another replica: the first and the longest.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
@@ -101,7 +101,7 @@ pub(super) enum Payload {
 /// State that all connections to other replicas share.
 #[derive(Clone)]
 pub(super) struct Net {
-    pub(super) me: PodName,
+    pub(super) local_pod: PodName,
     pub(super) fleet: Arc<str>,
     pub(super) protocol: u32,
     pub(super) hello: watch::Receiver<Option<Arc<Hello>>>,
@@ -109,8 +109,8 @@ pub(super) struct Net {
     pub(super) credentials: Arc<Credentials>,
     pub(super) tasks: Tasks,
     pub(super) metrics: Metrics,
-    pub(super) once: Arc<LogOnce<Why>>,
-    pub(super) connections: Arc<AtomicU64>,
+    pub(super) logged_refusals: Arc<LogOnce<Why>>,
+    pub(super) next_connection_id: Arc<AtomicU64>,
 }
 
 pub(super) const fn frame(kind: Kind) -> Frame {
@@ -131,29 +131,34 @@ impl Net {
 
     /// Counts that this replica has refused something from another one, such as a message that can't be read. Logs
     /// it once per sender and reason.
-    pub(super) fn refuse(&self, pod: &str, why: Why, what: &str) {
-        self.metrics.refuse(why);
-        if self.once.first(pod, why) {
+    pub(super) fn refuse(&self, pod: &str, why: Why, detail: &str) {
+        self.metrics.count_refusal(why);
+        if self.logged_refusals.first(pod, why) {
             let reason = why.label();
-            warn!(peer = pod, reason, what, "refused; not logged again");
+            warn!(
+                peer = pod,
+                reason,
+                what = detail,
+                "refused; not logged again"
+            );
         }
     }
 
     /// Counts the bytes of a frame that is sent to another replica.
     pub(super) fn count_sent(&self, frame: &Frame) {
-        count_bytes(&self.metrics.sent, frame);
+        count_bytes(&self.metrics.bytes_sent, frame);
     }
 
     /// Connects to another replica's pod again and again, and listens to it, until `stop` is cancelled.
     pub(super) async fn dial(self, pod: PodName, address: Arc<str>, stop: CancellationToken) {
         let dialing = async {
-            let mut wait = BACKOFF.0;
+            let mut backoff = BACKOFF.0;
             loop {
                 if self.connect_once(&pod, &address).await {
-                    wait = BACKOFF.0;
+                    backoff = BACKOFF.0;
                 }
-                tokio::time::sleep(wait.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
-                wait = (wait * 2).min(BACKOFF.1);
+                tokio::time::sleep(backoff.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
+                backoff = (backoff * 2).min(BACKOFF.1);
             }
         };
         Box::pin(stop.run_until_cancelled(dialing)).await;
@@ -162,7 +167,7 @@ impl Net {
     /// Opens one connection to another replica, and serves it until its end. Returns whether both sides had said
     /// hello: otherwise the next attempt waits for longer.
     async fn connect_once(&self, pod: &PodName, address: &str) -> bool {
-        let Some(mine) = self.hello.borrow().clone() else {
+        let Some(local_hello) = self.hello.borrow().clone() else {
             return false;
         };
         let expected = Expected::pod(Role::Core, &pod.0);
@@ -174,22 +179,25 @@ impl Net {
                 return false;
             }
         };
-        let (queue, sending) = mpsc::channel(QUEUE);
-        let hello = frame(Kind::Hello(mine.encode()));
+        let (queue, sending) = mpsc::channel(QUEUE_CAPACITY);
+        let hello = frame(Kind::Hello(local_hello.encode()));
         self.count_sent(&hello);
         // The queue is new, so there is room for one.
         drop(queue.try_send(hello));
         let mut client = PeerClient::new(channel)
             .max_decoding_message_size(MOST_FRAME)
             .max_encoding_message_size(MOST_FRAME);
-        let answer = tokio::time::timeout(HELLO_TIMEOUT, client.talk(frames(sending))).await;
-        match answer {
-            Ok(Ok(answer)) => self.listen(pod, answer.into_inner(), mine, queue).await,
+        let response = tokio::time::timeout(HELLO_TIMEOUT, client.talk(frames(sending))).await;
+        match response {
+            Ok(Ok(response)) => {
+                self.listen(pod, response.into_inner(), local_hello, queue)
+                    .await
+            }
             Ok(Err(status)) => {
                 debug!(peer = %pod, %status, "not talked to");
                 false
             }
-            Err(_late) => false,
+            Err(_elapsed) => false,
         }
     }
 
@@ -197,15 +205,15 @@ impl Net {
     async fn listen(
         &self,
         pod: &PodName,
-        mut from: Streaming<Frame>,
+        mut incoming: Streaming<Frame>,
         sent_hello: Arc<Hello>,
         queue: Queue,
     ) -> bool {
-        let first = tokio::time::timeout(HELLO_TIMEOUT, from.message()).await;
+        let first = tokio::time::timeout(HELLO_TIMEOUT, incoming.message()).await;
         let Ok(Ok(Some(first))) = first else {
             return false;
         };
-        count_bytes(&self.metrics.received, &first);
+        count_bytes(&self.metrics.bytes_received, &first);
         let Some(Kind::Hello(hello)) = first.kind else {
             self.refuse(&pod.0, Why::Malformed, "the first word is no hello");
             return false;
@@ -213,7 +221,7 @@ impl Net {
         let Some(mut hello) = self.check_hello(pod, hello) else {
             return false;
         };
-        let connection = self.connections.fetch_add(1, Ordering::Relaxed);
+        let connection = self.next_connection_id.fetch_add(1, Ordering::Relaxed);
         let opened = ConnectionEvent::Opened {
             pod: pod.clone(),
             connection,
@@ -225,9 +233,9 @@ impl Net {
             return true;
         }
         loop {
-            match from.message().await {
+            match incoming.message().await {
                 Ok(Some(frame)) => {
-                    count_bytes(&self.metrics.received, &frame);
+                    count_bytes(&self.metrics.bytes_received, &frame);
                     let Some(payload) = self.decode_frame(pod, frame, &mut hello) else {
                         continue;
                     };
@@ -243,10 +251,10 @@ impl Net {
                 }
                 Ok(None) => break,
                 Err(status) => {
-                    let undecoded = status.message().contains("decode");
+                    let is_decode_error = status.message().contains("decode");
                     if status.code() == Code::OutOfRange {
                         self.refuse(&pod.0, Why::TooLarge, "a frame is longer than 64 KiB");
-                    } else if status.code() == Code::Internal && undecoded {
+                    } else if status.code() == Code::Internal && is_decode_error {
                         // This is how tonic reports bytes that are no message.
                         self.refuse(&pod.0, Why::Malformed, "a frame can't be decoded");
                     }
@@ -295,7 +303,7 @@ impl Net {
 
     /// Checks another replica's greeting. Returns `None` if it is refused, such as one from another fleet.
     fn check_hello(&self, pod: &PodName, hello: proto::fleet::Hello) -> Option<Arc<Hello>> {
-        let (why, what) = match Hello::decode(hello) {
+        let (why, detail) = match Hello::decode(hello) {
             Err(malformed) => (Why::Malformed, malformed.0),
             Ok(hello) if hello.fleet != self.fleet => (Why::Fleet, "it is of another fleet"),
             Ok(hello) if hello.protocol.abs_diff(self.protocol) > 1 => {
@@ -304,13 +312,13 @@ impl Net {
             Ok(hello) if hello.holder.pod != *pod => (Why::Name, "it is in another pod's name"),
             Ok(hello) => return Some(Arc::new(hello)),
         };
-        self.refuse(&pod.0, why, what);
+        self.refuse(&pod.0, why, detail);
         None
     }
 }
 
 fn count_bytes(counter: &prometheus::IntCounter, frame: &Frame) {
-    let bytes = u64::try_from(frame.encoded_len() + FRAMING).unwrap_or(u64::MAX);
+    let bytes = u64::try_from(frame.encoded_len() + FRAME_OVERHEAD).unwrap_or(u64::MAX);
     counter.inc_by(bytes);
 }
 
@@ -326,7 +334,7 @@ impl Peer for Net {
         let pod = identity.and_then(|identity| identity.pod.clone());
         // A certificate that names no pod can't say whose words these are.
         let pod = pod.ok_or_else(|| Status::permission_denied("the certificate names no pod"))?;
-        if *pod >= *self.me.0 {
+        if *pod >= *self.local_pod.0 {
             self.refuse(
                 &pod,
                 Why::Uninvited,
@@ -334,17 +342,18 @@ impl Peer for Net {
             );
             return Err(Status::failed_precondition("the smaller name connects"));
         }
-        let mine = self.hello.borrow().clone();
-        let mine = mine.ok_or_else(|| Status::unavailable("this core is no holder yet"))?;
-        let (queue, sending) = mpsc::channel(QUEUE);
-        let hello = frame(Kind::Hello(mine.encode()));
+        let local_hello = self.hello.borrow().clone();
+        let local_hello =
+            local_hello.ok_or_else(|| Status::unavailable("this core is no holder yet"))?;
+        let (queue, sending) = mpsc::channel(QUEUE_CAPACITY);
+        let hello = frame(Kind::Hello(local_hello.encode()));
         self.count_sent(&hello);
         // The queue is new, so there is room for one.
         drop(queue.try_send(hello));
-        let (net, pod, from) = (self.clone(), PodName(pod), request.into_inner());
+        let (net, pod, incoming) = (self.clone(), PodName(pod), request.into_inner());
         let stop = self.tasks.token();
         self.tasks.spawn_contained("peer talk", async move {
-            let listening = net.listen(&pod, from, mine, queue);
+            let listening = net.listen(&pod, incoming, local_hello, queue);
             Box::pin(stop.run_until_cancelled(listening)).await;
         });
         let stop = self.tasks.token().cancelled_owned();
@@ -356,7 +365,7 @@ impl Peer for Net {
 impl std::fmt::Debug for Net {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Net")
-            .field("me", &self.me)
+            .field("me", &self.local_pod)
             .finish_non_exhaustive()
     }
 }

@@ -38,8 +38,8 @@ use ops::kube::trouble::Trouble;
 #[derive(Clone, Debug)]
 pub(super) struct Monotonic {
     clock: Arc<dyn Clock>,
-    began: Instant,
-    at: Moment,
+    start_instant: Instant,
+    start_moment: Moment,
 }
 
 pub(super) struct Driver {
@@ -48,7 +48,7 @@ pub(super) struct Driver {
     pub(super) ended: CancellationToken,
     pub(super) peers: Peers,
     pub(super) objects: Objects,
-    pub(super) name: NameGuard,
+    pub(super) name_guard: NameGuard,
     pub(super) work: Arc<dyn Work>,
     pub(super) clock: Monotonic,
     pub(super) metrics: Metrics,
@@ -58,20 +58,20 @@ pub(super) struct Driver {
 /// State that this replica has already shown in its metrics and logs, so that only changes are shown again.
 #[derive(Debug, Default)]
 pub(super) struct ReportedState {
-    ignored: BTreeMap<Why, u64>,
+    refused_messages: BTreeMap<Why, u64>,
     /// Last version of each Lease or ShardMap that could not be read: each version is reported once.
-    unread: BTreeMap<Object, ResourceVersion>,
-    owned: BTreeSet<Bucket>,
-    version: u64,
+    malformed_versions: BTreeMap<Object, ResourceVersion>,
+    owned_buckets: BTreeSet<Bucket>,
+    map_version: u64,
     /// Reasons for which the API server refused writes. A reason that lasts isn't logged each time.
-    refused: Trouble<Arc<str>>,
+    write_refusals: Trouble<Arc<str>>,
 }
 
 /// Requests of this replica that have no answer yet. `requests` go to the API server, and concern Leases and the
 /// ShardMap. `surveys` ask gateways' journals and Ingestors' statuses for the highest epoch of their stored writes,
 /// which is needed to recreate a lost ShardMap.
 #[derive(Default)]
-struct Awaited {
+struct InFlight {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,
     surveys: FuturesUnordered<BoxFuture<'static, Vec<Epoch>>>,
 }
@@ -124,15 +124,18 @@ impl Monotonic {
     pub(super) fn start(clock: Arc<dyn Clock>) -> Self {
         let millis = u64::try_from(clock.now().0).unwrap_or_default();
         Self {
-            began: clock.instant(),
-            at: Moment(millis.saturating_mul(1_000)),
+            start_instant: clock.instant(),
+            start_moment: Moment(millis.saturating_mul(1_000)),
             clock,
         }
     }
 
     pub(super) fn now(&self) -> Moment {
-        let gone = self.clock.instant().saturating_duration_since(self.began);
-        self.at.after(gone)
+        let elapsed = self
+            .clock
+            .instant()
+            .saturating_duration_since(self.start_instant);
+        self.start_moment.after(elapsed)
     }
 }
 
@@ -141,62 +144,62 @@ impl Driver {
     /// result is as unknown as after a crash.
     pub(super) async fn run(
         mut self,
-        mut seen: mpsc::Receiver<Input>,
+        mut watch_events: mpsc::Receiver<Input>,
         mut connection_events: mpsc::Receiver<connection::ConnectionEvent>,
         stop: CancellationToken,
     ) {
-        let mut awaited = Awaited::default();
-        let mut due = self.run_due_work(&mut awaited);
+        let mut in_flight = InFlight::default();
+        let mut wake_at = self.run_due_work(&mut in_flight);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                Some((request, answer)) = awaited.requests.next(), if !awaited.requests.is_empty() => {
-                    self.handle_input(Input::Answer { request, answer }, &mut awaited);
+                Some((request, answer)) = in_flight.requests.next(), if !in_flight.requests.is_empty() => {
+                    self.handle_input(Input::Answer { request, answer }, &mut in_flight);
                 }
                 () = self.inbox.notified() => {
                     for input in self.inbox.take() {
-                        self.handle_input(input, &mut awaited);
+                        self.handle_input(input, &mut in_flight);
                     }
                 }
-                Some(input) = seen.recv() => self.handle_input(input, &mut awaited),
+                Some(input) = watch_events.recv() => self.handle_input(input, &mut in_flight),
                 Some(event) = connection_events.recv() => {
                     let now = self.clock.now();
                     if let Some(input) = self.peers.handle_event(now, event) {
-                        self.handle_input(input, &mut awaited);
+                        self.handle_input(input, &mut in_flight);
                     }
                 }
-                Some(epochs) = awaited.surveys.next(), if !awaited.surveys.is_empty() => {
+                Some(epochs) = in_flight.surveys.next(), if !in_flight.surveys.is_empty() => {
                     for epoch in epochs {
-                        self.handle_input(Input::Surveyed(epoch), &mut awaited);
+                        self.handle_input(Input::Surveyed(epoch), &mut in_flight);
                     }
                 }
-                () = self.sleep_until(due) => {}
+                () = self.sleep_until(wake_at) => {}
             }
-            due = self.run_due_work(&mut awaited);
+            wake_at = self.run_due_work(&mut in_flight);
         }
     }
 
-    async fn sleep_until(&self, due: Option<Moment>) {
-        match due {
-            Some(due) => tokio::time::sleep(due.since(self.clock.now())).await,
+    async fn sleep_until(&self, wake_at: Option<Moment>) {
+        match wake_at {
+            Some(wake_at) => tokio::time::sleep(wake_at.since(self.clock.now())).await,
             None => pending().await,
         }
     }
 
     /// Does everything that is due now: sends gossip, checks which other replicas can be reached, and lets the
     /// coordination code take its next steps. Returns when to call this again. `None`: nothing is planned.
-    fn run_due_work(&mut self, awaited: &mut Awaited) -> Option<Moment> {
-        self.peers.gossip.timeout(self.clock.now());
-        let (news, links) = {
+    fn run_due_work(&mut self, in_flight: &mut InFlight) -> Option<Moment> {
+        self.peers.gossip.handle_timeout(self.clock.now());
+        let (link_reports, links_due) = {
             let replica = self.replica.lock();
             self.peers.links(self.clock.now(), replica.links())
         };
-        for input in news {
-            self.handle_input(input, awaited);
+        for input in link_reports {
+            self.handle_input(input, in_flight);
         }
         let now = self.clock.now();
-        let (core, actions) = {
+        let (replica_due, actions) = {
             let mut replica = self.replica.lock();
             if replica.poll_timeout().is_none_or(|due| due <= now) {
                 replica.handle_timeout(now);
@@ -204,10 +207,10 @@ impl Driver {
             let actions: Vec<_> = std::iter::from_fn(|| replica.poll_action()).collect();
             (replica.poll_timeout(), actions)
         };
-        self.carry_out(actions, awaited);
+        self.carry_out(actions, in_flight);
         self.peers.flush();
         self.update_metrics();
-        [core, links, self.peers.gossip.next()]
+        [replica_due, links_due, self.peers.gossip.next_timeout()]
             .into_iter()
             .flatten()
             .min()
@@ -222,24 +225,27 @@ impl Driver {
             ..
         }) = stored
         else {
-            self.reported.unread.remove(object);
+            self.reported.malformed_versions.remove(object);
             return;
         };
         let version = Arc::clone(resource_version);
-        let before = self.reported.unread.insert(object.clone(), version);
-        if before.as_ref() != Some(resource_version) {
+        let last_reported = self
+            .reported
+            .malformed_versions
+            .insert(object.clone(), version);
+        if last_reported.as_ref() != Some(resource_version) {
             self.metrics.count_malformed(object);
             warn!(?object, %why, "an object of the fleet can't be read; it changes nothing");
         }
     }
 
     /// Gives one input to the replica, and carries out the actions that result.
-    fn handle_input(&mut self, input: Input, awaited: &mut Awaited) {
+    fn handle_input(&mut self, input: Input, in_flight: &mut InFlight) {
         let now = self.clock.now();
         if let Input::Seen { object, stored } = &input {
             self.report_malformed(object, stored.as_ref());
         }
-        let members = matches!(
+        let may_change_members = matches!(
             input,
             Input::Answer { .. }
                 | Input::Seen {
@@ -250,55 +256,55 @@ impl Driver {
         let actions: Vec<_> = {
             let mut replica = self.replica.lock();
             replica.handle(now, input);
-            if members {
+            if may_change_members {
                 let records = || replica.members().map(|(record, _)| record);
-                self.peers.retarget(now, records());
-                self.name.observe_leases(records());
+                self.peers.sync_with_leases(now, records());
+                self.name_guard.observe_leases(records());
             }
             std::iter::from_fn(|| replica.poll_action()).collect()
         };
-        self.carry_out(actions, awaited);
+        self.carry_out(actions, in_flight);
     }
 
-    fn carry_out(&mut self, actions: Vec<Action>, awaited: &mut Awaited) {
+    fn carry_out(&mut self, actions: Vec<Action>, in_flight: &mut InFlight) {
         let mut orders = Orders::default();
         for action in actions {
             orders.flush(&*self.work, Some(&action));
             orders.add(&action);
             match action {
                 Action::Request { id, object, op } => {
-                    let answer = self.name.request(self.objects.clone(), object, op);
+                    let answer = self.name_guard.request(self.objects.clone(), object, op);
                     let request = async move { (id, answer.await) };
-                    awaited.requests.push(Box::pin(request));
+                    in_flight.requests.push(Box::pin(request));
                 }
                 Action::Survey => {
                     let work = Arc::clone(&self.work);
-                    awaited
+                    in_flight
                         .surveys
                         .push(Box::pin(async move { work.survey().await }));
                 }
                 Action::Send { to, message } => self.peers.send(to, message),
                 Action::Own { bucket, .. } => {
-                    self.reported.owned.insert(bucket);
+                    self.reported.owned_buckets.insert(bucket);
                 }
                 Action::Release { .. } => {}
                 Action::Drop { bucket } => {
-                    self.reported.owned.remove(&bucket);
+                    self.reported.owned_buckets.remove(&bucket);
                 }
                 Action::Gate { open } => {
-                    self.metrics.gate.set(open.into());
+                    self.metrics.gate_open.set(open.into());
                     self.work.gate(open);
                 }
                 Action::Standby(buckets) => self.work.standby(buckets),
                 Action::Became(holder) => {
-                    self.name.mark_joined();
-                    self.peers.became(self.clock.now(), &holder);
+                    self.name_guard.mark_joined();
+                    self.peers.set_identity(self.clock.now(), &holder);
                     self.work.became(holder);
                 }
                 Action::Ended => self.ended.cancel(),
                 Action::Tell(event) => {
                     if event == Event::Died(Death::Superseded) {
-                        self.name.mark_displaced();
+                        self.name_guard.mark_displaced();
                     }
                     self.log_event(event);
                 }
@@ -311,16 +317,16 @@ impl Driver {
     fn update_metrics(&mut self) {
         let replica = self.replica.lock();
         let status = replica.standing();
-        self.metrics.leads.set(status.term.is_some().into());
+        self.metrics.is_leader.set(status.term.is_some().into());
         self.metrics
-            .name
-            .set(self.name.is_in_use_elsewhere().into());
+            .name_taken
+            .set(self.name_guard.is_in_use_elsewhere().into());
         self.metrics
             .term
             .set(gauge(status.term.unwrap_or_default()));
-        if self.reported.version != status.version {
-            self.reported.version = status.version;
-            self.metrics.version.set(gauge(status.version));
+        if self.reported.map_version != status.version {
+            self.reported.map_version = status.version;
+            self.metrics.map_version.set(gauge(status.version));
             let moves = replica.map().map_or(0, |map| map.moves.len());
             self.metrics
                 .moves
@@ -340,10 +346,10 @@ impl Driver {
                 MessageRejection::Malformed => Why::Malformed,
             };
             self.metrics
-                .sync_refused(&mut self.reported.ignored, why, *total);
+                .sync_refused(&mut self.reported.refused_messages, why, *total);
         }
         drop(replica);
-        let owned = i64::try_from(self.reported.owned.len()).unwrap_or(i64::MAX);
+        let owned = i64::try_from(self.reported.owned_buckets.len()).unwrap_or(i64::MAX);
         self.metrics.buckets.set(owned);
     }
 
@@ -379,7 +385,7 @@ impl Driver {
             Event::WriteRefused(why) => {
                 metrics.writes_refused.inc();
                 let now = self.clock.clock.instant();
-                if self.reported.refused.is_news(Arc::clone(&why), now) {
+                if self.reported.write_refusals.is_news(Arc::clone(&why), now) {
                     warn!(%why, "the API server refused a write");
                 }
             }

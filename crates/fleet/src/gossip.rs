@@ -26,11 +26,11 @@ use wire::swim::{Codec, Identity};
 
 /// Maximum size of a gossip packet, in bytes. When a replica joins, another one answers with a list of the replicas
 /// that it knows, and there is room for 30 of them with long names.
-pub(super) const MOST_PACKET: usize = 4 * 1024;
+pub(super) const MAX_PACKET_BYTES: usize = 4 * 1024;
 
 /// Maximum number of timers that are kept for the gossip library `foca`: it sets a few per member, and those of
 /// members that are long gone stay for a while.
-const MOST_TIMERS: usize = 4 * 1024;
+const MAX_TIMERS: usize = 4 * 1024;
 
 const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -58,7 +58,7 @@ fn config() -> Config {
         max_transmissions: NonZeroU8::MIN.saturating_add(5),
         suspect_to_down_after: ms(1_200),
         remove_down_after: Some(Duration::from_mins(10)),
-        max_packet_size: non_zero(MOST_PACKET),
+        max_packet_size: non_zero(MAX_PACKET_BYTES),
         // These two let a replica come back after a partition, from either side.
         notify_down_members: true,
         periodic_announce_to_down_members: every(ms(2_000), 1),
@@ -82,7 +82,7 @@ pub(super) struct Gossip {
 struct Outbox {
     now: Moment,
     timers: BTreeMap<(Moment, u64), Timer<Identity>>,
-    count: u64,
+    timer_sequence: u64,
     packets: VecDeque<(PodName, Bytes)>,
     /// Replicas that don't answer to gossip; those that do are in `active`. Each pod is in one of the two, with the
     /// newest identity `pod#incarnation` that gossip has told of.
@@ -116,11 +116,11 @@ impl Gossip {
     }
 
     /// Announces this replica by gossip to another one, which answers with all replicas that it knows.
-    pub(super) fn announce(&mut self, now: Moment, to: &Holder) {
+    pub(super) fn announce(&mut self, now: Moment, receiver: &Holder) {
         self.outbox.now = now;
         if let Some(foca) = &mut self.foca {
             // Only a packet that is too long for its buffer fails, and an announcement is short.
-            drop(foca.announce(Identity::addressed(to), &mut self.outbox));
+            drop(foca.announce(Identity::addressed(receiver), &mut self.outbox));
         }
     }
 
@@ -134,9 +134,9 @@ impl Gossip {
     }
 
     /// Handles the timers of the gossip protocol that are due.
-    pub(super) fn timeout(&mut self, now: Moment) {
+    pub(super) fn handle_timeout(&mut self, now: Moment) {
         self.outbox.now = now;
-        while let Some(timer) = self.outbox.due(now) {
+        while let Some(timer) = self.outbox.pop_due_timer(now) {
             if let Some(foca) = &mut self.foca {
                 // After the process was paused, timers fire out of order: `foca` reports that as an
                 // error, and starts its probing anew.
@@ -146,7 +146,7 @@ impl Gossip {
     }
 
     /// Returns when the next timer of the gossip protocol is due.
-    pub(super) fn next(&self) -> Option<Moment> {
+    pub(super) fn next_timeout(&self) -> Option<Moment> {
         let first = self.outbox.timers.first_key_value();
         first.map(|((moment, _), _)| *moment)
     }
@@ -167,7 +167,7 @@ impl Gossip {
 }
 
 impl Outbox {
-    fn due(&mut self, now: Moment) -> Option<Timer<Identity>> {
+    fn pop_due_timer(&mut self, now: Moment) -> Option<Timer<Identity>> {
         let first = self.timers.first_entry()?;
         (first.key().0 <= now).then(|| first.remove())
     }
@@ -207,10 +207,10 @@ impl Runtime<Identity> for Outbox {
     fn submit_after(&mut self, event: Timer<Identity>, after: Duration) {
         // If there are too many, only timers that forget a member that is gone may be dropped. The
         // others set themselves anew, and would never run again.
-        if self.timers.len() < MOST_TIMERS || !matches!(event, Timer::RemoveDown(_)) {
-            self.count += 1;
+        if self.timers.len() < MAX_TIMERS || !matches!(event, Timer::RemoveDown(_)) {
+            self.timer_sequence += 1;
             self.timers
-                .insert((self.now.after(after), self.count), event);
+                .insert((self.now.after(after), self.timer_sequence), event);
         }
     }
 }

@@ -14,15 +14,15 @@ use coordination::{names::Holder, port::Input};
 
 #[derive(Debug, Default)]
 pub(super) struct Inbox {
-    pile: Mutex<PendingInputs>,
-    news: Notify,
+    pending: Mutex<PendingInputs>,
+    changed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct PendingInputs {
     /// True if the process was told to drain and end.
-    ends: bool,
-    ready: bool,
+    is_terminating: bool,
+    is_ready: bool,
     drain: Option<Input>,
     released: BTreeMap<Bucket, Epoch>,
     fenced: BTreeMap<Bucket, (Epoch, Holder)>,
@@ -31,39 +31,39 @@ struct PendingInputs {
 
 impl Inbox {
     pub(super) fn put(&self, input: Input) {
-        let mut pile = self.pile.lock();
-        pile.put(input);
-        drop(pile);
-        self.news.notify_one();
+        let mut pending = self.pending.lock();
+        pending.put(input);
+        drop(pending);
+        self.changed.notify_one();
     }
 
     /// Waits until this pod's workers or the people who operate it have something to tell this replica, for example
     /// that work on a bucket has stopped, or that the pod is to be drained.
     pub(super) async fn notified(&self) {
-        self.news.notified().await;
+        self.changed.notified().await;
     }
 
     /// Takes all inputs that have come since the last call: reports of this pod's workers, for example that they
     /// have stopped work on a bucket, and requests of operators to drain the pod.
     pub(super) fn take(&self) -> Vec<Input> {
-        let mut pile = self.pile.lock();
-        let ends = pile.ends;
-        let taken = std::mem::take(&mut *pile);
-        pile.ends = ends;
-        taken.inputs()
+        let mut pending = self.pending.lock();
+        let is_terminating = pending.is_terminating;
+        let taken = std::mem::take(&mut *pending);
+        pending.is_terminating = is_terminating;
+        taken.into_inputs()
     }
 }
 
 impl PendingInputs {
     fn put(&mut self, input: Input) {
         match input {
-            Input::Ready => self.ready = true,
+            Input::Ready => self.is_ready = true,
             // A process that was told to end does so, whatever an operator says meanwhile.
             Input::Drain => {
-                self.ends = true;
+                self.is_terminating = true;
                 self.drain = Some(input);
             }
-            Input::Vacate | Input::Undrain if self.ends => {}
+            Input::Vacate | Input::Undrain if self.is_terminating => {}
             Input::Vacate | Input::Undrain => self.drain = Some(input),
             Input::Released { bucket, epoch } => {
                 let latest = self.released.entry(bucket).or_default();
@@ -74,8 +74,8 @@ impl PendingInputs {
                 epoch,
                 holder,
             } => {
-                let known = self.fenced.get(&bucket);
-                if known.is_none_or(|(known, _)| *known <= epoch) {
+                let previous = self.fenced.get(&bucket);
+                if previous.is_none_or(|(previous, _)| *previous <= epoch) {
                     self.fenced.insert(bucket, (epoch, holder));
                 }
             }
@@ -91,8 +91,8 @@ impl PendingInputs {
         }
     }
 
-    fn inputs(self) -> Vec<Input> {
-        let ready = self.ready.then_some(Input::Ready);
+    fn into_inputs(self) -> Vec<Input> {
+        let ready = self.is_ready.then_some(Input::Ready);
         let released = self.released.into_iter();
         let fenced = self.fenced.into_iter();
         let load = (!self.load.is_empty()).then(|| Input::Load(self.load.into_iter().collect()));

@@ -60,7 +60,7 @@ use wire::{FleetNames, Seconds, message::Hello};
 
 /// Capacity of the queue in which watches on Leases and the ShardMap report changes; the watches wait while it is
 /// full.
-const SEEN: usize = 256;
+const WATCH_QUEUE: usize = 256;
 
 /// Capacity of the queue in which connections to other replicas report news; the connections wait while it is full.
 const EVENT_QUEUE: usize = 512;
@@ -165,30 +165,30 @@ pub fn start(
         seed,
     } = options;
     check_certificate(&me, &ports.credentials)?;
-    let lease = Seconds(u32::try_from(timing.lease.as_secs()).unwrap_or(u32::MAX));
-    let limit = timing.request;
+    let lease_duration = Seconds(u32::try_from(timing.lease.as_secs()).unwrap_or(u32::MAX));
+    let request_timeout = timing.request;
     let name = NameGuard::new(&me, timing.lease);
     let replica = Replica::new(me.clone(), timing, assign, seed, Protocol::default())?;
     let metrics = Metrics::register(registry)?;
     let clock = driver::Monotonic::start(Arc::clone(&ports.clock));
 
-    let (seen, watched) = mpsc::channel(SEEN);
-    for (name, watch) in watch::both(&ports.client, &place, &seen, &metrics) {
+    let (watch_sender, watch_events) = mpsc::channel(WATCH_QUEUE);
+    for (name, watch) in watch::both(&ports.client, &place, &watch_sender, &metrics) {
         tasks.spawn(name, watch.run(tasks.token()));
     }
     let (event_sender, connection_events) = mpsc::channel(EVENT_QUEUE);
-    let (hello, greeting) = channel::channel(None);
+    let (hello, hello_receiver) = channel::channel(None);
     let net = Net {
-        me: me.pod.clone(),
+        local_pod: me.pod.clone(),
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
-        hello: greeting,
+        hello: hello_receiver,
         events: event_sender,
         credentials: Arc::clone(&ports.credentials),
         tasks: tasks.clone(),
         metrics: metrics.clone(),
-        once: Arc::default(),
-        connections: Arc::new(AtomicU64::new(0)),
+        logged_refusals: Arc::default(),
+        next_connection_id: Arc::new(AtomicU64::new(0)),
     };
     let (credentials, only_cores) = (ports.credentials, Expected::role(Role::Core));
     let routes = Routes::new(net.server());
@@ -213,16 +213,16 @@ pub fn start(
         replica: Arc::clone(&handle.replica),
         inbox: Arc::clone(&handle.inbox),
         ended: handle.ended.clone(),
-        peers: Peers::new(net, hello, own_hello(&me, admin), seed),
+        peers: Peers::new(net, hello, hello_template(&me, admin), seed),
         objects: objects::Objects {
             client: ports.client,
-            place,
-            lease,
-            limit,
+            names: place,
+            lease_duration,
+            timeout: request_timeout,
             clock: ports.clock,
             metrics: metrics.clone(),
         },
-        name,
+        name_guard: name,
         work: ports.work,
         clock,
         metrics,
@@ -231,20 +231,20 @@ pub fn start(
     let stop = tasks.token();
     tasks.spawn(
         "coordination",
-        Box::pin(driver.run(watched, connection_events, stop)),
+        Box::pin(driver.run(watch_events, connection_events, stop)),
     );
     Ok(handle)
 }
 
 /// Checks that the certificate is this replica's own. With another one, all other replicas would refuse it.
 fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
-    let found = credentials.identity();
-    let pod = found.pod.as_deref() == Some(&*me.pod.0);
-    if found.fleet == me.fleet && found.role == Role::Core && pod {
+    let identity = credentials.identity();
+    let names_this_pod = identity.pod.as_deref() == Some(&*me.pod.0);
+    if identity.fleet == me.fleet && identity.role == Role::Core && names_this_pod {
         return Ok(());
     }
     Err(Error::Certificate {
-        found: found.to_string(),
+        found: identity.to_string(),
         pod: me.pod.to_string(),
         fleet: Arc::clone(&me.fleet),
     })
@@ -252,7 +252,7 @@ fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
 
 /// Creates the greeting by which this replica introduces itself to others. The replica's identity is filled in once
 /// it has one.
-fn own_hello(me: &Me, admin: Arc<str>) -> Hello {
+fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
     Hello {
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
@@ -269,21 +269,23 @@ fn own_hello(me: &Me, admin: Arc<str>) -> Hello {
 }
 
 /// Returns the address at which other replicas can reach this replica's admin port, which listens on `admin`. If it
-/// listens on all addresses (`0.0.0.0`), the result has the host from `address`, the address for messages of other
+/// listens on all addresses (`0.0.0.0`), the result has the host from `peer_address`, the address for messages of other
 /// replicas. The result is empty if the port listens on a loopback address and other replicas run on other
 /// machines.
-fn reachable_admin_address(admin: Arc<str>, address: &str) -> Arc<str> {
-    let Ok(at) = admin.parse::<SocketAddr>() else {
+fn reachable_admin_address(admin: Arc<str>, peer_address: &str) -> Arc<str> {
+    let Ok(bound) = admin.parse::<SocketAddr>() else {
         return admin;
     };
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let peers_here = host
+    let host = peer_address
+        .rsplit_once(':')
+        .map_or(peer_address, |(host, _)| host);
+    let peers_are_local = host
         .trim_matches(['[', ']'])
         .parse::<IpAddr>()
         .is_ok_and(|ip| ip.is_loopback());
-    if at.ip().is_unspecified() {
-        format!("{host}:{}", at.port()).into()
-    } else if at.ip().is_loopback() && !peers_here {
+    if bound.ip().is_unspecified() {
+        format!("{host}:{}", bound.port()).into()
+    } else if bound.ip().is_loopback() && !peers_are_local {
         Arc::from("")
     } else {
         admin

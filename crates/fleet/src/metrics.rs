@@ -39,11 +39,11 @@ with_names! {
 
 #[derive(Clone, Debug)]
 pub(super) struct Metrics {
-    pub(super) leads: IntGauge,
+    pub(super) is_leader: IntGauge,
     pub(super) term: IntGauge,
-    pub(super) version: IntGauge,
-    pub(super) gate: IntGauge,
-    pub(super) name: IntGauge,
+    pub(super) map_version: IntGauge,
+    pub(super) gate_open: IntGauge,
+    pub(super) name_taken: IntGauge,
     pub(super) buckets: IntGauge,
     pub(super) moves: IntGauge,
     pub(super) members: IntGauge,
@@ -52,13 +52,13 @@ pub(super) struct Metrics {
     pub(super) healings: IntCounter,
     pub(super) watches_broken: IntCounter,
     pub(super) writes_refused: IntCounter,
-    pub(super) dropped: IntCounter,
-    pub(super) sent: IntCounter,
-    pub(super) received: IntCounter,
+    pub(super) messages_dropped: IntCounter,
+    pub(super) bytes_sent: IntCounter,
+    pub(super) bytes_received: IntCounter,
     marks: IntCounterVec,
     deaths: IntCounterVec,
-    refused: IntCounterVec,
-    unread: IntCounterVec,
+    messages_refused: IntCounterVec,
+    objects_refused: IntCounterVec,
     writes: IntCounterVec,
     requests: HistogramVec,
 }
@@ -77,28 +77,28 @@ impl Metrics {
             "Bytes of gossip and messages, framing estimated",
             "direction",
         )?;
-        let refused = add.counters(
+        let messages_refused = add.counters(
             "fleet_messages_refused_total",
             "What peers sent and changed nothing, by reason",
             "reason",
         )?;
-        let unread = add.counters(
+        let objects_refused = add.counters(
             "fleet_objects_refused_total",
             "Leases and ShardMaps that could not be read or were not followed, by object",
             "object",
         )?;
         for why in Why::ALL {
-            refused.with_label_values(&[why.label()]).inc_by(0);
+            messages_refused.with_label_values(&[why.label()]).inc_by(0);
         }
         Ok(Self {
-            leads: add.gauge("fleet_leader", "Whether this core leads")?,
+            is_leader: add.gauge("fleet_leader", "Whether this core leads")?,
             term: add.gauge("fleet_term", "The term under which this core leads, else 0")?,
-            version: add.gauge(
+            map_version: add.gauge(
                 "fleet_map_version",
                 "The version of the ShardMap that is followed",
             )?,
-            gate: add.gauge("fleet_gate_open", "Whether this core may start effects")?,
-            name: add.gauge("fleet_name_taken", "Whether another process has this name")?,
+            gate_open: add.gauge("fleet_gate_open", "Whether this core may start effects")?,
+            name_taken: add.gauge("fleet_name_taken", "Whether another process has this name")?,
             buckets: add.gauge("fleet_buckets", "Buckets that this core works on")?,
             moves: add.gauge("fleet_moves", "Buckets that are moving, in the whole fleet")?,
             members: add.gauge("fleet_members", "Live cores that are known, this one too")?,
@@ -110,12 +110,12 @@ impl Metrics {
                 "fleet_writes_refused_total",
                 "Writes that the API server would not have",
             )?,
-            dropped: add.counter(
+            messages_dropped: add.counter(
                 "fleet_messages_dropped_total",
                 "Messages that were not sent: no connection, or a peer that doesn't keep up",
             )?,
-            sent: bytes.with_label_values(&["sent"]),
-            received: bytes.with_label_values(&["received"]),
+            bytes_sent: bytes.with_label_values(&["sent"]),
+            bytes_received: bytes.with_label_values(&["received"]),
             marks: add.counters(
                 "fleet_marks_total",
                 "Holders that this core declared dead, by evidence",
@@ -131,23 +131,25 @@ impl Metrics {
                 "Writes of Leases and the ShardMap, by object",
                 "object",
             )?,
-            refused,
-            unread,
+            messages_refused,
+            objects_refused,
             requests,
         })
     }
 
-    pub(super) fn refuse(&self, why: Why) {
-        self.refused.with_label_values(&[why.label()]).inc();
+    pub(super) fn count_refusal(&self, why: Why) {
+        self.messages_refused
+            .with_label_values(&[why.label()])
+            .inc();
     }
 
     /// Updates the metric that counts refused messages, for one reason. `total` is how many messages this replica
     /// has refused for this reason since its start; the metric rises by the difference to the last call's total,
-    /// which is in `counts`.
-    pub(super) fn sync_refused(&self, counts: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
-        let before = counts.insert(why, total).unwrap_or_default();
-        let counter = self.refused.with_label_values(&[why.label()]);
-        counter.inc_by(total.saturating_sub(before));
+    /// which is in `last_totals`.
+    pub(super) fn sync_refused(&self, last_totals: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
+        let last_total = last_totals.insert(why, total).unwrap_or_default();
+        let counter = self.messages_refused.with_label_values(&[why.label()]);
+        counter.inc_by(total.saturating_sub(last_total));
     }
 
     pub(super) fn count_mark(&self, evidence: Evidence) {
@@ -172,13 +174,15 @@ impl Metrics {
     /// Counts a Lease or ShardMap in the API server that this replica ignores, because it can't be decoded, has
     /// impossible values, or is older than a ShardMap that was seen before.
     pub(super) fn count_malformed(&self, object: &Object) {
-        self.unread.with_label_values(&[object_label(object)]).inc();
+        self.objects_refused
+            .with_label_values(&[object_label(object)])
+            .inc();
     }
 
-    pub(super) fn observe_request(&self, object: &Object, verb: Verb, took: Duration) {
+    pub(super) fn observe_request(&self, object: &Object, verb: Verb, duration: Duration) {
         let labels = [object_label(object), verb.as_str()];
         let seconds = self.requests.with_label_values(&labels);
-        seconds.observe(took.as_secs_f64());
+        seconds.observe(duration.as_secs_f64());
         if !matches!(verb, Verb::Get | Verb::List) {
             self.writes.with_label_values(&[object_label(object)]).inc();
         }

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tracing::{error, info};
 
-use super::{objects::Objects, port_probe::refuses};
+use super::{objects::Objects, port_probe::refuses_connections};
 use coordination::{
     names::Holder,
     port::{Answer, Object, Op, Record},
@@ -24,12 +24,12 @@ use coordination::{
 };
 
 /// Interval at which this process checks whether another one with the same name still accepts connections.
-const TRY_EVERY: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of claims that this process remembers. A claim is a random number that the process writes into its member
 /// Lease when it joins the fleet, to recognize the Lease as its own. While it writes a new one, the Lease still
 /// shows the one before, so it must remember more than one.
-const CLAIMS: usize = 4;
+const MAX_CLAIMS: usize = 4;
 
 /// Another process that lives under the same Pod name as this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,21 +51,21 @@ struct Lease {
     record: MemberRecord,
     /// True if the process that wrote this member Lease, perhaps another one with the same Pod name, is known to have
     /// ended.
-    dead: bool,
+    is_writer_gone: bool,
 }
 
 /// Keeps this process out of the fleet while another process runs under the same Pod name.
 pub(super) struct NameGuard {
     me: Me,
     /// Time after which an unchanged member Lease is stale.
-    stale: Duration,
-    claims: VecDeque<u64>,
+    stale_after: Duration,
+    own_claims: VecDeque<u64>,
     /// True if another process with the same Pod name has pushed this one out of the fleet. This process then joins
     /// again only when the member Lease shows that the other one has ended; it isn't enough any more that the other
     /// one's port refuses connections. Otherwise the two might push each other out again and again.
-    displaced: bool,
+    was_displaced: bool,
     lease: Arc<watch::Sender<Option<Lease>>>,
-    found: watch::Sender<Option<Namesake>>,
+    namesake: watch::Sender<Option<Namesake>>,
 }
 
 impl fmt::Display for Namesake {
@@ -96,33 +96,33 @@ impl fmt::Display for Namesake {
 }
 
 impl NameGuard {
-    pub(super) fn new(me: &Me, stale: Duration) -> Self {
+    pub(super) fn new(me: &Me, stale_after: Duration) -> Self {
         Self {
             me: me.clone(),
-            stale,
-            claims: VecDeque::new(),
-            displaced: false,
+            stale_after,
+            own_claims: VecDeque::new(),
+            was_displaced: false,
             lease: Arc::new(watch::Sender::new(None)),
-            found: watch::Sender::new(None),
+            namesake: watch::Sender::new(None),
         }
     }
 
     /// Returns a watch that shows the other process which lives under this one's name and keeps this one out of the
     /// fleet.
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Namesake>> {
-        self.found.subscribe()
+        self.namesake.subscribe()
     }
 
     /// Records the state of the member Lease that belongs to this process's name, if it is among `members`.
     pub(super) fn observe_leases<'r>(&self, mut members: impl Iterator<Item = &'r MemberRecord>) {
         let record = members.find(|record| record.holder.pod == self.me.pod);
-        self.lease.send_if_modified(|known| {
-            if known.as_ref().map(|lease| &lease.record) == record {
+        self.lease.send_if_modified(|stored| {
+            if stored.as_ref().map(|lease| &lease.record) == record {
                 return false;
             }
-            *known = record.map(|record| Lease {
+            *stored = record.map(|record| Lease {
                 record: record.clone(),
-                dead: false,
+                is_writer_gone: false,
             });
             true
         });
@@ -130,7 +130,7 @@ impl NameGuard {
 
     /// Records that another process with the same Pod name has taken this one's place in the fleet.
     pub(super) const fn mark_displaced(&mut self) {
-        self.displaced = true;
+        self.was_displaced = true;
     }
 
     /// Records that this process has joined the fleet. It then no longer reports that another process with the same
@@ -140,7 +140,7 @@ impl NameGuard {
     }
 
     pub(super) fn is_in_use_elsewhere(&self) -> bool {
-        self.found.borrow().is_some()
+        self.namesake.borrow().is_some()
     }
 
     /// Sends a request to the API server about a Lease or the ShardMap. If this process would join the fleet by it
@@ -152,23 +152,27 @@ impl NameGuard {
         object: Object,
         op: Op,
     ) -> BoxFuture<'static, Answer> {
-        let Some(claim) = self.claim_in(&object, &op) else {
+        let Some(claim) = self.joining_claim(&object, &op) else {
             return Box::pin(objects.request(object, op));
         };
-        if !self.claims.contains(&claim) {
-            self.claims.push_back(claim);
-            if self.claims.len() > CLAIMS {
-                self.claims.pop_front();
+        if !self.own_claims.contains(&claim) {
+            self.own_claims.push_back(claim);
+            if self.own_claims.len() > MAX_CLAIMS {
+                self.own_claims.pop_front();
             }
         }
-        let other = self.live_namesake();
-        self.publish(other.as_ref());
-        if other.is_none() {
+        let namesake = self.live_namesake();
+        self.publish(namesake.as_ref());
+        if namesake.is_none() {
             return Box::pin(objects.request(object, op));
         }
-        let (lease, stale, displaced) = (Arc::clone(&self.lease), self.stale, self.displaced);
+        let (lease, stale_after, was_displaced) = (
+            Arc::clone(&self.lease),
+            self.stale_after,
+            self.was_displaced,
+        );
         Box::pin(async move {
-            if wait_until_gone(&lease, stale, displaced).await {
+            if wait_until_gone(&lease, stale_after, was_displaced).await {
                 objects.request(object, op).await
             } else {
                 // Nothing was sent: the replica reads the Lease again, and claims what is above it.
@@ -180,14 +184,16 @@ impl NameGuard {
     /// Returns the random number that a request writes into this process's member Lease, if the process joins the
     /// fleet by this request. The process later recognizes the Lease as its own by this number. `None`: the request
     /// does something else.
-    fn claim_in(&self, object: &Object, op: &Op) -> Option<u64> {
+    fn joining_claim(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
             return None;
         };
-        let own = *object == Object::Member(self.me.pod.clone());
+        let is_own_lease = *object == Object::Member(self.me.pod.clone());
         match record {
             // Every renewal has a number above 0.
-            Record::Member(record) if own && record.renewals == 0 && record.life == Life::Live => {
+            Record::Member(record)
+                if is_own_lease && record.renewals == 0 && record.life == Life::Live =>
+            {
                 Some(record.claim)
             }
             Record::Member(_) | Record::Leader(_) | Record::Map(_) | Record::Malformed(_) => None,
@@ -198,11 +204,16 @@ impl NameGuard {
     /// and it lives.
     fn live_namesake(&self) -> Option<Namesake> {
         let lease = self.lease.borrow();
-        let Lease { record, dead } = lease.as_ref()?;
+        let Lease {
+            record,
+            is_writer_gone,
+        } = lease.as_ref()?;
         // This process listens at its own address: the process that was there before has ended.
-        let elsewhere = self.displaced || record.address != self.me.address;
-        let lives = record.life == Life::Live && !dead && !self.claims.contains(&record.claim);
-        (lives && elsewhere).then(|| Namesake {
+        let is_elsewhere = self.was_displaced || record.address != self.me.address;
+        let is_alive = record.life == Life::Live
+            && !is_writer_gone
+            && !self.own_claims.contains(&record.claim);
+        (is_alive && is_elsewhere).then(|| Namesake {
             holder: record.holder.clone(),
             address: Arc::clone(&record.address),
             pod_uid: Arc::clone(&record.pod_uid),
@@ -210,51 +221,51 @@ impl NameGuard {
         })
     }
 
-    fn publish(&self, other: Option<&Namesake>) {
-        self.found.send_if_modified(|found| {
-            if found.as_ref() == other {
+    fn publish(&self, namesake: Option<&Namesake>) {
+        self.namesake.send_if_modified(|published| {
+            if published.as_ref() == namesake {
                 return false;
             }
-            if let Some(other) = other {
-                error!(holder = %other.holder, address = %other.address, "{other}");
+            if let Some(namesake) = namesake {
+                error!(holder = %namesake.holder, address = %namesake.address, "{namesake}");
             } else {
                 info!("the other process with this name is gone");
             }
-            *found = other.cloned();
+            *published = namesake.cloned();
             true
         });
     }
 }
 
 /// Waits until the process that wrote the member Lease has ended, and returns true. It has ended if its port
-/// refuses connections, or if it hasn't renewed the Lease for the time `stale`; if it has pushed this process out
-/// of the fleet before (`displaced`), only the Lease counts. Returns false if the Lease is deleted, or says that the
+/// refuses connections, or if it hasn't renewed the Lease for the time `stale_after`; if it has pushed this process out
+/// of the fleet before (`was_displaced`), only the Lease counts. Returns false if the Lease is deleted, or says that the
 /// process is dead or has left the fleet.
 async fn wait_until_gone(
     lease: &watch::Sender<Option<Lease>>,
-    stale: Duration,
-    displaced: bool,
+    stale_after: Duration,
+    was_displaced: bool,
 ) -> bool {
-    let mut shown = lease.subscribe();
+    let mut changes = lease.subscribe();
     loop {
-        let record = match &*shown.borrow_and_update() {
+        let record = match &*changes.borrow_and_update() {
             Some(Lease { record, .. }) if record.life == Life::Live => record.clone(),
             Some(_) | None => return false,
         };
-        let left = async {
-            while displaced || !refuses(&record.address).await {
-                tokio::time::sleep(TRY_EVERY).await;
+        let port_closed = async {
+            while was_displaced || !refuses_connections(&record.address).await {
+                tokio::time::sleep(PROBE_INTERVAL).await;
             }
         };
         tokio::select! {
             // This can't fail: `lease` is the sender.
-            _ = shown.changed() => continue,
-            () = left => {}
-            () = tokio::time::sleep(stale) => {}
+            _ = changes.changed() => continue,
+            () = port_closed => {}
+            () = tokio::time::sleep(stale_after) => {}
         }
-        lease.send_if_modified(|known| {
-            if let Some(lease) = known.as_mut().filter(|lease| lease.record == record) {
-                lease.dead = true;
+        lease.send_if_modified(|stored| {
+            if let Some(lease) = stored.as_mut().filter(|lease| lease.record == record) {
+                lease.is_writer_gone = true;
             }
             false
         });

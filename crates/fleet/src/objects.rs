@@ -22,10 +22,10 @@ use wire::{FleetNames, Seconds};
 #[derive(Clone)]
 pub(super) struct Objects {
     pub(super) client: Client,
-    pub(super) place: FleetNames,
-    pub(super) lease: Seconds,
+    pub(super) names: FleetNames,
+    pub(super) lease_duration: Seconds,
     /// Time after which a request to the API server is given up. Nobody knows then whether it was carried out.
-    pub(super) limit: Duration,
+    pub(super) timeout: Duration,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
 }
@@ -34,26 +34,26 @@ impl Objects {
     /// Makes a request to the API server, and returns its answer within the time `limit`. The answer is
     /// [`Answer::Unknown`] if nobody knows whether the request was carried out.
     pub(super) async fn request(self, object: Object, op: Op) -> Answer {
-        let begun = self.clock.instant();
-        let Some(call) = self.call(&object, op) else {
+        let started_at = self.clock.instant();
+        let Some(call) = self.build_call(&object, op) else {
             return Answer::Refused("the record has no form in the API; nothing was sent".into());
         };
         let verb = call.verb;
-        let answered = tokio::time::timeout(self.limit, call::send(&self.client, call)).await;
+        let answered = tokio::time::timeout(self.timeout, call::send(&self.client, call)).await;
         let outcome = match answered {
             Ok(outcome) => outcome.map_err(|failure| failure.cause),
-            Err(_late) => Err(Cause::TimedOut(self.limit)),
+            Err(_late) => Err(Cause::TimedOut(self.timeout)),
         };
-        let took = self.clock.instant().saturating_duration_since(begun);
-        self.metrics.observe_request(&object, verb, took);
-        answer(&object, verb, outcome)
+        let duration = self.clock.instant().saturating_duration_since(started_at);
+        self.metrics.observe_request(&object, verb, duration);
+        answer_for(&object, verb, outcome)
     }
 
-    fn call(&self, object: &Object, op: Op) -> Option<Call> {
+    fn build_call(&self, object: &Object, op: Op) -> Option<Call> {
         let (group, version, plural) = wire::resource(object);
-        let namespace = &self.place.namespace;
+        let namespace = &self.names.namespace;
         let collection = format!("/apis/{group}/{version}/namespaces/{namespace}/{plural}");
-        let name = self.place.name(object);
+        let name = self.names.name(object);
         let written = |mut value: Value, at: Option<&str>| {
             let metadata = value.get_mut("metadata").and_then(Value::as_object_mut);
             if let (Some(at), Some(metadata)) = (at, metadata) {
@@ -64,7 +64,7 @@ impl Objects {
         let (verb, uri, body) = match op {
             Op::Read => (Verb::Get, format!("{collection}/{name}"), Bytes::new()),
             Op::Create(record) => {
-                let value = self.place.encode(object, &record, self.lease)?;
+                let value = self.names.encode(object, &record, self.lease_duration)?;
                 let uri = format!("{collection}?fieldManager={FIELD_MANAGER}");
                 (Verb::Create, uri, written(value, None))
             }
@@ -72,7 +72,7 @@ impl Objects {
                 record,
                 resource_version,
             } => {
-                let value = self.place.encode(object, &record, self.lease)?;
+                let value = self.names.encode(object, &record, self.lease_duration)?;
                 let uri = format!("{collection}/{name}?fieldManager={FIELD_MANAGER}");
                 (Verb::Update, uri, written(value, Some(&resource_version)))
             }
@@ -96,13 +96,13 @@ impl Objects {
 impl std::fmt::Debug for Objects {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Objects")
-            .field("place", &self.place)
+            .field("place", &self.names)
             .finish_non_exhaustive()
     }
 }
 
 /// Translates the result of a call to the API server into an answer for the replica.
-fn answer(object: &Object, verb: Verb, outcome: Result<Bytes, Cause>) -> Answer {
+fn answer_for(object: &Object, verb: Verb, outcome: Result<Bytes, Cause>) -> Answer {
     match outcome {
         Ok(_) if verb == Verb::Delete => Answer::Absent,
         Ok(body) => serde_json::from_slice(&body).map_or(Answer::Unknown, |value: Value| {
@@ -171,7 +171,11 @@ mod tests {
         ];
         for (verb, cause, expected) in table {
             let case = format!("{verb} {cause}");
-            assert_eq!(answer(&Object::Map, verb, Err(cause)), expected, "{case}");
+            assert_eq!(
+                answer_for(&Object::Map, verb, Err(cause)),
+                expected,
+                "{case}"
+            );
         }
         for (verb, cause) in [
             (Verb::Update, failed(422, "Invalid")),
@@ -181,7 +185,7 @@ mod tests {
             (Verb::Get, failed(400, "BadRequest")),
         ] {
             let case = format!("{verb} {cause}");
-            let answer = answer(&Object::Leader, verb, Err(cause));
+            let answer = answer_for(&Object::Leader, verb, Err(cause));
             assert!(matches!(answer, Answer::Refused(_)), "{case}");
         }
     }
@@ -189,7 +193,7 @@ mod tests {
     #[test]
     fn missing_crd_is_named() {
         let nowhere = failed(404, "");
-        let Answer::Refused(why) = answer(&Object::Map, Verb::Create, Err(nowhere)) else {
+        let Answer::Refused(why) = answer_for(&Object::Map, Verb::Create, Err(nowhere)) else {
             panic!("nothing was created");
         };
         assert!(why.contains("definition of ShardMaps"), "{why}");
@@ -199,13 +203,16 @@ mod tests {
     fn non_json_body_is_unknown_outcome() {
         let body =
             Bytes::from_static(b"{\"metadata\": {\"uid\": \"u\", \"resourceVersion\": \"7\"}}");
-        let Answer::Done(stored) = answer(&Object::Leader, Verb::Get, Ok(body.clone())) else {
+        let Answer::Done(stored) = answer_for(&Object::Leader, Verb::Get, Ok(body.clone())) else {
             panic!("it is there");
         };
         assert_eq!((&*stored.uid, &*stored.resource_version), ("u", "7"));
         assert!(matches!(stored.record, Record::Malformed(_)));
-        let answered = |body| answer(&Object::Leader, Verb::Update, Ok(body));
+        let answered = |body| answer_for(&Object::Leader, Verb::Update, Ok(body));
         assert_eq!(answered(Bytes::from_static(b"<html>")), Answer::Unknown);
-        assert_eq!(answer(&Object::Map, Verb::Delete, Ok(body)), Answer::Absent);
+        assert_eq!(
+            answer_for(&Object::Map, Verb::Delete, Ok(body)),
+            Answer::Absent
+        );
     }
 }

@@ -45,12 +45,12 @@ const DISCONNECTED_LIMIT: Duration = Duration::from_secs(3);
 
 /// Interval at which this replica introduces itself to replicas that are connected to it, but that its gossip
 /// protocol doesn't list as members yet.
-const ANNOUNCE: Duration = Duration::from_secs(1);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for which this replica goes on to watch another one whose member Lease is missing. Somebody may have
 /// deleted the Lease by hand while the other replica lives, and if its process ends soon after, this replica must
 /// still notice that.
-const REMEMBERED: Duration = Duration::from_mins(1);
+const LEASELESS_RETENTION: Duration = Duration::from_mins(1);
 
 /// Maximum number of known replicas. Beyond it, a pod that connects without a known member Lease is ignored. The
 /// number leaves room for a whole fleet that connects before its Leases are seen.
@@ -60,12 +60,12 @@ pub(super) struct Peers {
     net: Net,
     hello: watch::Sender<Option<Arc<Hello>>>,
     /// Greeting by which this replica introduces itself to others; `became` fills in its identity.
-    greeting: Hello,
+    hello_template: Hello,
     links: BTreeMap<PodName, Peer>,
     pub(super) gossip: Gossip,
     metrics: Metrics,
     probes_started: u64,
-    announced: Moment,
+    announced_at: Moment,
     /// Messages to other replicas that wait for the next call of `flush`.
     outgoing: Vec<(Holder, Message)>,
 }
@@ -77,16 +77,16 @@ struct Peer {
     /// Address to which this replica tries to connect, and the guard that ends the attempts. `None`: it doesn't try
     /// to connect.
     dialing: Option<(Arc<str>, DropGuard)>,
-    open: Option<Open>,
+    connection: Option<Connection>,
     hello: Option<Arc<Hello>>,
-    probing: Option<(u64, DropGuard)>,
-    refused: bool,
+    probe: Option<(u64, DropGuard)>,
+    ports_refuse: bool,
     last_heard: Moment,
-    reported: Option<(Holder, Link, Moment)>,
+    last_report: Option<(Holder, Link, Moment)>,
 }
 
-struct Open {
-    connection: u64,
+struct Connection {
+    id: u64,
     queue: Queue,
 }
 
@@ -94,52 +94,52 @@ impl Peers {
     pub(super) fn new(
         net: Net,
         hello: watch::Sender<Option<Arc<Hello>>>,
-        greeting: Hello,
+        hello_template: Hello,
         seed: u64,
     ) -> Self {
         Self {
             metrics: net.metrics.clone(),
             net,
             hello,
-            greeting,
+            hello_template,
             links: BTreeMap::new(),
             gossip: Gossip::new(seed),
             probes_started: 0,
-            announced: Moment(0),
+            announced_at: Moment(0),
             outgoing: Vec::new(),
         }
     }
 
     /// Makes this replica gossip and introduce itself under the identity `holder` from now on.
-    pub(super) fn became(&mut self, now: Moment, holder: &Holder) {
+    pub(super) fn set_identity(&mut self, now: Moment, holder: &Holder) {
         let hello = Arc::new(Hello {
             holder: holder.clone(),
-            ..self.greeting.clone()
+            ..self.hello_template.clone()
         });
-        let greeting = &self.greeting;
+        let greeting = &self.hello_template;
         let identity = Identity::new(holder, &greeting.region, &greeting.zone, &greeting.address);
         self.gossip.become_holder(now, identity);
         let outgoing_frame = frame(Kind::Hello(hello.encode()));
         self.hello.send_replace(Some(hello));
         for peer in self.links.values() {
-            if let Some(open) = &peer.open {
+            if let Some(open) = &peer.connection {
                 self.net.count_sent(&outgoing_frame);
                 try_enqueue(&self.metrics, open, outgoing_frame.clone());
             }
         }
         let pods: Vec<_> = self.links.keys().cloned().collect();
         for pod in pods {
-            self.dial(&pod);
+            self.dial_if_needed(&pod);
         }
     }
 
     /// Updates the known replicas and their addresses from the member Leases.
-    pub(super) fn retarget<'r>(
+    pub(super) fn sync_with_leases<'r>(
         &mut self,
         now: Moment,
         members: impl Iterator<Item = &'r MemberRecord>,
     ) {
-        let others = members.filter(|record| record.holder.pod != self.net.me);
+        let others = members.filter(|record| record.holder.pod != self.net.local_pod);
         let (live, dead): (Vec<_>, Vec<_>) = others.partition(|record| record.life == Life::Live);
         let live: BTreeMap<PodName, Arc<str>> = live
             .into_iter()
@@ -150,8 +150,9 @@ impl Peers {
         }
         self.links.retain(|pod, peer| {
             let dead = dead.iter().any(|record| record.holder.pod == *pod);
-            let of_late = !dead && peer.hello.is_some() && now.since(peer.last_heard) < REMEMBERED;
-            peer.address.is_some() || peer.open.is_some() || of_late
+            let was_heard_lately =
+                !dead && peer.hello.is_some() && now.since(peer.last_heard) < LEASELESS_RETENTION;
+            peer.address.is_some() || peer.connection.is_some() || was_heard_lately
         });
         for (pod, address) in live {
             let peer = self.links.entry(pod).or_default();
@@ -159,14 +160,14 @@ impl Peers {
         }
         let pods: Vec<_> = self.links.keys().cloned().collect();
         for pod in pods {
-            self.dial(&pod);
+            self.dial_if_needed(&pod);
         }
     }
 
     /// Connects to another replica's pod if that is this replica's part: of two pods, the one with the smaller name
     /// connects.
-    fn dial(&mut self, pod: &PodName) {
-        if *pod <= self.net.me || self.hello.borrow().is_none() {
+    fn dial_if_needed(&mut self, pod: &PodName) {
+        if *pod <= self.net.local_pod || self.hello.borrow().is_none() {
             return;
         }
         let Some(peer) = self.links.get_mut(pod) else {
@@ -175,7 +176,7 @@ impl Peers {
         // An open connection is kept, even if the pod's Lease has another address now: its end will
         // show.
         let dialed = peer.dialing.as_ref().map(|(address, _)| address);
-        if peer.open.is_some() || dialed == peer.address.as_ref() {
+        if peer.connection.is_some() || dialed == peer.address.as_ref() {
             return;
         }
         peer.dialing = None;
@@ -222,12 +223,12 @@ impl Peers {
             } => {
                 if let Some(peer) = self.links.get_mut(&pod)
                     && peer
-                        .probing
+                        .probe
                         .as_ref()
                         .is_some_and(|(known, _)| *known == probe_id)
                 {
                     // The latest look counts: an older one must not pass for fresh evidence.
-                    peer.refused = refused;
+                    peer.ports_refuse = refused;
                 }
                 None
             }
@@ -246,13 +247,16 @@ impl Peers {
         }
         let holder = hello.holder.clone();
         let peer = self.links.entry(pod).or_default();
-        peer.open = Some(Open { connection, queue });
+        peer.connection = Some(Connection {
+            id: connection,
+            queue,
+        });
         peer.hello = Some(hello);
-        peer.probing = None;
-        peer.refused = false;
+        peer.probe = None;
+        peer.ports_refuse = false;
         peer.last_heard = now;
         let mine = self.hello.borrow().clone();
-        if let (Some(mine), Some(open)) = (mine, &peer.open)
+        if let (Some(mine), Some(open)) = (mine, &peer.connection)
             && !Arc::ptr_eq(&mine, sent_hello)
         {
             let outgoing_frame = frame(Kind::Hello(mine.encode()));
@@ -271,9 +275,9 @@ impl Peers {
         payload: Payload,
     ) -> Option<Input> {
         let peer = self.links.get_mut(pod)?;
-        peer.open
+        peer.connection
             .as_ref()
-            .filter(|open| open.connection == connection)?;
+            .filter(|open| open.id == connection)?;
         peer.last_heard = now;
         match payload {
             Payload::Hello(hello) => {
@@ -281,8 +285,8 @@ impl Peers {
                 None
             }
             Payload::Gossip(packet) => {
-                if let Err(unread) = self.gossip.receive(now, &packet) {
-                    self.net.refuse(&pod.0, Why::Malformed, &unread.0);
+                if let Err(error) = self.gossip.receive(now, &packet) {
+                    self.net.refuse(&pod.0, Why::Malformed, &error.0);
                 }
                 None
             }
@@ -300,13 +304,13 @@ impl Peers {
             return;
         };
         if peer
-            .open
+            .connection
             .as_ref()
-            .is_none_or(|open| open.connection != connection)
+            .is_none_or(|open| open.id != connection)
         {
             return;
         }
-        peer.open = None;
+        peer.connection = None;
         self.probes_started += 1;
         let hello = peer.hello.as_deref();
         let listens = hello.map(|hello| [&hello.address, &hello.admin]);
@@ -318,28 +322,28 @@ impl Peers {
             events: self.net.events.clone(),
         };
         let stop: CancellationToken = self.net.tasks.token().child_token();
-        peer.probing = Some((self.probes_started, stop.clone().drop_guard()));
+        peer.probe = Some((self.probes_started, stop.clone().drop_guard()));
         self.net.tasks.spawn_contained("peer look", probe.run(stop));
-        self.dial(pod);
+        self.dial_if_needed(pod);
         self.update_link_gauge();
     }
 
     fn update_link_gauge(&self) {
-        let open = self.links.values().filter(|peer| peer.open.is_some());
+        let open = self.links.values().filter(|peer| peer.connection.is_some());
         let open = i64::try_from(open.count()).unwrap_or(i64::MAX);
         self.metrics.links.set(open);
     }
 
     /// Queues a message to another replica until this replica has done everything else that is due now. If it stops
     /// work on a hundred buckets at once, a single message then says so for all of them. Messages may be lost.
-    pub(super) fn send(&mut self, to: Holder, message: Message) {
+    pub(super) fn send(&mut self, receiver: Holder, message: Message) {
         let last = self
             .outgoing
             .iter_mut()
             .rev()
-            .find(|(known, _)| *known == to);
+            .find(|(queued_for, _)| *queued_for == receiver);
         if last.is_none_or(|(_, last)| !merge_released(last, &message)) {
-            self.outgoing.push((to, message));
+            self.outgoing.push((receiver, message));
         }
     }
 
@@ -350,10 +354,10 @@ impl Peers {
             let peer = self.links.get(&to.pod);
             let open = peer.and_then(|peer| {
                 let holder = &peer.hello.as_ref()?.holder;
-                peer.open.as_ref().filter(|_| *holder == to)
+                peer.connection.as_ref().filter(|_| *holder == to)
             });
             let Some(open) = open else {
-                self.metrics.dropped.inc();
+                self.metrics.messages_dropped.inc();
                 continue;
             };
             let outgoing_frame = frame(Kind::Message(message::encode(&message)));
@@ -366,7 +370,7 @@ impl Peers {
     fn send_gossip(&mut self) {
         while let Some((pod, packet)) = self.gossip.poll_packet() {
             let peer = self.links.get(&pod);
-            let Some(open) = peer.and_then(|peer| peer.open.as_ref()) else {
+            let Some(open) = peer.and_then(|peer| peer.connection.as_ref()) else {
                 continue;
             };
             let outgoing_frame = frame(Kind::Gossip(packet.to_vec()));
@@ -377,89 +381,92 @@ impl Peers {
 
     /// Returns reports for this replica's coordination code on which other replicas can be reached, and when to
     /// call this next. A report is due if its result is new, or if the last one is valid for only a short time and
-    /// must be repeated. `known` has the results that the coordination code has accepted.
+    /// must be repeated. `accepted` has the results that the coordination code has accepted.
     pub(super) fn links(
         &mut self,
         now: Moment,
-        known: &BTreeMap<Holder, Link>,
+        accepted: &BTreeMap<Holder, Link>,
     ) -> (Vec<Input>, Option<Moment>) {
-        let (mut news, mut next) = (Vec::new(), None::<Moment>);
-        let mut wake = |at: Moment| next = Some(next.map_or(at, |next| next.min(at)));
-        let mut strangers = Vec::new();
+        let (mut reports, mut wake_at) = (Vec::new(), None::<Moment>);
+        let mut wake = |at: Moment| wake_at = Some(wake_at.map_or(at, |wake_at| wake_at.min(at)));
+        let mut unknown_to_gossip = Vec::new();
         for peer in self.links.values_mut() {
             let Some(holder) = peer.hello.as_ref().map(|hello| hello.holder.clone()) else {
                 continue;
             };
-            let silent = self.gossip.is_silent(&holder);
-            let (link, changes) = peer.link(now, silent);
-            if let Some(changes) = changes {
-                wake(changes);
+            let is_silent = self.gossip.is_silent(&holder);
+            let (link, changes_at) = peer.link(now, is_silent);
+            if let Some(changes_at) = changes_at {
+                wake(changes_at);
             }
-            if peer.open.is_some() && !self.gossip.is_active(&holder) {
-                strangers.push(holder.clone());
+            if peer.connection.is_some() && !self.gossip.is_active(&holder) {
+                unknown_to_gossip.push(holder.clone());
             }
-            let Some(again) = peer.next_report(now, &holder, link, known.get(&holder)) else {
+            let Some(report_at) = peer.next_report(now, &holder, link, accepted.get(&holder))
+            else {
                 continue;
             };
-            if again <= now {
-                peer.reported = Some((holder.clone(), link, now));
-                news.push(Input::Link { holder, link });
+            if report_at <= now {
+                peer.last_report = Some((holder.clone(), link, now));
+                reports.push(Input::Link { holder, link });
                 wake(now.after(REPORT_INTERVAL));
             } else {
-                wake(again);
+                wake(report_at);
             }
         }
-        if !strangers.is_empty() {
-            let due = self.announced.after(ANNOUNCE);
-            if due <= now {
-                self.announced = now;
-                for holder in &strangers {
+        if !unknown_to_gossip.is_empty() {
+            let announce_at = self.announced_at.after(ANNOUNCE_INTERVAL);
+            if announce_at <= now {
+                self.announced_at = now;
+                for holder in &unknown_to_gossip {
                     self.gossip.announce(now, holder);
                 }
             }
-            wake(self.announced.after(ANNOUNCE));
+            wake(self.announced_at.after(ANNOUNCE_INTERVAL));
         }
-        (news, next)
+        (reports, wake_at)
     }
 }
 
 impl Peer {
     /// Returns when to tell this replica's coordination code again whether the peer can be reached. The code
     /// ignores such reports as long as it takes the peer for dead, perhaps wrongly, so they are repeated. `None`:
-    /// the peer can be reached, and `known` shows that the code has accepted the report.
+    /// the peer can be reached, and `accepted` shows that the code has accepted the report.
     fn next_report(
         &self,
         now: Moment,
         holder: &Holder,
         link: Link,
-        known: Option<&Link>,
+        accepted: Option<&Link>,
     ) -> Option<Moment> {
-        match &self.reported {
-            Some((of, reported, at)) if of == holder && *reported == link => {
-                let is_acknowledged = link == Link::Reached && known == Some(&link);
-                (!is_acknowledged).then(|| at.after(REPORT_INTERVAL))
+        match &self.last_report {
+            Some((last_holder, last_link, reported_at))
+                if last_holder == holder && *last_link == link =>
+            {
+                let is_acknowledged = link == Link::Reached && accepted == Some(&link);
+                (!is_acknowledged).then(|| reported_at.after(REPORT_INTERVAL))
             }
             Some(_) | None => Some(now),
         }
     }
 
     /// Returns whether this replica reaches the peer. A peer that isn't connected, or doesn't answer to gossip
-    /// (`silent`), still counts as reached for a short time after it last sent something. The end of this time is
+    /// (`is_silent`), still counts as reached for a short time after it last sent something. The end of this time is
     /// then returned too.
-    fn link(&self, now: Moment, silent: bool) -> (Link, Option<Moment>) {
-        if self.open.is_none() && self.refused {
+    fn link(&self, now: Moment, is_silent: bool) -> (Link, Option<Moment>) {
+        if self.connection.is_none() && self.ports_refuse {
             return (Link::Refused, None);
         }
-        let patience = match (silent, &self.open) {
+        let grace = match (is_silent, &self.connection) {
             (true, _) => RECENTLY_HEARD,
             (false, None) => DISCONNECTED_LIMIT,
             (false, Some(_)) => return (Link::Reached, None),
         };
-        let until = self.last_heard.after(patience);
-        if until <= now {
+        let silent_at = self.last_heard.after(grace);
+        if silent_at <= now {
             (Link::Silent, None)
         } else {
-            (Link::Reached, Some(until))
+            (Link::Reached, Some(silent_at))
         }
     }
 }
@@ -471,11 +478,11 @@ fn merge_released(last: &mut Message, next: &Message) -> bool {
         (
             Body::Released { buckets, version },
             Body::Released {
-                buckets: more,
-                version: at,
+                buckets: next_buckets,
+                version: next_version,
             },
-        ) if version == at => {
-            for bucket in more {
+        ) if version == next_version => {
+            for bucket in next_buckets {
                 if !buckets.contains(bucket) {
                     buckets.push(*bucket);
                 }
@@ -488,10 +495,10 @@ fn merge_released(last: &mut Message, next: &Message) -> bool {
 }
 
 /// Puts a frame into the queue for another replica. The frame is lost if that replica doesn't keep up.
-fn try_enqueue(metrics: &Metrics, open: &Open, outgoing_frame: proto::fleet::Frame) {
+fn try_enqueue(metrics: &Metrics, open: &Connection, outgoing_frame: proto::fleet::Frame) {
     match open.queue.try_send(outgoing_frame) {
         Ok(()) => {}
-        Err(TrySendError::Full(_) | TrySendError::Closed(_)) => metrics.dropped.inc(),
+        Err(TrySendError::Full(_) | TrySendError::Closed(_)) => metrics.messages_dropped.inc(),
     }
 }
 

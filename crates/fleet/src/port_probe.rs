@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// first pauses are short, since a dying process closes its sockets one after the other, over some milliseconds.
 /// After that, a check each quarter of a second is enough: its result is valid for one second, and a replica that
 /// comes back connects by itself.
-const WAITS: [Duration; 7] = [
+const PAUSES: [Duration; 7] = [
     Duration::ZERO,
     Duration::from_millis(2),
     Duration::from_millis(5),
@@ -42,10 +42,15 @@ impl PortProbe {
     /// was lost: that shows that its process has ended. Goes on until `stop` is cancelled.
     pub(super) async fn run(self, stop: CancellationToken) {
         let probing = async {
-            let last = WAITS.last().copied().unwrap_or(CONNECT_TIMEOUT);
-            for wait in WAITS.into_iter().chain(std::iter::repeat(last)) {
-                tokio::time::sleep(wait).await;
-                let refused = join_all(self.addresses.iter().map(|at| refuses(at))).await;
+            let longest = PAUSES.last().copied().unwrap_or(CONNECT_TIMEOUT);
+            for pause in PAUSES.into_iter().chain(std::iter::repeat(longest)) {
+                tokio::time::sleep(pause).await;
+                let refused = join_all(
+                    self.addresses
+                        .iter()
+                        .map(|address| refuses_connections(address)),
+                )
+                .await;
                 let event = ConnectionEvent::Probed {
                     pod: self.pod.clone(),
                     probe_id: self.probe_id,
@@ -61,7 +66,7 @@ impl PortProbe {
 }
 
 /// Returns whether the address refuses connections: nobody listens there any more.
-pub(super) async fn refuses(address: &str) -> bool {
+pub(super) async fn refuses_connections(address: &str) -> bool {
     match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
         Ok(Ok(_)) | Err(_) => false,
@@ -78,10 +83,10 @@ mod tests {
     async fn only_a_closed_port_refuses() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        assert!(!refuses(&address).await);
+        assert!(!refuses_connections(&address).await);
         drop(listener);
-        assert!(refuses(&address).await);
-        assert!(!refuses("not a name:1").await);
+        assert!(refuses_connections(&address).await);
+        assert!(!refuses_connections("not a name:1").await);
     }
 
     #[tokio::test]

@@ -201,19 +201,19 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
 }
 
 fn moves(map: &ShardMapSpec) -> Vec<Move> {
-    let shown = map.moves.iter().map(|(bucket, of)| Move {
+    let moves = map.moves.iter().map(|(bucket, transfer)| Move {
         bucket: bucket.0,
-        from: of.from.to_string(),
-        to: of.to.to_string(),
-        since: of.since,
-        stage: match of.stage {
+        from: transfer.from.to_string(),
+        to: transfer.to.to_string(),
+        since: transfer.since,
+        stage: match transfer.stage {
             Stage::Ask => "ask",
             Stage::Warn => "warn",
             Stage::Fence => "fence",
         }
         .to_owned(),
     });
-    shown.collect()
+    moves.collect()
 }
 
 const fn progress_name(progress: Progress) -> &'static str {

@@ -27,7 +27,7 @@ use wire::FleetNames;
 
 /// Number of objects in one page of a list. Even if all of them are as large as etcd allows, the page fits into
 /// [`MAX_PAGE_BYTES`].
-const PAGE: u32 = 16;
+const PAGE_SIZE: u32 = 16;
 
 /// Maximum size of one page of a list, in bytes.
 const MAX_PAGE_BYTES: usize = 32 * 1024 * 1024;
@@ -52,7 +52,7 @@ pub(super) enum Kind {
 pub(super) struct Watch {
     pub(super) kind: Kind,
     pub(super) client: Client,
-    pub(super) place: FleetNames,
+    pub(super) names: FleetNames,
     pub(super) inputs: mpsc::Sender<Input>,
     pub(super) metrics: Metrics,
 }
@@ -104,46 +104,49 @@ impl Kind {
 impl Watch {
     /// Watches the Leases or the ShardMap until `stop` is cancelled, or nobody listens.
     pub(super) async fn run(self, stop: CancellationToken) {
-        stop.run_until_cancelled(self.follow()).await;
+        stop.run_until_cancelled(self.watch_with_retries()).await;
     }
 
-    async fn follow(self) {
+    async fn watch_with_retries(self) {
         let mut known = BTreeSet::new();
-        let mut from: Option<String> = None;
-        let mut wait = BACKOFF.0;
+        let mut resume_version: Option<String> = None;
+        let mut backoff = BACKOFF.0;
         let mut trouble = Trouble::default();
         loop {
-            let before = from.clone();
-            let broken = match self.list_and_watch(&mut known, &mut from, &mut wait).await {
+            let previous_version = resume_version.clone();
+            let error = match self
+                .list_and_watch(&mut known, &mut resume_version, &mut backoff)
+                .await
+            {
                 // The watch has shown something: the next one resumes behind it.
-                Ok(()) if from != before => continue,
+                Ok(()) if resume_version != previous_version => continue,
                 Ok(()) => WatchError::Empty,
                 Err(WatchError::ReceiverGone) => return,
-                Err(broken) => broken,
+                Err(error) => error,
             };
             // A watch that fails twice from one version would always fail there: list anew.
-            let again = wait > BACKOFF.0 && !matches!(broken, WatchError::Empty);
-            if again
+            let failed_twice = backoff > BACKOFF.0 && !matches!(error, WatchError::Empty);
+            if failed_twice
                 || matches!(
-                    broken,
+                    error,
                     WatchError::Status(410) | WatchError::Garbled(_) | WatchError::Stalled(_)
                 )
             {
-                from = None;
+                resume_version = None;
             }
-            self.log_interruption(&broken, wait, &mut trouble);
-            tokio::time::sleep(wait.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
-            if matches!(broken, WatchError::Status(404)) {
+            self.log_interruption(&error, backoff, &mut trouble);
+            tokio::time::sleep(backoff.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
+            if matches!(error, WatchError::Status(404)) {
                 tokio::time::sleep(MISSING_WAIT).await;
             }
-            wait = (wait * 2).min(BACKOFF.1);
+            backoff = (backoff * 2).min(BACKOFF.1);
         }
     }
 
-    fn log_interruption(&self, broken: &WatchError, wait: Duration, trouble: &mut Trouble) {
+    fn log_interruption(&self, cause: &WatchError, backoff: Duration, trouble: &mut Trouble) {
         self.metrics.watches_broken.inc();
-        let (error, watch) = (broken as &dyn std::error::Error, self.kind.log_name());
-        let code = match broken {
+        let (error, watch) = (cause as &dyn std::error::Error, self.kind.log_name());
+        let code = match cause {
             WatchError::Status(code) => Some(*code),
             WatchError::Unreachable(_)
             | WatchError::Stalled(_)
@@ -153,8 +156,8 @@ impl Watch {
         };
         let now = SystemClock.instant();
         // A first interruption that heals by itself isn't worth a line.
-        let passes = wait == BACKOFF.0 && explained(self.kind.plural(), code).is_none();
-        if passes || !trouble.is_news(code, now) {
+        let is_transient = backoff == BACKOFF.0 && explained(self.kind.plural(), code).is_none();
+        if is_transient || !trouble.is_news(code, now) {
             debug!(error, watch, "watch interrupted");
         } else if !tell(self.kind.plural(), code, now) {
             warn!(error, watch, "watch interrupted again");
@@ -165,14 +168,14 @@ impl Watch {
     async fn list_and_watch(
         &self,
         known: &mut BTreeSet<Object>,
-        from: &mut Option<String>,
-        wait: &mut Duration,
+        resume_version: &mut Option<String>,
+        backoff: &mut Duration,
     ) -> Result<(), WatchError> {
-        let start = match from.take() {
+        let start = match resume_version.take() {
             Some(version) => version,
             None => self.list(known).await?,
         };
-        *from = Some(start.clone());
+        *resume_version = Some(start.clone());
         let query = format!(
             "watch=true&allowWatchBookmarks=true&resourceVersion={start}&timeoutSeconds={WATCH_SECONDS}"
         );
@@ -181,13 +184,13 @@ impl Watch {
         let stall_timeout = self.kind.stall_timeout();
         loop {
             let line = tokio::time::timeout(stall_timeout, lines.next()).await;
-            let line = line.map_err(|_late| WatchError::Stalled(stall_timeout))?;
+            let line = line.map_err(|_elapsed| WatchError::Stalled(stall_timeout))?;
             let Some(line) = line.map_err(WatchError::Unreachable)? else {
                 return Ok(());
             };
             if let Some(version) = self.handle_event(known, &line).await? {
-                *from = Some(version);
-                *wait = BACKOFF.0;
+                *resume_version = Some(version);
+                *backoff = BACKOFF.0;
             }
         }
     }
@@ -223,38 +226,38 @@ impl Watch {
 
     /// Lists all watched objects by a quorum read, and reports known objects that are missing as gone.
     async fn list(&self, known: &mut BTreeSet<Object>) -> Result<String, WatchError> {
-        let mut found = BTreeSet::new();
-        let mut next: Option<String> = None;
+        let mut listed = BTreeSet::new();
+        let mut continue_token: Option<String> = None;
         let version = loop {
-            let mut query = format!("limit={PAGE}");
-            if let Some(next) = &next {
+            let mut query = format!("limit={PAGE_SIZE}");
+            if let Some(continue_token) = &continue_token {
                 query.push_str("&continue=");
-                query.extend(next.bytes().map(percent));
+                query.extend(continue_token.bytes().map(percent));
             }
             let body = Limited::new(self.get(&query).await?.into_body(), MAX_PAGE_BYTES);
             let body = tokio::time::timeout(RESPONSE_TIMEOUT, body.collect()).await;
-            let body = body.map_err(|_late| WatchError::Stalled(RESPONSE_TIMEOUT))?;
+            let body = body.map_err(|_elapsed| WatchError::Stalled(RESPONSE_TIMEOUT))?;
             let body = body.map_err(WatchError::Unreachable)?.to_bytes();
             let page: Value = serde_json::from_slice(&body)
                 .map_err(|_json| WatchError::Garbled("a list is not JSON"))?;
             let items = page.get("items").and_then(Value::as_array);
             for item in items.into_iter().flatten() {
-                self.report_object(&mut found, item).await?;
+                self.report_object(&mut listed, item).await?;
             }
-            next = metadata_text(&page, "continue").map(str::to_owned);
-            if next.is_none() {
+            continue_token = metadata_text(&page, "continue").map(str::to_owned);
+            if continue_token.is_none() {
                 let version = metadata_text(&page, "resourceVersion").map(str::to_owned);
                 break version.ok_or(WatchError::Garbled("a list has no version"))?;
             }
         };
-        for object in known.iter().filter(|object| !found.contains(object)) {
+        for object in known.iter().filter(|object| !listed.contains(object)) {
             self.send(absent(object.clone())).await?;
         }
-        if self.kind == Kind::Map && !found.contains(&Object::Map) && !known.contains(&Object::Map)
+        if self.kind == Kind::Map && !listed.contains(&Object::Map) && !known.contains(&Object::Map)
         {
             self.send(absent(Object::Map)).await?;
         }
-        *known = found;
+        *known = listed;
         self.confirm_current().await?;
         Ok(version)
     }
@@ -276,8 +279,8 @@ impl Watch {
     fn fleet_object(&self, value: &Value) -> Option<Object> {
         let name = metadata_text(value, "name")?;
         match self.kind {
-            Kind::Leases => self.place.lease(name),
-            Kind::Map => (name == self.place.name(&Object::Map)).then_some(Object::Map),
+            Kind::Leases => self.names.lease(name),
+            Kind::Map => (name == self.names.name(&Object::Map)).then_some(Object::Map),
         }
     }
 
@@ -304,11 +307,11 @@ impl Watch {
             Kind::Map => Object::Map,
         };
         let (group, version, plural) = wire::resource(&object);
-        let namespace = &self.place.namespace;
+        let namespace = &self.names.namespace;
         let mut uri = format!("/apis/{group}/{version}/namespaces/{namespace}/{plural}?{query}");
         if self.kind == Kind::Map {
             uri.push_str("&fieldSelector=metadata.name%3D");
-            uri.push_str(&self.place.name(&object));
+            uri.push_str(&self.names.name(&object));
         }
         let request = Request::get(uri)
             .header(header::ACCEPT, "application/json")
@@ -317,7 +320,7 @@ impl Watch {
             .body(Body::from(Bytes::new()))
             .map_err(|error| WatchError::Unreachable(error.into()))?;
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, self.client.send(request)).await;
-        let response = response.map_err(|_late| WatchError::Stalled(RESPONSE_TIMEOUT))?;
+        let response = response.map_err(|_elapsed| WatchError::Stalled(RESPONSE_TIMEOUT))?;
         let response = response.map_err(|error| WatchError::Unreachable(error.into()))?;
         let code = response.status();
         if code.is_success() {
@@ -337,8 +340,8 @@ const fn absent(object: Object) -> Input {
 
 /// Returns a text from the metadata of an object or a list. `None`: it is missing or empty.
 fn metadata_text<'v>(value: &'v Value, field: &str) -> Option<&'v str> {
-    let found = value.get("metadata")?.get(field)?.as_str()?;
-    (!found.is_empty()).then_some(found)
+    let text = value.get("metadata")?.get(field)?.as_str()?;
+    (!text.is_empty()).then_some(text)
 }
 
 /// Creates the watch on the fleet's Leases and the watch on its ShardMap.
@@ -356,7 +359,7 @@ pub(super) fn both(
         let watch = Watch {
             kind,
             client: client.clone(),
-            place: place.clone(),
+            names: place.clone(),
             inputs: inputs.clone(),
             metrics: metrics.clone(),
         };

@@ -11,8 +11,8 @@ struct Net {
     nodes: Vec<Gossip>,
     holders: Vec<Holder>,
     /// Pairs of a sender and a receiver between which gossip packets are lost.
-    cut: BTreeSet<(usize, usize)>,
-    sent: Vec<usize>,
+    cut_paths: BTreeSet<(usize, usize)>,
+    bytes_sent: Vec<usize>,
 }
 
 fn holder(n: usize, incarnation: u64) -> Holder {
@@ -28,13 +28,13 @@ fn identity(holder: &Holder) -> Identity {
 
 impl Net {
     /// Creates a simulated network of `count` replicas that know each other by gossip.
-    fn of(count: usize) -> Self {
+    fn converged(count: usize) -> Self {
         let mut net = Self {
             now: Moment(0),
             nodes: (0..count).map(|n| Gossip::new(n as u64)).collect(),
             holders: (0..count).map(|n| holder(n, 1)).collect(),
-            cut: BTreeSet::new(),
-            sent: vec![0; count],
+            cut_paths: BTreeSet::new(),
+            bytes_sent: vec![0; count],
         };
         for n in 0..count {
             let id = identity(&net.holders[n]);
@@ -63,9 +63,9 @@ impl Net {
             for from in 0..self.nodes.len() {
                 while let Some((to, packet)) = self.nodes[from].poll_packet() {
                     any = true;
-                    self.sent[from] += packet.len() + FRAMING;
+                    self.bytes_sent[from] += packet.len() + FRAMING;
                     let to = self.holders.iter().position(|of| of.pod == to).unwrap();
-                    if !self.cut.contains(&(from, to)) {
+                    if !self.cut_paths.contains(&(from, to)) {
                         self.nodes[to].receive(self.now, &packet).unwrap();
                     }
                 }
@@ -85,10 +85,10 @@ impl Net {
         let (begin, end) = (self.now, self.now.after(at_most));
         self.deliver();
         while self.now < end && !holds(self) {
-            let next = self.nodes.iter().filter_map(Gossip::next).min();
+            let next = self.nodes.iter().filter_map(Gossip::next_timeout).min();
             self.now = next.unwrap_or(end).max(self.now).min(end);
             for n in 0..self.nodes.len() {
-                self.nodes[n].timeout(self.now);
+                self.nodes[n].handle_timeout(self.now);
             }
             self.deliver();
         }
@@ -98,7 +98,7 @@ impl Net {
     fn isolate(&mut self, one: usize) {
         let others: Vec<_> = (0..self.nodes.len()).filter(|n| *n != one).collect();
         for n in others {
-            self.cut.extend([(one, n), (n, one)]);
+            self.cut_paths.extend([(one, n), (n, one)]);
         }
     }
 }
@@ -106,7 +106,7 @@ impl Net {
 #[test]
 fn silent_member_is_detected_in_seconds() {
     for count in [2, 3, 10] {
-        let mut net = Net::of(count);
+        let mut net = Net::converged(count);
         net.isolate(0);
         let gone = holder(0, 1);
         let all = |net: &Net| (1..count).all(|n| net.nodes[n].is_silent(&gone));
@@ -120,10 +120,10 @@ fn silent_member_is_detected_in_seconds() {
 #[test]
 fn a_partition_heals_both_ways() {
     for count in [2, 3, 5] {
-        let mut net = Net::of(count);
+        let mut net = Net::converged(count);
         net.isolate(0);
         net.run(ms(60_000));
-        net.cut.clear();
+        net.cut_paths.clear();
         // `Peers` does this for each open connection.
         for n in 1..count {
             let now = net.now;
@@ -144,15 +144,15 @@ fn a_partition_heals_both_ways() {
 
 #[test]
 fn one_broken_path_silences_nobody() {
-    let mut net = Net::of(4);
-    net.cut.extend([(0, 1), (1, 0)]);
+    let mut net = Net::converged(4);
+    net.cut_paths.extend([(0, 1), (1, 0)]);
     net.run(ms(60_000));
     assert!(net.nodes[0].is_active(&holder(1, 1)) && net.nodes[1].is_active(&holder(0, 1)));
 }
 
 #[test]
 fn new_incarnation_replaces_old() {
-    let mut net = Net::of(3);
+    let mut net = Net::converged(3);
     net.holders[0] = holder(0, 2);
     let id = identity(&net.holders[0]);
     let now = net.now;
@@ -166,11 +166,11 @@ fn new_incarnation_replaces_old() {
 #[test]
 fn traffic_stays_below_2_kb_per_member() {
     for members in [10, 25] {
-        let mut net = Net::of(members);
+        let mut net = Net::converged(members);
         net.run(ms(60_000));
-        net.sent = vec![0; members];
+        net.bytes_sent = vec![0; members];
         net.run(ms(60_000));
-        let most = net.sent.iter().max().unwrap() / 60;
+        let most = net.bytes_sent.iter().max().unwrap() / 60;
         // Sent, and as much received.
         assert!(2 * most < 2_048, "{members}: {most}");
     }
@@ -180,18 +180,18 @@ fn traffic_stays_below_2_kb_per_member() {
 fn lone_member_sends_nothing() {
     let mut alone = Gossip::new(1);
     alone.become_holder(Moment(0), identity(&holder(0, 1)));
-    assert_eq!(alone.next(), None);
+    assert_eq!(alone.next_timeout(), None);
     assert!(alone.poll_packet().is_none());
 }
 
 #[test]
 fn garbage_changes_nothing() {
-    let mut net = Net::of(2);
+    let mut net = Net::converged(2);
     for packet in [&b""[..], b"x", &[0xff; 64], &[0; 64]] {
         let now = net.now;
         assert!(net.nodes[0].receive(now, packet).is_err());
     }
-    let long = vec![0; MOST_PACKET + 1];
+    let long = vec![0; MAX_PACKET_BYTES + 1];
     let now = net.now;
     assert!(net.nodes[0].receive(now, &long).is_err());
     net.run(ms(10_000));

@@ -37,13 +37,10 @@ fn link_follows_latest_evidence() {
     let secs = |secs: u64| Moment(secs * 1_000_000);
     let open = || {
         let (queue, _) = tokio::sync::mpsc::channel(1);
-        Some(Open {
-            connection: 1,
-            queue,
-        })
+        Some(Connection { id: 1, queue })
     };
     let mut peer = Peer {
-        open: open(),
+        connection: open(),
         last_heard: secs(10),
         ..Peer::default()
     };
@@ -54,13 +51,13 @@ fn link_follows_latest_evidence() {
         (Link::Reached, Some(secs(11)))
     );
     assert_eq!(peer.link(secs(11), true), (Link::Silent, None));
-    peer.open = None;
+    peer.connection = None;
     assert_eq!(peer.link(secs(11), false), (Link::Reached, Some(secs(13))));
     assert_eq!(peer.link(secs(13), false), (Link::Silent, None));
-    peer.refused = true;
+    peer.ports_refuse = true;
     assert_eq!(peer.link(secs(10), false), (Link::Refused, None));
     // A connection says more than what a look found before it.
-    peer.open = open();
+    peer.connection = open();
     assert_eq!(peer.link(secs(10), false), (Link::Reached, None));
 }
 
@@ -78,7 +75,7 @@ fn link_is_reported_until_acknowledged() {
         Some(ms(5_000)),
         "news"
     );
-    peer.reported = Some((holder.clone(), Link::Reached, ms(4_900)));
+    peer.last_report = Some((holder.clone(), Link::Reached, ms(4_900)));
     assert_eq!(
         next_report(&peer, Link::Reached, None),
         Some(ms(5_300)),
@@ -92,7 +89,7 @@ fn link_is_reported_until_acknowledged() {
         next_report(&peer, Link::Silent, Some(&Link::Reached)),
         Some(ms(5_000))
     );
-    peer.reported = Some((holder.clone(), Link::Silent, ms(4_900)));
+    peer.last_report = Some((holder.clone(), Link::Silent, ms(4_900)));
     assert_eq!(
         next_report(&peer, Link::Silent, Some(&Link::Silent)),
         Some(ms(5_300)),

@@ -11,11 +11,11 @@ use coordination::port::{Record, Stored};
 #[derive(Clone, Default)]
 struct Script {
     answers: Arc<Mutex<VecDeque<(u16, String)>>>,
-    asked: Arc<Mutex<Vec<String>>>,
+    paths: Arc<Mutex<Vec<String>>>,
 }
 
 impl Script {
-    fn of(answers: impl IntoIterator<Item = (u16, String)>) -> Self {
+    fn new(answers: impl IntoIterator<Item = (u16, String)>) -> Self {
         let script = Self::default();
         script.answers.lock().extend(answers);
         script
@@ -27,7 +27,7 @@ impl Script {
             let script = script.clone();
             async move {
                 let path = request.uri().to_string();
-                script.asked.lock().push(path);
+                script.paths.lock().push(path);
                 let next = script.answers.lock().pop_front();
                 let Some((status, body)) = next else {
                     return std::future::pending().await;
@@ -61,8 +61,8 @@ fn list(version: &str, next: &str, items: &[Value]) -> (u16, String) {
     )
 }
 
-fn events(of: &[(&str, Value)]) -> (u16, String) {
-    let lines = of.iter().map(|(kind, object)| {
+fn events(events: &[(&str, Value)]) -> (u16, String) {
+    let lines = events.iter().map(|(kind, object)| {
         let mut line = json!({"type": kind, "object": object}).to_string();
         line.push('\n');
         line
@@ -73,11 +73,11 @@ fn events(of: &[(&str, Value)]) -> (u16, String) {
 /// Runs a watch until the simulated API server has given all its answers, and returns what the watch reported, in a
 /// few words each.
 async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
-    let (inputs, mut heard) = mpsc::channel(64);
+    let (inputs, mut received) = mpsc::channel(64);
     let watch = Watch {
         kind,
         client: script.client(),
-        place: place(),
+        names: place(),
         inputs,
         metrics: Metrics::register(&Registry::new()).unwrap(),
     };
@@ -91,9 +91,9 @@ async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
         stop.cancel();
     };
     tokio::join!(watch.run(stop.clone()), done);
-    let mut all = Vec::new();
-    while let Ok(input) = heard.try_recv() {
-        all.push(match input {
+    let mut summaries = Vec::new();
+    while let Ok(input) = received.try_recv() {
+        summaries.push(match input {
             Input::Current => "current".to_owned(),
             Input::Seen { object, stored } => {
                 let version = stored.map(|stored: Stored| {
@@ -105,12 +105,12 @@ async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
             other => panic!("{other:?}"),
         });
     }
-    all
+    summaries
 }
 
 #[tokio::test(start_paused = true)]
 async fn lists_in_pages_and_resumes() {
-    let script = Script::of([
+    let script = Script::new([
         list(
             "10",
             "a b",
@@ -135,7 +135,7 @@ async fn lists_in_pages_and_resumes() {
         "Leader 30",
     ];
     assert_eq!(all, expected);
-    let asked = script.asked.lock().clone();
+    let asked = script.paths.lock().clone();
     assert!(asked[1].ends_with("&continue=a%20b"), "{}", asked[1]);
     let versions: Vec<_> = asked
         .iter()
@@ -148,7 +148,7 @@ async fn lists_in_pages_and_resumes() {
 async fn expired_version_relists_and_reports_deletions() {
     let expired = json!({"kind": "Status", "code": 410, "reason": "Expired"});
     let before = [lease("zen-leader", "1"), lease("zen-member-core-0", "2")];
-    let script = Script::of([
+    let script = Script::new([
         list("10", "", &before),
         events(&[("ERROR", expired)]),
         list("90", "", &[lease("zen-leader", "80")]),
@@ -168,7 +168,7 @@ async fn expired_version_relists_and_reports_deletions() {
 
 #[tokio::test(start_paused = true)]
 async fn garbled_event_restarts_the_watch() {
-    let script = Script::of([
+    let script = Script::new([
         (200, "<html>".to_owned()),
         (200, "{}".to_owned()),
         list("10", "", &[]),
@@ -190,7 +190,7 @@ async fn garbled_event_restarts_the_watch() {
 
 #[tokio::test(start_paused = true)]
 async fn reports_missing_map_and_bookmarks() {
-    let script = Script::of([
+    let script = Script::new([
         list("10", "", &[]),
         events(&[
             ("ADDED", lease("zen", "11")),
@@ -203,5 +203,5 @@ async fn reports_missing_map_and_bookmarks() {
         all,
         ["Map gone", "current", "Map 11", "current", "Map gone"]
     );
-    assert!(script.asked.lock()[0].contains("fieldSelector=metadata.name%3Dzen"));
+    assert!(script.paths.lock()[0].contains("fieldSelector=metadata.name%3Dzen"));
 }
