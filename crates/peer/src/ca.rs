@@ -93,8 +93,8 @@ fn date_after(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
     let today = Timestamp::from_millisecond(now.0).ok()?;
     let today = today.to_zoned(TimeZone::UTC).date();
     let day = today.checked_add(Span::new().try_days(days).ok()?).ok()?;
-    let (month, of_month) = (u8::try_from(day.month()), u8::try_from(day.day()));
-    Some((i32::from(day.year()), month.ok()?, of_month.ok()?))
+    let (month, day_of_month) = (u8::try_from(day.month()), u8::try_from(day.day()));
+    Some((i32::from(day.year()), month.ok()?, day_of_month.ok()?))
 }
 
 /// Sets the expiry of a certificate to `days` after `now`. Its validity begins in the past, so that a peer with a
@@ -148,13 +148,13 @@ impl Authority {
         let read = |name: &str| {
             let path = dir.join(name);
             match fs::read_to_string(&path) {
-                Ok(text) => Ok((path, Zeroizing::new(text))),
+                Ok(certificate_pem) => Ok((path, Zeroizing::new(certificate_pem))),
                 Err(source) => Err(Error::Read { path, source }),
             }
         };
-        let (certificate, text) = read("tls.crt")?;
-        let (key, private) = read("tls.key")?;
-        Self::of((certificate, &text), (key, &private))
+        let (certificate, certificate_pem) = read("tls.crt")?;
+        let (key, key_pem) = read("tls.key")?;
+        Self::of((certificate, &certificate_pem), (key, &key_pem))
     }
 
     /// Creates a certificate authority from the texts of its certificate and key. The paths are for error messages.
@@ -162,19 +162,20 @@ impl Authority {
     /// # Errors
     /// Certificate and key don't belong together, or they are not those of a certificate authority.
     pub fn of(
-        (certificate, text): (PathBuf, &str),
-        (key, private): (PathBuf, &str),
+        (certificate, certificate_pem): (PathBuf, &str),
+        (key, key_pem): (PathBuf, &str),
     ) -> Result<Self, Error> {
-        let pair = KeyPair::from_pem(private);
+        let key_pair = KeyPair::from_pem(key_pem);
         // The library would sign with any key, and no peer would take what comes out.
-        let public = pair.as_ref().map(KeyPair::subject_public_key_info);
-        if public.is_ok_and(|public| !expiry::has_key(text, &public)) {
+        let public_key = key_pair.as_ref().map(KeyPair::subject_public_key_info);
+        if public_key.is_ok_and(|public_key| !expiry::has_key(certificate_pem, &public_key)) {
             return Err(Error::OtherKey { certificate, key });
         }
-        let made = pair.and_then(|pair| Issuer::from_ca_cert_pem(text, pair));
+        let made =
+            key_pair.and_then(|key_pair| Issuer::from_ca_cert_pem(certificate_pem, key_pair));
         match made {
             Ok(issuer) => Ok(Self {
-                certificate: text.to_owned(),
+                certificate: certificate_pem.to_owned(),
                 issuer,
             }),
             Err(source) => Err(Error::NoAuthority {

@@ -33,8 +33,8 @@ impl ClientCertVerifier for Anyone {
 
     fn verify_client_cert(
         &self,
-        _own: &CertificateDer<'_>,
-        _between: &[CertificateDer<'_>],
+        _end_entity: &CertificateDer<'_>,
+        _intermediates: &[CertificateDer<'_>],
         _now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         Ok(ClientCertVerified::assertion())
@@ -76,7 +76,9 @@ fn percent_decode(text: &str) -> Vec<u8> {
     let mut rest = text.as_bytes();
     let mut bytes = Vec::with_capacity(rest.len());
     while let Some((byte, after)) = rest.split_first() {
-        let digits = after.get(..2).and_then(|two| std::str::from_utf8(two).ok());
+        let digits = after
+            .get(..2)
+            .and_then(|pair| std::str::from_utf8(pair).ok());
         let escaped = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         if let Some(value) = escaped.filter(|_| *byte == b'%') {
             bytes.push(value);

@@ -59,9 +59,9 @@ pub async fn open(
     let (reason, source) = match attempt.await {
         Ok(Ok(stream)) => return Ok(stream),
         Ok(Err(error)) => (Reason::of_io(&error), error),
-        Err(late) => (Reason::Slow, late.into()),
+        Err(elapsed) => (Reason::Slow, elapsed.into()),
     };
-    credentials.metrics.fail(reason);
+    credentials.metrics.count_failure(reason);
     let error = ConnectError {
         peer: expected.clone(),
         address: Arc::from(address),
@@ -116,11 +116,11 @@ pub async fn dial(
 ) -> Result<Channel, ConnectError> {
     let stream = open(address, credentials, expected).await?;
     let stream = Mutex::new(Some(TokioIo::new(stream)));
-    let once = service_fn(move |_: Uri| {
+    let connector = service_fn(move |_: Uri| {
         let stream = stream.lock().take();
         std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
     });
-    let connected = endpoint().connect_with_connector(once).await;
+    let connected = endpoint().connect_with_connector(connector).await;
     connected.map_err(|error| ConnectError {
         peer: expected.clone(),
         address: Arc::from(address),

@@ -19,9 +19,9 @@ pub fn first<'c>(chain: impl IntoIterator<Item = &'c CertificateDer<'c>>) -> Opt
 
 /// Returns whether the first certificate in a PEM text belongs to this public key, given as DER.
 #[must_use]
-pub fn has_key(pem: &str, public: &[u8]) -> bool {
+pub fn has_key(pem: &str, public_key: &[u8]) -> bool {
     CertificateDer::from_pem_slice(pem.as_bytes()).is_ok_and(|certificate| {
         X509Certificate::from_der(&certificate)
-            .is_ok_and(|(_, certificate)| certificate.public_key().raw == public)
+            .is_ok_and(|(_, certificate)| certificate.public_key().raw == public_key)
     })
 }

@@ -86,8 +86,8 @@ impl PeerIdentity {
             region: None,
         };
         let text = identity.to_string();
-        let read: Self = text.parse()?;
-        (read == identity)
+        let parsed: Self = text.parse()?;
+        (parsed == identity)
             .then_some(identity)
             .ok_or_else(|| NotAnIdentity(shortened(&text)))
     }
@@ -99,9 +99,11 @@ impl PeerIdentity {
     /// The certificate has no such URI, more than one, or an invalid one. The error holds the text that was found,
     /// which is empty if there is no URI.
     pub fn among<'u>(uris: impl Iterator<Item = &'u str>) -> Result<Self, NotAnIdentity> {
-        let mut ours = uris.filter(|uri| uri.starts_with("spiffe://"));
-        let first = ours.next().ok_or_else(|| NotAnIdentity(String::new()))?;
-        if let Some(second) = ours.next() {
+        let mut spiffe_uris = uris.filter(|uri| uri.starts_with("spiffe://"));
+        let first = spiffe_uris
+            .next()
+            .ok_or_else(|| NotAnIdentity(String::new()))?;
+        if let Some(second) = spiffe_uris.next() {
             return Err(NotAnIdentity(shortened(&format!("{first}, {second}"))));
         }
         first.parse()
@@ -122,20 +124,20 @@ impl FromStr for PeerIdentity {
     type Err = NotAnIdentity;
 
     fn from_str(text: &str) -> Result<Self, NotAnIdentity> {
-        let wrong = || NotAnIdentity(shortened(text));
-        let mut parts = text.strip_prefix(PREFIX).ok_or_else(wrong)?.split('/');
+        let invalid = || NotAnIdentity(shortened(text));
+        let mut parts = text.strip_prefix(PREFIX).ok_or_else(invalid)?.split('/');
         let fleet = parts
             .next()
             .filter(|part| is_plain_name(part))
-            .ok_or_else(wrong)?;
+            .ok_or_else(invalid)?;
         let role = match parts.next() {
             Some("core") => Role::Core,
             Some("gateway") => Role::Gateway,
-            Some(_) | None => return Err(wrong()),
+            Some(_) | None => return Err(invalid()),
         };
         let pod = parts.next();
         if pod.is_some_and(|part| !is_plain_name(part)) || parts.next().is_some() {
-            return Err(wrong());
+            return Err(invalid());
         }
         Ok(Self {
             fleet: Arc::from(fleet),
@@ -149,8 +151,11 @@ impl FromStr for PeerIdentity {
 /// Returns whether a name can be a part of the URI that identifies a core or gateway, without being escaped.
 /// Kubernetes names can.
 fn is_plain_name(part: &str) -> bool {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    (1..=MAX_NAME).contains(&part.len()) && part.bytes().all(fits) && part != "." && part != ".."
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    (1..=MAX_NAME).contains(&part.len())
+        && part.bytes().all(is_allowed)
+        && part != "."
+        && part != ".."
 }
 
 /// Returns the text of an invalid identity, shortened for a log.
@@ -187,11 +192,11 @@ impl Expected {
         }
     }
 
-    /// Compares this rule, which says who may connect, with the earlier rule `before`. Returns false if `before`
+    /// Compares this rule, which says who may connect, with the earlier rule `previous`. Returns false if `previous`
     /// trusted a certificate authority of another region that this rule doesn't trust any more.
-    pub(super) fn trusts_all_of(&self, before: &Self) -> bool {
-        match (&before.regions, &self.regions) {
-            (Some(before), Some(now)) => region::still_trusted(before, now),
+    pub(super) fn trusts_all_of(&self, previous: &Self) -> bool {
+        match (&previous.regions, &self.regions) {
+            (Some(previous), Some(current)) => region::still_trusted(previous, current),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         }

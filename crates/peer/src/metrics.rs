@@ -10,9 +10,9 @@ use super::refusal::Reason;
 #[derive(Clone, Debug)]
 pub struct Metrics {
     pub(super) accepted: IntCounter,
-    pub(super) open: IntGauge,
+    pub(super) connections: IntGauge,
     /// Expiry of the certificate that this process shows its peers, in seconds since the Unix epoch.
-    pub(super) expires: IntGauge,
+    pub(super) expires_at: IntGauge,
     refused: BTreeMap<Reason, IntCounter>,
     failed: BTreeMap<Reason, IntCounter>,
     pub(super) reloads: IntCounter,
@@ -60,8 +60,8 @@ impl Metrics {
         };
         Ok(Self {
             accepted,
-            open,
-            expires,
+            connections: open,
+            expires_at: expires,
             refused: by_reason(&refused),
             failed: by_reason(&failed),
             reloads: reloads.with_label_values(&["loaded"]),
@@ -69,13 +69,13 @@ impl Metrics {
         })
     }
 
-    pub(super) fn refuse(&self, why: Reason) {
+    pub(super) fn count_refusal(&self, why: Reason) {
         if let Some(counter) = self.refused.get(&why) {
             counter.inc();
         }
     }
 
-    pub(super) fn fail(&self, why: Reason) {
+    pub(super) fn count_failure(&self, why: Reason) {
         if let Some(counter) = self.failed.get(&why) {
             counter.inc();
         }

@@ -11,28 +11,28 @@ use std::collections::{BTreeMap, VecDeque};
 /// it.
 #[derive(Debug)]
 pub(super) struct Pending<T> {
-    begun: VecDeque<(IpAddr, T)>,
+    handshakes: VecDeque<(IpAddr, T)>,
 }
 
 impl<T> Pending<T> {
     pub(super) const fn new() -> Self {
         Self {
-            begun: VecDeque::new(),
+            handshakes: VecDeque::new(),
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.begun.len()
+        self.handshakes.len()
     }
 
     /// Adds a TLS handshake with a peer at this address.
     pub(super) fn push(&mut self, address: IpAddr, handle: T) {
-        self.begun.push_back((address, handle));
+        self.handshakes.push_back((address, handle));
     }
 
     /// Removes a TLS handshake that has ended. `matches` returns true for the handle of this handshake.
     pub(super) fn remove(&mut self, matches: impl Fn(&T) -> bool) {
-        self.begun.retain(|(_, handle)| !matches(handle));
+        self.handshakes.retain(|(_, handle)| !matches(handle));
     }
 
     /// Removes and returns the TLS handshake that must end to make room for a new one from the address `newcomer`.
@@ -40,17 +40,21 @@ impl<T> Pending<T> {
     /// equally many, the oldest handshake of all of them ends.
     pub(super) fn evict_for(&mut self, newcomer: IpAddr) -> Option<(IpAddr, T)> {
         let mut counts: BTreeMap<IpAddr, usize> = BTreeMap::from([(newcomer, 1)]);
-        for (address, _) in &self.begun {
+        for (address, _) in &self.handshakes {
             *counts.entry(*address).or_default() += 1;
         }
         // Only handshakes in `begun` can be chosen, so the newcomer itself never gives way to them.
-        let has = |address: &IpAddr| counts.get(address).copied().unwrap_or_default();
-        let most = self.begun.iter().map(|(address, _)| has(address)).max()?;
-        let oldest = self
-            .begun
+        let count_of = |address: &IpAddr| counts.get(address).copied().unwrap_or_default();
+        let highest_count = self
+            .handshakes
             .iter()
-            .position(|(address, _)| has(address) == most)?;
-        self.begun.remove(oldest)
+            .map(|(address, _)| count_of(address))
+            .max()?;
+        let oldest = self
+            .handshakes
+            .iter()
+            .position(|(address, _)| count_of(address) == highest_count)?;
+        self.handshakes.remove(oldest)
     }
 }
 

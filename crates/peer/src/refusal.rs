@@ -45,13 +45,16 @@ with_names! {
 /// Reason why a peer's certificate is refused although a trusted certificate authority has issued it.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum UnexpectedPeer {
-    #[error("the certificate names {named}, which is {}", told(*.mismatch))]
-    Other { named: String, mismatch: Mismatch },
+    #[error("the certificate names {identity}, which is {}", describe(*.mismatch))]
+    Other {
+        identity: String,
+        mismatch: Mismatch,
+    },
     #[error("the certificate names nobody of a fleet")]
     Nobody(#[source] NotAnIdentity),
 }
 
-fn told(mismatch: Mismatch) -> &'static str {
+fn describe(mismatch: Mismatch) -> &'static str {
     match mismatch {
         Mismatch::Fleet => "of another fleet",
         Mismatch::Role => "of another role than may connect here",

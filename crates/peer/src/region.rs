@@ -58,10 +58,10 @@ impl Region {
     }
 }
 
-/// Returns whether the regions in `now` still have all certificate authorities of the regions in `before`.
-pub(super) fn still_trusted(before: &[Region], now: &[Region]) -> bool {
-    let mut before = before.iter();
-    before.all(|region| now.iter().any(|now| now.has_all_of(region)))
+/// Returns whether the regions in `current` still have all certificate authorities of the regions in `previous`.
+pub(super) fn still_trusted(previous: &[Region], current: &[Region]) -> bool {
+    let mut previous = previous.iter();
+    previous.all(|region| current.iter().any(|current| current.has_all_of(region)))
 }
 
 /// Returns the certificate authorities of all these regions together.
@@ -73,16 +73,16 @@ pub(super) fn roots(regions: &[Region]) -> Arc<RootCertStore> {
 /// Returns the pairs of regions that share a certificate authority. A gateway of one could then pose as a gateway
 /// of the other.
 pub fn alike(regions: &[Region]) -> Vec<[Arc<str>; 2]> {
-    let pairs = regions.iter().enumerate().flat_map(|(at, one)| {
-        let others = regions.iter().skip(at + 1);
-        others.map(move |other| (one, other))
+    let pairs = regions.iter().enumerate().flat_map(|(index, first)| {
+        let later = regions.iter().skip(index + 1);
+        later.map(move |second| (first, second))
     });
-    let shared = pairs.filter(|(one, other)| {
-        let mut anchors = one.anchors.iter();
-        anchors.any(|anchor| other.anchors.contains(anchor))
+    let shared = pairs.filter(|(first, second)| {
+        let mut anchors = first.anchors.iter();
+        anchors.any(|anchor| second.anchors.contains(anchor))
     });
     shared
-        .map(|(one, other)| [&one.name, &other.name].map(Arc::clone))
+        .map(|(first, second)| [&first.name, &second.name].map(Arc::clone))
         .collect()
 }
 

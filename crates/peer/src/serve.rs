@@ -95,16 +95,16 @@ impl Allowed {
     /// Accepts only `expected` peers from here on. If a certificate authority isn't trusted any more, all open
     /// connections end, because the authority's key may have been stolen. Honest peers reconnect at once.
     pub fn change(&self, expected: Expected) {
-        let before = self.0.load_full();
-        let stays = expected.trusts_all_of(&before.expected);
-        let revoked = if stays {
-            before.revoked.clone()
+        let previous = self.0.load_full();
+        let keeps_trust = expected.trusts_all_of(&previous.expected);
+        let revoked = if keeps_trust {
+            previous.revoked.clone()
         } else {
             CancellationToken::new()
         };
         self.0.store(Arc::new(Admission { expected, revoked }));
-        if !stays {
-            before.revoked.cancel();
+        if !keeps_trust {
+            previous.revoked.cancel();
         }
     }
 }
@@ -140,7 +140,7 @@ pub fn serve_changing(
         credentials,
         allowed,
         bounds,
-        open: Arc::new(Semaphore::new(bounds.connections)),
+        slots: Arc::new(Semaphore::new(bounds.connections)),
         abort: abort.clone(),
     };
     tasks.spawn(
@@ -160,8 +160,8 @@ pub fn serve_changing(
         let serving =
             server.serve_with_incoming_shutdown(incoming.boxed(), graceful.cancelled_owned());
         let mut serving = pin!(serving);
-        let ended = tokio::select! {
-            ended = &mut serving => ended,
+        let result = tokio::select! {
+            result = &mut serving => result,
             () = async {
                 stop.cancelled().await;
                 tokio::time::sleep(GRACE).await;
@@ -170,7 +170,7 @@ pub fn serve_changing(
                 serving.await
             }
         };
-        if let Err(error) = ended {
+        if let Err(error) = result {
             error!(
                 error = &error as &dyn std::error::Error,
                 "serving peers ended"
@@ -185,7 +185,7 @@ struct Acceptor {
     credentials: Arc<Credentials>,
     allowed: Allowed,
     bounds: Bounds,
-    open: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     abort: CancellationToken,
 }
 
@@ -232,7 +232,7 @@ impl Acceptor {
                 biased;
                 () = stop.cancelled() => break,
                 Some(ended) = handshakes.tasks.join_next_with_id() => handshakes.reap(ended),
-                taken = listener.accept() => match taken {
+                incoming = listener.accept() => match incoming {
                     Ok((socket, peer)) => {
                         self.spawn_handshake(socket, peer, &accepted, &mut handshakes);
                     }
@@ -249,18 +249,18 @@ impl Acceptor {
         accepted: &mpsc::Sender<Accepted>,
         handshakes: &mut Handshakes,
     ) {
-        let Ok(permit) = Arc::clone(&self.open).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.slots).try_acquire_owned() else {
             self.refuse(peer.ip().to_canonical(), Reason::Crowded, None);
             return;
         };
         let address = peer.ip().to_canonical();
         if handshakes.pending.len() >= self.bounds.pending {
-            let Some((gone, task)) = handshakes.pending.evict_for(address) else {
+            let Some((evicted_address, task)) = handshakes.pending.evict_for(address) else {
                 self.refuse(address, Reason::Crowded, None);
                 return;
             };
             task.abort();
-            self.refuse(gone, Reason::Crowded, None);
+            self.refuse(evicted_address, Reason::Crowded, None);
         }
         let acceptor = self.clone();
         let accepted = accepted.clone();
@@ -299,13 +299,13 @@ impl Acceptor {
                 self.refuse(peer, Reason::of_io(&error), Some(&error));
                 return None;
             }
-            Err(late) => {
-                self.refuse(peer, Reason::Slow, Some(&late));
+            Err(elapsed) => {
+                self.refuse(peer, Reason::Slow, Some(&elapsed));
                 return None;
             }
         };
-        let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let Some(Ok(identity)) = shown.first().map(verify::identity) else {
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let Some(Ok(identity)) = chain.first().map(verify::identity) else {
             self.refuse(peer, Reason::NotAnIdentity, None);
             return None;
         };
@@ -315,28 +315,33 @@ impl Acceptor {
         };
         let metrics = &self.credentials.metrics;
         metrics.accepted.inc();
-        metrics.open.inc();
+        metrics.connections.inc();
         Some(Accepted {
             stream,
             identity,
-            abort: [self.abort.clone(), admission.revoked.clone()]
+            abort_signals: [self.abort.clone(), admission.revoked.clone()]
                 .map(|token| Box::pin(token.cancelled_owned())),
             _slot: ConnectionSlot {
-                open: metrics.open.clone(),
+                gauge: metrics.connections.clone(),
                 _permit: permit,
             },
         })
     }
 
-    fn refuse(&self, peer: IpAddr, why: Reason, error: Option<&(dyn std::error::Error + 'static)>) {
-        self.credentials.metrics.refuse(why);
+    fn refuse(
+        &self,
+        peer: IpAddr,
+        reason: Reason,
+        error: Option<&(dyn std::error::Error + 'static)>,
+    ) {
+        self.credentials.metrics.count_refusal(reason);
         let address = peer.to_string();
         // Orchestrators, and peers that check whether anybody listens, connect and say nothing.
         // That is usual, so it isn't logged.
-        if why != Reason::Unreachable && self.credentials.should_log(&address, why) {
+        if reason != Reason::Unreachable && self.credentials.should_log(&address, reason) {
             warn!(
                 peer = address,
-                reason = why.label(),
+                reason = reason.label(),
                 error,
                 "peer refused; not logged again"
             );
@@ -345,11 +350,11 @@ impl Acceptor {
 }
 
 async fn handle_accept_error(error: &io::Error) {
-    let gone = matches!(
+    let is_peer_gone = matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
     );
-    if !gone {
+    if !is_peer_gone {
         warn!(%error, "peer's connection not accepted");
         tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
@@ -358,13 +363,13 @@ async fn handle_accept_error(error: &io::Error) {
 /// Counts one open connection of a peer until this guard value is dropped.
 #[derive(Debug)]
 struct ConnectionSlot {
-    open: IntGauge,
+    gauge: IntGauge,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.open.dec();
+        self.gauge.dec();
     }
 }
 
@@ -375,13 +380,13 @@ struct Accepted {
     /// Two signals that end the connection. The first comes when this process stops and the connection's streams
     /// haven't ended by themselves in time. The second comes when this process stops trusting a certificate
     /// authority, because it may be the one that issued the peer's certificate.
-    abort: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
+    abort_signals: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
     _slot: ConnectionSlot,
 }
 
 impl Accepted {
     fn is_aborted(&mut self, context: &mut Context<'_>) -> bool {
-        let mut abort = self.abort.iter_mut();
+        let mut abort = self.abort_signals.iter_mut();
         abort.any(|abort| abort.as_mut().poll(context).is_ready())
     }
 }

@@ -33,14 +33,14 @@ impl Settling {
         *self = Self::default();
     }
 
-    /// Records that a check found unusable certificate files. `found` is the digest of their content; `None`: they
+    /// Records that a check found unusable certificate files. `digest` is the digest of their content; `None`: they
     /// can't even be read. Returns whether to log this: after the third such check in a row, and only once for the
     /// same content.
-    pub fn refuses(&mut self, found: Option<Digest>) -> bool {
+    pub fn refuses(&mut self, digest: Option<Digest>) -> bool {
         self.failed_checks = self.failed_checks.saturating_add(1);
-        let found = found.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
+        let digest = digest.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
         self.failed_checks >= CHECKS_BEFORE_REFUSAL
-            && std::mem::replace(&mut self.refused, found) != found
+            && std::mem::replace(&mut self.refused, digest) != digest
     }
 }
 

@@ -36,7 +36,7 @@ use base::tasks::Tasks;
 
 /// Interval at which the certificate files for connections to peers are checked for changes. A rotated certificate
 /// is used within a second or two.
-const INTERVAL: Duration = Duration::from_secs(1);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// PEM files that a core or gateway needs for connections to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ pub struct Credentials {
     files: Files,
     provider: Arc<CryptoProvider>,
     current: ArcSwap<Material>,
-    digest: [u8; 32],
+    initial_digest: [u8; 32],
     pub(super) metrics: Metrics,
     logged: LogOnce<Reason>,
 }
@@ -163,7 +163,7 @@ impl Contents {
             .into()
     }
 
-    fn material(&self, files: &Files) -> Result<Material, Error> {
+    fn parse(&self, files: &Files) -> Result<Material, Error> {
         let roots = roots(&files.ca, &self.ca)?;
         let chain = certificates(&files.certificate, &self.certificate, "certificate")?;
         let nobody = |source| Error::Nobody {
@@ -203,12 +203,12 @@ fn certificates(
     content: &[u8],
     what: &'static str,
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
-    let found = found.map_err(|error| pem_error(path, what, error.to_string()))?;
-    if found.is_empty() {
+    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
+    let parsed = parsed.map_err(|error| pem_error(path, what, error.to_string()))?;
+    if parsed.is_empty() {
         return Err(pem_error(path, what, "no certificate in it".to_owned()));
     }
-    Ok(found)
+    Ok(parsed)
 }
 
 fn pem_error(path: &Path, what: &'static str, problem: String) -> Error {
@@ -227,10 +227,10 @@ impl Credentials {
     /// The files can't be used, or the metrics can't be registered.
     pub async fn load(files: Files, registry: &Registry) -> Result<Arc<Self>, Error> {
         let contents = Contents::read(&files).await?;
-        let material = contents.material(&files)?;
+        let material = contents.parse(&files)?;
         let credentials = Self {
             provider: Arc::new(aws_lc_rs::default_provider()),
-            digest: contents.digest(),
+            initial_digest: contents.digest(),
             current: ArcSwap::from_pointee(material),
             metrics: Metrics::register(registry)?,
             logged: LogOnce::default(),
@@ -259,13 +259,13 @@ impl Credentials {
         let stop = tasks.token();
         let credentials = Arc::clone(self);
         tasks.spawn("peer certificates", async move {
-            let mut in_use = credentials.digest;
+            let mut active_digest = credentials.initial_digest;
             let mut settling = Settling::default();
             let reloading = async {
                 loop {
-                    tokio::time::sleep(INTERVAL).await;
+                    tokio::time::sleep(RELOAD_INTERVAL).await;
                     credentials
-                        .reload_if_changed(&mut in_use, &mut settling)
+                        .reload_if_changed(&mut active_digest, &mut settling)
                         .await;
                 }
             };
@@ -276,7 +276,7 @@ impl Credentials {
     /// Checks whether the certificate files have changed, and uses them if they are valid. `digest` is the digest of
     /// the files in use. `settling` counts failed checks, because files that are only being replaced are unusable
     /// for a moment.
-    async fn reload_if_changed(&self, in_use: &mut [u8; 32], settling: &mut Settling) {
+    async fn reload_if_changed(&self, active_digest: &mut [u8; 32], settling: &mut Settling) {
         let contents = match Contents::read(&self.files).await {
             Ok(contents) => contents,
             Err(error) => {
@@ -287,13 +287,13 @@ impl Credentials {
             }
         };
         let digest = contents.digest();
-        if *in_use == digest {
+        if *active_digest == digest {
             settling.settled();
             return;
         }
         match self.check_renewal(&contents) {
             Ok(material) => {
-                *in_use = digest;
+                *active_digest = digest;
                 settling.settled();
                 self.current.store(Arc::new(material));
                 self.metrics.reloads.inc();
@@ -306,8 +306,8 @@ impl Credentials {
     }
 
     fn update_expiry_metric(&self) {
-        if let Some(ends) = expiry::first(&self.current.load().chain) {
-            self.metrics.expires.set(ends);
+        if let Some(expires_at) = expiry::first(&self.current.load().chain) {
+            self.metrics.expires_at.set(expires_at);
         }
     }
 
@@ -320,13 +320,13 @@ impl Credentials {
     }
 
     fn check_renewal(&self, contents: &Contents) -> Result<Material, Error> {
-        let material = contents.material(&self.files)?;
-        let known = self.identity();
-        if material.identity != known {
+        let material = contents.parse(&self.files)?;
+        let current = self.identity();
+        if material.identity != current {
             return Err(Error::Another {
                 path: self.files.certificate.clone(),
                 found: Box::new(material.identity),
-                known: Box::new(known),
+                known: Box::new(current),
             });
         }
         self.check_usable(&material)?;
@@ -364,9 +364,9 @@ impl Credentials {
         material: &Material,
         expected: &Expected,
     ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
-        let (issuer, names) = (Issuer::default(), identity_check(material, expected));
+        let (issuer, check) = (Issuer::default(), identity_check(material, expected));
         let verifier =
-            ClientVerifier::new(&material.roots, &self.provider, names, Arc::clone(&issuer));
+            ClientVerifier::new(&material.roots, &self.provider, check, Arc::clone(&issuer));
         let verifier = verifier.map_err(|source| self.unusable(source.into()))?;
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
@@ -395,7 +395,7 @@ impl Credentials {
                 None => Arc::clone(&material.roots),
             },
             provider: Arc::clone(&self.provider),
-            names: identity_check(material, expected),
+            identities: identity_check(material, expected),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
@@ -421,8 +421,8 @@ impl Credentials {
     }
 
     /// Returns whether to log why a connection with this peer failed, which is only the first time for each reason.
-    pub(super) fn should_log(&self, peer: &str, why: Reason) -> bool {
-        self.logged.first(peer, why)
+    pub(super) fn should_log(&self, peer: &str, reason: Reason) -> bool {
+        self.logged.first(peer, reason)
     }
 }
 

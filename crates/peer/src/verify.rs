@@ -41,13 +41,14 @@ pub(super) struct IdentityCheck {
 impl IdentityCheck {
     /// Refuses a certificate whose identity isn't expected. The certificate's chain has been verified before.
     fn check(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        let refused = |stranger: UnexpectedPeer| {
-            Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(stranger))))
+        let tls_error = |unexpected: UnexpectedPeer| {
+            Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(unexpected))))
         };
-        let peer = identity(certificate).map_err(|error| refused(UnexpectedPeer::Nobody(error)))?;
+        let peer =
+            identity(certificate).map_err(|error| tls_error(UnexpectedPeer::Nobody(error)))?;
         self.expected.check(&self.fleet, &peer).map_err(|mismatch| {
-            let named = peer.to_string();
-            refused(UnexpectedPeer::Other { named, mismatch })
+            let identity = peer.to_string();
+            tls_error(UnexpectedPeer::Other { identity, mismatch })
         })
     }
 }
@@ -64,7 +65,7 @@ struct Authorities {
 pub(super) struct ClientVerifier {
     trusted: Vec<Authorities>,
     provider: Arc<CryptoProvider>,
-    names: IdentityCheck,
+    identities: IdentityCheck,
     issuer: Issuer,
 }
 
@@ -74,27 +75,27 @@ impl ClientVerifier {
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
-        names: IdentityCheck,
+        identities: IdentityCheck,
         issuer: Issuer,
     ) -> Result<Self, VerifierBuilderError> {
-        let of = |region: Option<&Arc<str>>, roots| -> Result<_, VerifierBuilderError> {
+        let authorities = |region: Option<&Arc<str>>, roots| -> Result<_, VerifierBuilderError> {
             let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider));
             Ok(Authorities {
                 region: region.cloned(),
                 verifier: builder.build()?,
             })
         };
-        let trusted = match &names.expected.regions {
-            None => vec![of(None, Arc::clone(roots))?],
+        let trusted = match &identities.expected.regions {
+            None => vec![authorities(None, Arc::clone(roots))?],
             Some(regions) => regions
                 .iter()
-                .map(|region| of(Some(&region.name), region.roots()))
+                .map(|region| authorities(Some(&region.name), region.roots()))
                 .collect::<Result<_, _>>()?,
         };
         Ok(Self {
             trusted,
             provider: Arc::clone(provider),
-            names,
+            identities,
             issuer,
         })
     }
@@ -112,11 +113,11 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let mut refused = Error::InvalidCertificate(CertificateError::UnknownIssuer);
+        let mut refusal = Error::InvalidCertificate(CertificateError::UnknownIssuer);
         for Authorities { region, verifier } in &self.trusted {
             match verifier.verify_client_cert(end_entity, intermediates, now) {
                 Ok(verified) => {
-                    self.names.check(end_entity)?;
+                    self.identities.check(end_entity)?;
                     if let Some(region) = region {
                         // It is set once: a handshake verifies one certificate.
                         self.issuer.set(Arc::clone(region)).ok();
@@ -124,11 +125,11 @@ impl ClientCertVerifier for ClientVerifier {
                     return Ok(verified);
                 }
                 // Of several authorities, the one that has issued it says what is wrong with it.
-                Err(error) if Reason::of(&error) != Reason::UnknownIssuer => refused = error,
+                Err(error) if Reason::of(&error) != Reason::UnknownIssuer => refusal = error,
                 Err(_) => {}
             }
         }
-        Err(refused)
+        Err(refusal)
     }
 
     checks_proof!(provider);
@@ -140,7 +141,7 @@ impl ClientCertVerifier for ClientVerifier {
 pub(super) struct ServerVerifier {
     pub(super) roots: Arc<RootCertStore>,
     pub(super) provider: Arc<CryptoProvider>,
-    pub(super) names: IdentityCheck,
+    pub(super) identities: IdentityCheck,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -148,7 +149,7 @@ impl ServerCertVerifier for ServerVerifier {
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _found_as: &ServerName<'_>,
+        _server_name: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
@@ -161,7 +162,7 @@ impl ServerCertVerifier for ServerVerifier {
             now,
             algorithms,
         )?;
-        self.names.check(end_entity)?;
+        self.identities.check(end_entity)?;
         Ok(ServerCertVerified::assertion())
     }
 
