@@ -10,15 +10,15 @@ use ops::telemetry::context::parse_traceparent;
 
 /// Maximum size of one message between regions, in bytes. It has room for a piece of an event's body, and for 64
 /// KiB of headers whose values may take three times as many bytes when they are encoded.
-pub(super) const MESSAGE: usize = 1_024 * 1_024;
+pub(super) const MAX_MESSAGE_BYTES: usize = 1_024 * 1_024;
 
 /// Size of the pieces into which an event's body is cut on its way to another region, in bytes. Between two pieces
 /// of a large body, other events can be sent.
-const PIECE: usize = 256 * 1_024;
+const PIECE_BYTES: usize = 256 * 1_024;
 
 /// Maximum size, in bytes, of the body of an event that one region hands over to another. It is more than any
 /// journal takes, so that it is the receiving gateway's own limit that decides.
-pub(super) const BODY: usize = 32 * 1_024 * 1_024;
+pub(super) const MAX_BODY_BYTES: usize = 32 * 1_024 * 1_024;
 
 /// Maximum length, in characters, of the reason that another region gives for a refusal. Longer reasons are
 /// shortened.
@@ -67,12 +67,12 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into the messages that carry it to a gateway of another region. `served` is the uptime of that
+/// Splits an event into the messages that carry it to a gateway of another region. `receiver_uptime` is the uptime of that
 /// gateway, in milliseconds, when it last answered this one. When the event arrives, that gateway compares the
 /// number with its uptime then, and so recognizes an event that was on its way for too long.
 pub(super) fn split_event(
     event: &Handed,
-    served: u64,
+    receiver_uptime: u64,
 ) -> impl Iterator<Item = pb::Piece> + Send + use<> {
     let header = |(name, value): &(Box<str>, Box<str>)| pb::Header {
         name: name.as_ref().to_owned(),
@@ -91,17 +91,17 @@ pub(super) fn split_event(
         headers: event.headers.iter().map(header).collect(),
         query: event.query.as_ref().to_owned(),
         body_length: u64::try_from(event.body.len()).unwrap_or(u64::MAX),
-        served: Some(served),
+        served: Some(receiver_uptime),
     };
     let mut body = event.body.clone();
     let first = pb::Piece {
         head: Some(head),
-        body: body.split_to(body.len().min(PIECE)),
+        body: body.split_to(body.len().min(PIECE_BYTES)),
     };
     let others = iter::from_fn(move || {
         (!body.is_empty()).then(|| pb::Piece {
             head: None,
-            body: body.split_to(body.len().min(PIECE)),
+            body: body.split_to(body.len().min(PIECE_BYTES)),
         })
     });
     iter::once(first).chain(others)
@@ -110,7 +110,7 @@ pub(super) fn split_event(
 /// Returns the length of an event's body, in bytes, as the event's first message (its head) says.
 pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
     let length = usize::try_from(head.body_length).ok();
-    let length = length.filter(|length| *length <= BODY);
+    let length = length.filter(|length| *length <= MAX_BODY_BYTES);
     length.ok_or(Malformed("a body has at most 32 MiB"))
 }
 
@@ -196,7 +196,7 @@ mod tests {
         let mut body = first.body.to_vec();
         for piece in pieces {
             assert_eq!(piece.head, None);
-            assert!((1..=PIECE).contains(&piece.body.len()));
+            assert!((1..=PIECE_BYTES).contains(&piece.body.len()));
             body.extend_from_slice(&piece.body);
         }
         assert_eq!(body.len(), length);
@@ -211,7 +211,7 @@ mod tests {
             texts in prop::array::uniform4("[ -~]{0,9}"),
             id in "[!-~]{1,40}",
             (apart, rewritten) in any::<(bool, bool)>(),
-            length in prop::sample::select(vec![0, 1, PIECE, PIECE + 1, 3 * PIECE]),
+            length in prop::sample::select(vec![0, 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES]),
         ) {
             let [namespace, name, header, query] = texts;
             let event = Handed {

@@ -28,19 +28,19 @@ pub(super) struct RegionEntry {
     pub(super) ca: PathBuf,
     /// Share of the Ingestors whose events this region stores, relative to the other regions. It counts only for
     /// Ingestors whose `placement` names no regions.
-    #[serde(default = "usual")]
+    #[serde(default = "default_weight")]
     pub(super) weight: u32,
 }
 
-const fn usual() -> u32 {
+const fn default_weight() -> u32 {
     100
 }
 
-/// Parses the text of the regions file; `own` is the region of this process.
+/// Parses the text of the regions file; `own_region` is the region of this process.
 ///
 /// # Errors
 /// The regions file can't be used. The text says what is wrong, and what to do.
-pub(super) fn parse(text: &str, own: &str) -> Result<File, String> {
+pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
     let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     if file.len() > REGIONS {
         return Err(format!(
@@ -48,31 +48,31 @@ pub(super) fn parse(text: &str, own: &str) -> Result<File, String> {
             file.len()
         ));
     }
-    if !file.contains_key(own) {
-        let known: Vec<_> = file.keys().map(|name| &**name).collect();
+    if !file.contains_key(own_region) {
+        let names: Vec<_> = file.keys().map(|name| &**name).collect();
         return Err(format!(
-            "this process is in region `{own}` (--region), and the file names {}",
-            known.join(", ")
+            "this process is in region `{own_region}` (--region), and the file names {}",
+            names.join(", ")
         ));
     }
-    for (name, listed) in &file {
+    for (name, entry) in &file {
         if name.len() > LABEL || !is_subdomain(name) {
             return Err(format!(
                 "region `{name}`: a name has lower-case letters, digits, `-` and `.`, {LABEL} characters at most"
             ));
         }
-        let port = listed.address.rsplit_once(':');
+        let port = entry.address.rsplit_once(':');
         let port = port.filter(|(host, _)| !host.is_empty());
         if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
-            let address = &listed.address;
+            let address = &entry.address;
             return Err(format!(
                 "region `{name}`: address `{address}` is no HOST:PORT"
             ));
         }
-        if !WEIGHT.contains(&listed.weight) {
-            let (least, most) = (WEIGHT.start(), WEIGHT.end());
+        if !WEIGHT.contains(&entry.weight) {
+            let (min, max) = (WEIGHT.start(), WEIGHT.end());
             return Err(format!(
-                "region `{name}`: weight must be from {least} to {most}"
+                "region `{name}`: weight must be from {min} to {max}"
             ));
         }
     }
@@ -83,9 +83,9 @@ pub(super) fn parse(text: &str, own: &str) -> Result<File, String> {
 /// that has the same regions file comes to the same order.
 #[must_use]
 pub(super) fn ring(file: &File) -> Ring {
-    let seats = file.iter().map(|(name, listed)| Seat {
+    let seats = file.iter().map(|(name, entry)| Seat {
         pod: PodName(Arc::clone(name)),
-        weight: listed.weight,
+        weight: entry.weight,
         zone: Arc::from(""),
     });
     Ring::new(BUCKETS, seats.collect())
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn mistakes_are_named() {
         let line = |name: &str, rest: &str| format!("{TWO}{name}: {{ca: x.crt, {rest}}}\n");
-        for (text, own, expected) in [
+        for (text, own_region, expected) in [
             (TWO.to_owned(), "local", "names eu, us"),
             (
                 line("ap", "address: nowhere"),
@@ -125,7 +125,7 @@ mod tests {
             (line("ap", "address: 'a:1', wait: 1"), "eu", "wait"),
             (line("ap", "weight: 1"), "eu", "address"),
         ] {
-            let error = parse(&text, own).unwrap_err();
+            let error = parse(&text, own_region).unwrap_err();
             assert!(error.contains(expected), "{text}\n{error}");
         }
         let many: String = (0..17)

@@ -30,11 +30,11 @@ pub(super) fn hand_over_timeout(length: usize) -> Duration {
 
 /// Returns whether an event from another region has come so late that the gateway which sent it no longer waits for
 /// the answer, for example after an interrupted connection. The sender says which answer of this gateway was the
-/// last that it had got, and `since` is the time since that answer. `length` is the size of the event's body in
+/// last that it had got, and `answer_age` is the time since that answer. `length` is the size of the event's body in
 /// bytes.
 #[must_use]
-pub(super) fn is_given_up(since: Duration, length: usize) -> bool {
-    since > PROBE_INTERVAL + hand_over_timeout(length)
+pub(super) fn is_given_up(answer_age: Duration, length: usize) -> bool {
+    answer_age > PROBE_INTERVAL + hand_over_timeout(length)
 }
 
 /// Health of a region, as far as this gateway knows.
@@ -90,8 +90,8 @@ impl HealthTracker {
     }
 
     /// Records why the region gave no answer.
-    pub(super) fn record_failure(&mut self, why: String) {
-        self.last_failure = Some(why);
+    pub(super) fn record_failure(&mut self, reason: String) {
+        self.last_failure = Some(reason);
     }
 
     fn is_silent(&self, now: Instant) -> bool {
@@ -106,10 +106,10 @@ impl HealthTracker {
             Some(Err(_)) => return RegionHealth::Refuses,
             Some(Ok(())) => {}
         }
-        let back = self
+        let since_return = self
             .returned_at
-            .map(|back| now.saturating_duration_since(back));
-        if back.is_some_and(|back| back < RECOVERY_TIME) {
+            .map(|since_return| now.saturating_duration_since(since_return));
+        if since_return.is_some_and(|since_return| since_return < RECOVERY_TIME) {
             RegionHealth::Returning
         } else {
             RegionHealth::Takes
@@ -136,14 +136,14 @@ impl HealthTracker {
     /// takes none. `None`: the region has said that it takes events.
     #[must_use]
     pub(super) fn refusal_reason(&self, now: Instant) -> Option<String> {
-        let silent = |what: &str| match &self.last_failure {
-            Some(why) => format!("{what}: {why}"),
+        let with_cause = |what: &str| match &self.last_failure {
+            Some(reason) => format!("{what}: {reason}"),
             None => what.to_owned(),
         };
         match &self.last_answer {
-            _ if self.is_silent(now) => Some(silent("it doesn't answer")),
-            None => Some(silent("it has not answered yet")),
-            Some(Err(why)) => Some(why.clone()),
+            _ if self.is_silent(now) => Some(with_cause("it doesn't answer")),
+            None => Some(with_cause("it has not answered yet")),
+            Some(Err(reason)) => Some(reason.clone()),
             Some(Ok(())) => None,
         }
     }

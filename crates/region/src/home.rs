@@ -18,18 +18,18 @@ pub(super) enum Step<'o> {
 
 /// Returns the regions that may store an event, in the order in which they are asked. If two copies of the event
 /// are wanted, the first two regions are asked, and the third only if one of them doesn't store it. `health` returns
-/// whether a region takes events; `own` is the name of this region.
+/// whether a region takes events; `own_region` is the name of this region.
 #[must_use]
 pub(super) fn steps<'o>(
     order: &[&'o str],
-    own: &str,
+    own_region: &str,
     health: impl Fn(&str) -> RegionHealth,
 ) -> Vec<Step<'o>> {
     let with_health = |wanted: RegionHealth| {
         let all = order.iter().copied();
         all.filter(|region| health(region) == wanted)
             .map(|region| {
-                if region == own {
+                if region == own_region {
                     Step::Keep
                 } else {
                     Step::Ask(region)
@@ -41,29 +41,29 @@ pub(super) fn steps<'o>(
     steps.extend(with_health(RegionHealth::Returning));
     // Where every region says no, one that is listed stores the event while it has room: this one, or else the
     // first that answers. And a second copy there is better than none.
-    if order.contains(&own) && !steps.contains(&Step::Keep) {
+    if order.contains(&own_region) && !steps.contains(&Step::Keep) {
         steps.push(Step::Keep);
     }
-    let refuse = with_health(RegionHealth::Refuses).into_iter();
-    steps.extend(refuse.filter(|step| *step != Step::Keep));
+    let refusing = with_health(RegionHealth::Refuses).into_iter();
+    steps.extend(refusing.filter(|step| *step != Step::Keep));
     steps
 }
 
 /// Returns for how long the wanted number of `copies` couldn't be stored, because too few regions take events.
-/// `None`: there are enough. `listed` is the number of regions that may store the events, and `away` has a duration
+/// `None`: there are enough. `region_count` is the number of regions that may store the events, and `outages` has a duration
 /// for each of them that takes no events now: for how long it has taken none.
 #[must_use]
 pub(super) fn too_few_regions_for(
-    listed: usize,
+    region_count: usize,
     copies: usize,
-    mut away: Vec<Duration>,
+    mut outages: Vec<Duration>,
 ) -> Option<Duration> {
-    let Some(spare) = listed.checked_sub(copies) else {
+    let Some(spare) = region_count.checked_sub(copies) else {
         return Some(Duration::MAX);
     };
     // There were too few from the moment on when one more was away than can be spared.
-    away.sort_unstable_by(|one, other| other.cmp(one));
-    away.get(spare).copied()
+    outages.sort_unstable_by(|one, other| other.cmp(one));
+    outages.get(spare).copied()
 }
 
 #[cfg(test)]

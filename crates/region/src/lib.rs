@@ -121,7 +121,7 @@ pub struct Ports {
 /// addresses from the regions file, the connections to them, and whether they take events.
 #[derive(Debug)]
 pub struct Regions {
-    own: Arc<str>,
+    own_region: Arc<str>,
     path: PathBuf,
     ports: Ports,
     metrics: Metrics,
@@ -153,20 +153,20 @@ struct Topology {
 type Links = BTreeMap<Arc<str>, Arc<Link>>;
 
 impl RegionsConfig {
-    fn read(path: &Path, own: &str) -> Result<Self, Error> {
+    fn read(path: &Path, own_region: &str) -> Result<Self, Error> {
         let text = fs::read_to_string(path).map_err(|source| Error::Read {
             path: path.to_owned(),
             source,
         })?;
-        let file = file::parse(&text, own).map_err(|problem| Error::Invalid {
+        let file = file::parse(&text, own_region).map_err(|problem| Error::Invalid {
             path: path.to_owned(),
             problem,
         })?;
         let folder = path.parent().unwrap_or_else(|| Path::new(""));
-        let others = file.iter().filter(|(name, _)| ***name != *own);
-        let authorities = others.map(|(name, listed)| {
-            let read = peer::Region::read(name, &folder.join(&listed.ca));
-            (Arc::clone(name), read.map_err(|error| explained(&error)))
+        let others = file.iter().filter(|(name, _)| ***name != *own_region);
+        let authorities = others.map(|(name, entry)| {
+            let read = peer::Region::read(name, &folder.join(&entry.ca));
+            (Arc::clone(name), read.map_err(|error| error_chain(&error)))
         });
         Ok(Self {
             authorities: authorities.collect(),
@@ -176,7 +176,7 @@ impl RegionsConfig {
 }
 
 /// Formats an error with its causes in one line.
-fn explained(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     let texts: Vec<_> = causes.map(ToString::to_string).collect();
     texts.join(": ")
@@ -184,19 +184,19 @@ fn explained(error: &dyn std::error::Error) -> String {
 
 impl Regions {
     /// Reads the regions file at `path`, and asks each region in it whether it takes events. So the first event
-    /// already finds the right region. `own` is the region of this process.
+    /// already finds the right region. `own_region` is the region of this process.
     ///
     /// # Errors
     /// The regions file can't be used.
     pub async fn open(
-        own: &str,
+        own_region: &str,
         path: PathBuf,
         ports: Ports,
         registry: &Registry,
     ) -> Result<Arc<Self>, Error> {
-        let config = read_config(&path, own).await?;
+        let config = read_config(&path, own_region).await?;
         let regions = Arc::new(Self {
-            own: Arc::from(own),
+            own_region: Arc::from(own_region),
             path,
             metrics: Metrics::register(registry)?,
             topology: ArcSwap::default(),
@@ -205,13 +205,13 @@ impl Regions {
             ports,
         });
         regions.apply_config(config).await;
-        let (stop, following) = (regions.ports.tasks.token(), Arc::clone(&regions));
+        let (stop, reloader) = (regions.ports.tasks.token(), Arc::clone(&regions));
         regions.ports.tasks.spawn("regions", async move {
             let mut last_error = None;
             let reloading = async {
                 loop {
                     tokio::time::sleep(RELOAD_INTERVAL).await;
-                    following.reload(&mut last_error).await;
+                    reloader.reload(&mut last_error).await;
                 }
             };
             stop.run_until_cancelled(reloading).await;
@@ -222,17 +222,17 @@ impl Regions {
     /// Returns the name of the region to which this process belongs.
     #[must_use]
     pub fn own(&self) -> &str {
-        &self.own
+        &self.own_region
     }
 
     /// Records whether this region takes events. If it takes none, [`Regions::way`] prefers other regions for new
     /// events, and the gateways of other regions are told so when they ask.
-    pub fn stands(&self, standing: Availability) {
-        let before = self.availability.swap(Arc::new(standing.clone()));
-        if before.refuses == standing.refuses {
+    pub fn stands(&self, availability: Availability) {
+        let previous = self.availability.swap(Arc::new(availability.clone()));
+        if previous.refuses == availability.refuses {
             return;
         }
-        if let Some(why) = standing.refuses {
+        if let Some(why) = availability.refuses {
             warn!(%why, "this region accepts no events that another one takes");
         } else {
             info!("this region accepts events");
@@ -242,36 +242,36 @@ impl Regions {
     /// Returns the regions in which an event of an Ingestor is to be stored.
     #[must_use]
     pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> PlacementPlan {
-        let known = self.topology.load();
-        let takes = self.availability.load().refuses.is_none();
-        let health = |region: &str| match known.links.get(region) {
+        let topology = self.topology.load();
+        let takes_events = self.availability.load().refuses.is_none();
+        let health = |region: &str| match topology.links.get(region) {
             Some(link) => link.health(),
-            None if *region != *self.own => RegionHealth::Silent,
-            None if takes => RegionHealth::Takes,
+            None if *region != *self.own_region => RegionHealth::Silent,
+            None if takes_events => RegionHealth::Takes,
             None => RegionHealth::Refuses,
         };
         let order: Vec<&str> = if placement.regions.is_empty() {
-            let named = IngestorUid(format!("{namespace}/{name}").into());
-            let rings = known.ring.iter();
-            let order = rings.flat_map(|ring| ring.order(Bucket::of(&named)));
+            let ring_key = IngestorUid(format!("{namespace}/{name}").into());
+            let rings = topology.ring.iter();
+            let order = rings.flat_map(|ring| ring.order(Bucket::of(&ring_key)));
             order.map(|region| &*region.0).collect()
         } else {
             placement.regions.iter().map(String::as_str).collect()
         };
-        let steps = home::steps(&order, &self.own, health).into_iter();
+        let steps = home::steps(&order, &self.own_region, health).into_iter();
         let steps = steps.filter_map(|step| match step {
-            Step::Ask(region) => known.links.get(region).cloned().map(Some),
+            Step::Ask(region) => topology.links.get(region).cloned().map(Some),
             Step::Keep => Some(None),
         });
         let copies = usize::try_from(placement.copies).unwrap_or(1).max(1);
-        let away = |region: &&str| match known.links.get(*region) {
+        let outage = |region: &&str| match topology.links.get(*region) {
             Some(link) => link.unavailable_for(),
-            None => (**region != *self.own).then_some(Duration::MAX),
+            None => (**region != *self.own_region).then_some(Duration::MAX),
         };
         // Only events with several copies are refused for want of regions.
         let lacking = (copies > 1).then(|| {
-            let away = order.iter().filter_map(away).collect();
-            home::too_few_regions_for(order.len(), copies, away)
+            let outage = order.iter().filter_map(outage).collect();
+            home::too_few_regions_for(order.len(), copies, outage)
         });
         PlacementPlan {
             steps: steps.collect(),
@@ -297,7 +297,7 @@ impl Regions {
     /// Reads the regions file and the CA files again, and applies changes. `last_error` is the last error that was
     /// logged.
     async fn reload(self: &Arc<Self>, last_error: &mut Option<String>) {
-        match read_config(&self.path, &self.own).await {
+        match read_config(&self.path, &self.own_region).await {
             Ok(config) => {
                 *last_error = None;
                 if self.topology.load().config != config {
@@ -306,7 +306,7 @@ impl Regions {
                 }
             }
             Err(error) => {
-                let why = explained(&error);
+                let why = error_chain(&error);
                 if last_error.as_ref() != Some(&why) {
                     warn!(%why, "the regions stay as they are");
                     *last_error = Some(why);
@@ -318,33 +318,33 @@ impl Regions {
     /// Applies new content of the regions file and the CA files. If a region's CA or address has changed, the new
     /// connection is opened before the old one is given up, so that the region gets events without a pause.
     async fn apply_config(self: &Arc<Self>, config: RegionsConfig) {
-        let before = self.topology.load_full();
-        let (links, new) = self.build_links(&config, &before);
+        let previous = self.topology.load_full();
+        let (links, new_links) = self.build_links(&config, &previous);
         let mut regions: Vec<_> = links.values().map(|link| link.region.clone()).collect();
         self.allowed.change(Expected::gateways_of(regions.clone()));
-        regions.push(self.ports.credentials.region(&self.own));
-        for [one, other] in peer::alike(&regions) {
-            warn!(%one, %other, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
+        regions.push(self.ports.credentials.region(&self.own_region));
+        for [first, second] in peer::alike(&regions) {
+            warn!(one = %first, other = %second, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
         }
-        join_all(new.iter().map(|link| link.probe(true))).await;
-        let named = before.config.authorities.keys();
-        let named: Vec<_> = named.chain(config.authorities.keys()).cloned().collect();
-        let known = Arc::new(Topology {
+        join_all(new_links.iter().map(|link| link.probe(true))).await;
+        let names = previous.config.authorities.keys();
+        let names: Vec<_> = names.chain(config.authorities.keys()).cloned().collect();
+        let topology = Arc::new(Topology {
             ring: Some(file::ring(&config.file)),
             config,
             links,
         });
-        self.topology.store(Arc::clone(&known));
-        for (name, link) in &before.links {
-            let now = known.links.get(name);
-            if !now.is_some_and(|now| Arc::ptr_eq(now, link)) {
+        self.topology.store(Arc::clone(&topology));
+        for (name, link) in &previous.links {
+            let current = topology.links.get(name);
+            if !current.is_some_and(|current| Arc::ptr_eq(current, link)) {
                 link.stop.cancel();
             }
         }
-        for link in new {
+        for link in new_links {
             self.spawn_probes(link);
         }
-        for name in named {
+        for name in names {
             self.update_unlinked_metric(&name);
         }
     }
@@ -353,11 +353,11 @@ impl Regions {
     fn build_links(&self, config: &RegionsConfig, before: &Topology) -> (Links, Vec<Arc<Link>>) {
         let (mut links, mut new) = (Links::new(), Vec::new());
         for (name, authorities) in &config.authorities {
-            let known = before.links.get(name);
+            let topology = before.links.get(name);
             if let Err(why) = authorities
                 && before.config.authorities.get(name) != Some(authorities)
             {
-                let then = if known.is_some() {
+                let then = if topology.is_some() {
                     "the one of before stays in force"
                 } else {
                     "the region counts as away"
@@ -365,12 +365,12 @@ impl Regions {
                 warn!(region = %name, why, "the authority of a region can't be read: {then}");
             }
             let region = authorities.as_ref().ok();
-            let region = region.or_else(|| known.map(|link| &link.region));
+            let region = region.or_else(|| topology.map(|link| &link.region));
             let (Some(region), Some(listed)) = (region, config.file.get(name)) else {
                 continue;
             };
             let same =
-                known.filter(|link| link.region == *region && link.address == listed.address);
+                topology.filter(|link| link.region == *region && link.address == listed.address);
             let link = same.map_or_else(
                 || {
                     let with = &self.ports;
@@ -404,11 +404,11 @@ impl Regions {
     /// Updates the metric that says whether a region takes events, if this gateway keeps no connection to the
     /// region. Otherwise the code that keeps the connection updates the metric, and this function does nothing.
     fn update_unlinked_metric(&self, name: &str) {
-        let known = self.topology.load();
-        if known.links.contains_key(name) {
+        let topology = self.topology.load();
+        if topology.links.contains_key(name) {
             return;
         }
-        if known.config.file.contains_key(name) {
+        if topology.config.file.contains_key(name) {
             self.metrics.set_health(name, RegionHealth::Silent);
         } else {
             self.metrics.remove_region(name);
@@ -423,17 +423,17 @@ impl Regions {
 
 impl admin::Regions for Regions {
     fn all(&self) -> Vec<admin::Region> {
-        let known = self.topology.load();
-        let of = |name: &Arc<str>| {
-            let own = **name == *self.own;
-            let unread = known.config.authorities.get(name);
-            let (takes, why) = match known.links.get(name) {
+        let topology = self.topology.load();
+        let describe = |name: &Arc<str>| {
+            let own = **name == *self.own_region;
+            let authority = topology.config.authorities.get(name);
+            let (takes, why) = match topology.links.get(name) {
                 Some(link) => (link.health() == RegionHealth::Takes, link.refusal_reason()),
                 None if own => {
                     let why = self.availability.load().refuses.clone();
                     (why.is_none(), why)
                 }
-                None => (false, unread.and_then(|read| read.clone().err())),
+                None => (false, authority.and_then(|read| read.clone().err())),
             };
             admin::Region {
                 name: name.as_ref().to_owned(),
@@ -442,14 +442,14 @@ impl admin::Regions for Regions {
                 why,
             }
         };
-        known.config.file.keys().map(of).collect()
+        topology.config.file.keys().map(describe).collect()
     }
 }
 
 /// Reads the regions file and the CA files on another thread, because this is done each second.
-async fn read_config(path: &Path, own: &str) -> Result<RegionsConfig, Error> {
-    let (file, own) = (path.to_owned(), own.to_owned());
-    let reading = tokio::task::spawn_blocking(move || RegionsConfig::read(&file, &own));
+async fn read_config(path: &Path, own_region: &str) -> Result<RegionsConfig, Error> {
+    let (file, own_region) = (path.to_owned(), own_region.to_owned());
+    let reading = tokio::task::spawn_blocking(move || RegionsConfig::read(&file, &own_region));
     reading.await.unwrap_or_else(|error| {
         Err(Error::Read {
             path: path.to_owned(),

@@ -48,8 +48,8 @@ pub(super) struct Link {
     health: Mutex<HealthTracker>,
     connection: watch::Sender<Option<Connection>>,
     /// Notified when an event finds the connection to the other region lost.
-    lost: Notify,
-    waiting: Semaphore,
+    connection_lost: Notify,
+    pending_bytes: Semaphore,
     /// Ends the task [`Link::probe_regularly`], which asks the other region again and again whether it takes events.
     pub(super) stop: CancellationToken,
 }
@@ -58,11 +58,11 @@ pub(super) struct Link {
 #[derive(Clone, Debug)]
 struct Connection {
     /// Random number that distinguishes this connection from earlier and later ones to the region.
-    number: u64,
+    id: u64,
     /// Uptime of the other region's gateway when it last answered, in milliseconds. Each event that is sent to that
     /// gateway contains this number. That gateway compares it with its uptime when the event arrives, and so
     /// notices an event that was held up in a broken connection and comes too late.
-    served: u64,
+    uptime_millis: u64,
     client: pb::region_client::RegionClient<Channel>,
 }
 
@@ -95,8 +95,8 @@ impl Link {
             metrics,
             health: Mutex::default(),
             connection: watch::Sender::new(None),
-            lost: Notify::new(),
-            waiting: Semaphore::new(MAX_PENDING_BYTES),
+            connection_lost: Notify::new(),
+            pending_bytes: Semaphore::new(MAX_PENDING_BYTES),
             stop,
         }
     }
@@ -120,37 +120,37 @@ impl Link {
 
     /// Asks the region again and again whether it takes events, until the link is stopped.
     pub(super) async fn probe_regularly(self: Arc<Self>) {
-        let asking = async {
+        let probing = async {
             let mut reconnect = false;
             loop {
                 tokio::select! {
                     () = tokio::time::sleep(PROBE_INTERVAL) => {}
-                    () = self.lost.notified() => reconnect = true,
+                    () = self.connection_lost.notified() => reconnect = true,
                 }
                 reconnect = self.probe(reconnect).await;
             }
         };
-        self.stop.run_until_cancelled(asking).await;
+        self.stop.run_until_cancelled(probing).await;
     }
 
     /// Asks the region once whether it takes events; `reconnect`: over a new connection. Returns whether the next
     /// question should go over a new one, because that may reach another gateway.
     pub(super) async fn probe(&self, reconnect: bool) -> bool {
-        let before = self.health();
+        let previous_health = self.health();
         self.health.lock().record_probe(self.clock.instant());
-        let known = self.connection.borrow().clone().filter(|_| !reconnect);
-        let asking = async {
-            let mut connection = match known {
+        let existing = self.connection.borrow().clone().filter(|_| !reconnect);
+        let probing = async {
+            let mut connection = match existing {
                 Some(connection) => connection,
                 None => self.connect().await?,
             };
             let response = connection.client.stand(pb::StandRequest {}).await?;
             let response = response.into_inner();
-            connection.served = response.served;
+            connection.uptime_millis = response.served;
             Ok::<_, AnyError>((connection, response))
         };
-        let asked = tokio::time::timeout(PROBE_TIMEOUT, asking).await;
-        let again = match asked.unwrap_or_else(|late| Err(late.into())) {
+        let result = tokio::time::timeout(PROBE_TIMEOUT, probing).await;
+        let should_reconnect = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok((connection, response)) => {
                 let answer = response
                     .refuses
@@ -169,19 +169,19 @@ impl Link {
                 true
             }
         };
-        self.report_health(before);
-        again
+        self.report_health(previous_health);
+        should_reconnect
     }
 
-    fn report_health(&self, before: RegionHealth) {
-        let (name, now) = (&self.region.name, self.health());
-        self.metrics.set_health(name, now);
-        if now == before {
+    fn report_health(&self, previous: RegionHealth) {
+        let (name, current) = (&self.region.name, self.health());
+        self.metrics.set_health(name, current);
+        if current == previous {
             return;
         }
         match self.refusal_reason() {
             Some(why) => info!(region = %name, %why, "another region gets no events"),
-            None if now == RegionHealth::Returning => {
+            None if current == RegionHealth::Returning => {
                 info!(region = %name, "another region answers again");
             }
             None => info!(region = %name, "another region accepts events"),
@@ -193,20 +193,20 @@ impl Link {
         let channel = peer::dial(&self.address, &self.credentials, &expected).await?;
         let client = pb::region_client::RegionClient::new(channel);
         Ok(Connection {
-            number: rand::random(),
-            served: 0,
+            id: rand::random(),
+            uptime_millis: 0,
             client: client
-                .max_decoding_message_size(codec::MESSAGE)
-                .max_encoding_message_size(codec::MESSAGE),
+                .max_decoding_message_size(codec::MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(codec::MAX_MESSAGE_BYTES),
         })
     }
 
     /// Hands an event over to the region, and waits until it is on a disk there.
     pub(super) async fn hand_over(&self, event: &Handed) -> Answer {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
-        let begun = self.clock.instant();
+        let started_at = self.clock.instant();
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
-        let answer = match self.waiting.try_acquire_many(permits) {
+        let answer = match self.pending_bytes.try_acquire_many(permits) {
             Err(_full) => Answer::Silence,
             Ok(_permits) => {
                 let sending =
@@ -228,19 +228,19 @@ impl Link {
             }
         }
         self.metrics.count_handed_over(&self.region.name, outcome);
-        let took = self.clock.instant().saturating_duration_since(begun);
-        self.metrics.seconds.observe(took.as_secs_f64());
+        let duration = self.clock.instant().saturating_duration_since(started_at);
+        self.metrics.seconds.observe(duration.as_secs_f64());
         answer
     }
 
     async fn send(&self, event: &Handed) -> Answer {
-        let mut failed = None;
+        let mut lost_id = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
-            let Some(connection) = self.wait_for_connection(failed).await else {
+            let Some(connection) = self.wait_for_connection(lost_id).await else {
                 break;
             };
-            let pieces = codec::split_event(event, connection.served);
+            let pieces = codec::split_event(event, connection.uptime_millis);
             let mut client = connection.client;
             match client.hand_over(stream::iter(pieces)).await {
                 Ok(response) => {
@@ -249,13 +249,13 @@ impl Link {
                         Err(error) => Answer::Failed(error.to_string()),
                     };
                 }
-                Err(status) if is_answer(&status) => {
+                Err(status) if is_gateway_error(&status) => {
                     return Answer::Failed(codec::printable(status.message()));
                 }
                 Err(status) => {
                     why = codec::printable(status.message());
-                    failed = Some(connection.number);
-                    self.mark_lost(connection.number);
+                    lost_id = Some(connection.id);
+                    self.mark_lost(connection.id);
                 }
             }
         }
@@ -263,29 +263,29 @@ impl Link {
     }
 
     /// Returns the present connection to the region, or waits up to [`RECONNECT_WAIT`] for a new one if there is
-    /// none. The connection with the number `lost` doesn't count, because it was interrupted. `None`: no connection
+    /// none. The connection with the number `lost_id` doesn't count, because it was interrupted. `None`: no connection
     /// was made in time.
-    async fn wait_for_connection(&self, lost: Option<u64>) -> Option<Connection> {
+    async fn wait_for_connection(&self, lost_id: Option<u64>) -> Option<Connection> {
         let mut connections = self.connection.subscribe();
         let next = connections.wait_for(|connection| {
-            let number = connection.as_ref().map(|connection| connection.number);
-            number.is_some() && number != lost
+            let id = connection.as_ref().map(|connection| connection.id);
+            id.is_some() && id != lost_id
         });
         let next = tokio::time::timeout(RECONNECT_WAIT, next).await;
         next.ok()?.ok()?.clone()
     }
 
-    fn mark_lost(&self, number: u64) {
+    fn mark_lost(&self, id: u64) {
         self.connection.send_if_modified(|connection| {
-            let is_it = connection
+            let is_current = connection
                 .as_ref()
-                .is_some_and(|connection| connection.number == number);
-            if is_it {
+                .is_some_and(|connection| connection.id == id);
+            if is_current {
                 *connection = None;
             }
-            is_it
+            is_current
         });
-        self.lost.notify_one();
+        self.connection_lost.notify_one();
     }
 }
 
@@ -296,13 +296,13 @@ fn describe_failure(error: &AnyError) -> String {
     } else if let Some(status) = error.downcast_ref::<Status>() {
         status.message().to_owned()
     } else {
-        super::explained(&**error)
+        super::error_chain(&**error)
     };
     codec::printable(&text)
 }
 
 /// Returns whether an error is an answer of the region's gateway, and not a broken connection.
-fn is_answer(status: &Status) -> bool {
+fn is_gateway_error(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::InvalidArgument

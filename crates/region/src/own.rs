@@ -25,8 +25,8 @@ pub struct RegionState {
 /// lasts too long, new events go to other regions.
 #[derive(Debug, Default)]
 pub struct Own {
-    cores: Option<Instant>,
-    api: Option<Instant>,
+    cores_away_since: Option<Instant>,
+    api_away_since: Option<Instant>,
 }
 
 impl Own {
@@ -34,17 +34,17 @@ impl Own {
     /// region is drained, whether this gateway's journal has room and is read by cores, and whether the API server
     /// answers.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
-        let cores = is_away_too_long(&mut self.cores, now, state.cores);
-        let api = is_away_too_long(&mut self.api, now, state.api);
-        let long = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
+        let cores_gone = is_away_too_long(&mut self.cores_away_since, now, state.cores);
+        let api_gone = is_away_too_long(&mut self.api_away_since, now, state.api);
+        let outage = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
         let refuses = if state.drained {
             Some("it is drained".to_owned())
         } else if let Some(why) = state.full {
             Some(why)
-        } else if api {
-            Some(long("its API has been away"))
+        } else if api_gone {
+            Some(outage("its API has been away"))
         } else {
-            cores.then(|| long("no core has read its journal"))
+            cores_gone.then(|| outage("no core has read its journal"))
         };
         Availability {
             // The journal and the connections to cores and API are this gateway's own; other gateways of the
@@ -55,14 +55,14 @@ impl Own {
     }
 }
 
-/// Returns whether the cores or the API server have been away for too long. `since` keeps when that began.
-fn is_away_too_long(since: &mut Option<Instant>, now: Instant, is_there: bool) -> bool {
-    if is_there {
-        *since = None;
+/// Returns whether the cores or the API server have been away for too long. `away_since` keeps when that began.
+fn is_away_too_long(away_since: &mut Option<Instant>, now: Instant, is_present: bool) -> bool {
+    if is_present {
+        *away_since = None;
         return false;
     }
-    let since = *since.get_or_insert(now);
-    now.saturating_duration_since(since) >= OUTAGE_GRACE
+    let away_since = *away_since.get_or_insert(now);
+    now.saturating_duration_since(away_since) >= OUTAGE_GRACE
 }
 
 #[cfg(test)]

@@ -50,30 +50,30 @@ impl PlacementPlan {
     /// Hands the event over to as many regions as are to store it. This region stores its copy last, when the other
     /// copies exist or no region takes them.
     pub async fn hand_over(&self, event: &Handed) -> Placed {
-        let may_keep = self.steps.iter().any(Option::is_none);
-        let (mut left, mut keep, mut there) = (self.copies, false, None);
+        let may_store_here = self.steps.iter().any(Option::is_none);
+        let (mut missing_copies, mut store_here, mut first_remote) = (self.copies, false, None);
         let mut steps = self.steps.iter();
-        while left > 0 {
-            let next: Vec<_> = steps.by_ref().take(left).collect();
-            if next.is_empty() {
+        while missing_copies > 0 {
+            let batch: Vec<_> = steps.by_ref().take(missing_copies).collect();
+            if batch.is_empty() {
                 break;
             }
-            let links = next.iter().filter_map(|step| step.as_ref());
+            let links = batch.iter().filter_map(|step| step.as_ref());
             let answers = join_all(links.map(|link| link.hand_over(event))).await;
-            if answers.len() < next.len() {
-                keep = true;
-                left -= 1;
+            if answers.len() < batch.len() {
+                store_here = true;
+                missing_copies -= 1;
             }
             for answer in answers {
                 match answer {
                     Answer::Answered(Outcome::Stored { event_id, again }) => {
-                        there.get_or_insert((event_id, again));
-                        left = left.saturating_sub(1);
+                        first_remote.get_or_insert((event_id, again));
+                        missing_copies = missing_copies.saturating_sub(1);
                     }
                     Answer::Answered(Outcome::Conflict) => return Placed::Conflict,
                     // The sender has waited long enough: store the event here, instead of asking another
                     // region.
-                    Answer::Silence if self.copies == 1 && may_keep => {
+                    Answer::Silence if self.copies == 1 && may_store_here => {
                         return Placed::Here { whole: true };
                     }
                     Answer::Answered(Outcome::Refused(_)) | Answer::Failed(_) | Answer::Silence => {
@@ -81,9 +81,9 @@ impl PlacementPlan {
                 }
             }
         }
-        let whole = left == 0;
-        match there {
-            _ if keep => Placed::Here { whole },
+        let whole = missing_copies == 0;
+        match first_remote {
+            _ if store_here => Placed::Here { whole },
             Some((event_id, again)) => Placed::There {
                 event_id,
                 again,

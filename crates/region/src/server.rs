@@ -26,37 +26,37 @@ const MAX_INCOMING_BYTES: usize = 64 * 1_024 * 1_024;
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug)]
-struct Served {
+struct RegionService {
     regions: Arc<Regions>,
     taker: Arc<dyn Taker>,
-    since: Instant,
-    room: Arc<Semaphore>,
+    started_at: Instant,
+    incoming_bytes: Arc<Semaphore>,
 }
 
 /// Event that another region has handed over.
 struct ReceivedEvent {
     event: Handed,
     /// True if the other region's gateway that sent the event has given up waiting for an answer.
-    given_up: bool,
+    is_given_up: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
-    _room: OwnedSemaphorePermit,
+    _reservation: OwnedSemaphorePermit,
 }
 
 /// Returns the gRPC service at which other regions hand events over to this one.
 pub(super) fn routes(regions: Arc<Regions>, taker: Arc<dyn Taker>) -> Routes {
-    let served = Served {
-        since: regions.ports.clock.instant(),
+    let handler = RegionService {
+        started_at: regions.ports.clock.instant(),
         regions,
         taker,
-        room: Arc::new(Semaphore::new(MAX_INCOMING_BYTES)),
+        incoming_bytes: Arc::new(Semaphore::new(MAX_INCOMING_BYTES)),
     };
-    let service = pb::region_server::RegionServer::new(served)
-        .max_decoding_message_size(codec::MESSAGE)
-        .max_encoding_message_size(codec::MESSAGE);
+    let service = pb::region_server::RegionServer::new(handler)
+        .max_decoding_message_size(codec::MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(codec::MAX_MESSAGE_BYTES);
     Routes::new(service)
 }
 
-impl Served {
+impl RegionService {
     /// Returns the region that makes a request, by the CA of its certificate. Refuses a region that the regions
     /// file doesn't name: the file may have changed since the connection was made.
     fn caller<T>(&self, request: &Request<T>) -> Result<Arc<str>, Status> {
@@ -69,7 +69,7 @@ impl Served {
     /// Returns how long this gateway's port for other regions has been open.
     fn uptime(&self) -> Duration {
         let now = self.regions.ports.clock.instant();
-        now.saturating_duration_since(self.since)
+        now.saturating_duration_since(self.started_at)
     }
 
     async fn receive_event(
@@ -85,17 +85,17 @@ impl Served {
         };
         let length = codec::body_length(&head).map_err(malformed)?;
         let permits = u32::try_from(length).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).try_acquire_many_owned(permits);
-        let room =
-            room.map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
+        let reservation = Arc::clone(&self.incoming_bytes).try_acquire_many_owned(permits);
+        let reservation = reservation
+            .map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
         let body = receive_body(body, length, &mut pieces).await?;
         let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
         Ok(ReceivedEvent {
-            given_up: head
+            is_given_up: head
                 .served
                 .is_some_and(|uptime| is_given_up(age(uptime), length)),
             event: codec::decode_event(head, body).map_err(malformed)?,
-            _room: room,
+            _reservation: reservation,
         })
     }
 }
@@ -130,7 +130,7 @@ fn malformed(error: Malformed) -> Status {
 }
 
 #[tonic::async_trait]
-impl pb::region_server::Region for Served {
+impl pb::region_server::Region for RegionService {
     async fn stand(
         &self,
         request: Request<pb::StandRequest>,
@@ -158,10 +158,10 @@ impl pb::region_server::Region for Served {
         let region = self.caller(&request)?;
         let reading =
             tokio::time::timeout(RECEIVE_TIMEOUT, self.receive_event(request.into_inner()));
-        let read = reading.await;
+        let result = reading.await;
         let received =
-            read.map_err(|_late| Status::deadline_exceeded("the event came too slowly"))??;
-        let outcome = if received.given_up {
+            result.map_err(|_elapsed| Status::deadline_exceeded("the event came too slowly"))??;
+        let outcome = if received.is_given_up {
             Outcome::Refused("it came after it was given up".to_owned())
         } else {
             self.taker.take(received.event).await
