@@ -48,15 +48,16 @@ mod key {
 }
 
 /// Maximum length of an annotation on a Lease that is read, in bytes: more than any name, address or build has.
-const LONGEST: usize = 512;
+const MAX_ANNOTATION_BYTES: usize = 512;
 
 // === writing ===
 
 /// Encodes the leader Lease. `leaseTransitions` holds the term if that fits into its 32 bits.
-pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
+pub(super) fn encode_leader(record: &LeaderRecord, duration: Seconds) -> Value {
     let transitions = i32::try_from(record.term).unwrap_or(i32::MAX);
-    let mut notes = Map::new();
-    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+    let mut annotations = Map::new();
+    let mut annotation =
+        |key: &str, value: String| annotations.insert(key.to_owned(), json!(value));
     annotation(key::POD_UID, record.pod_uid.to_string());
     annotation(key::RENEWALS, record.renewals.to_string());
     if record.term != u64::try_from(transitions).unwrap_or_default() {
@@ -66,19 +67,20 @@ pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
         annotation(key::HEIR, heir.to_string());
     }
     let mut spec = json!({
-        "leaseDurationSeconds": lease.0,
+        "leaseDurationSeconds": duration.0,
         "leaseTransitions": transitions,
         "renewTime": micro_time(record.renewed),
     });
     if let (Some(holder), Some(spec)) = (&record.holder, spec.as_object_mut()) {
         spec.insert("holderIdentity".to_owned(), json!(holder.to_string()));
     }
-    object(notes, spec)
+    lease_json(annotations, spec)
 }
 
-pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Value {
-    let mut notes = Map::new();
-    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_owned: bool) -> Value {
+    let mut annotations = Map::new();
+    let mut annotation =
+        |key: &str, value: String| annotations.insert(key.to_owned(), json!(value));
     annotation(key::POD_UID, record.pod_uid.to_string());
     annotation(key::RENEWALS, record.renewals.to_string());
     annotation(key::CLAIM, format!("{:016x}", record.claim));
@@ -101,14 +103,15 @@ pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Valu
     }
     let spec = json!({
         "holderIdentity": record.holder.to_string(),
-        "leaseDurationSeconds": lease.0,
+        "leaseDurationSeconds": duration.0,
         "renewTime": micro_time(record.renewed),
     });
-    let mut value = object(notes, spec);
+    let mut value = lease_json(annotations, spec);
     // Where a holder is marked after its Lease was deleted, the UID of its Pod isn't known, and the
     // API server refuses an owner without one.
-    let owned = owned && !record.pod_uid.is_empty();
-    if owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
+    let is_pod_owned = is_pod_owned && !record.pod_uid.is_empty();
+    if is_pod_owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut)
+    {
         let owner = json!([{
             "apiVersion": "v1",
             "kind": "Pod",
@@ -120,7 +123,7 @@ pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Valu
     value
 }
 
-fn object(annotations: Map<String, Value>, spec: Value) -> Value {
+fn lease_json(annotations: Map<String, Value>, spec: Value) -> Value {
     json!({
         "apiVersion": "coordination.k8s.io/v1",
         "kind": "Lease",
@@ -150,7 +153,7 @@ fn micro_time(moment: Moment) -> String {
 // === reading ===
 
 /// Decodes the leader Lease.
-pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
+pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
     let holder = lease.spec("holderIdentity").and_then(Value::as_str);
@@ -166,7 +169,7 @@ pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
         pod_uid: lease.text(key::POD_UID)?,
         term,
         renewals: lease.number(key::RENEWALS)?,
-        renewed: lease.renewed()?,
+        renewed: lease.renew_time()?,
         heir: lease
             .annotation(key::HEIR)
             .map(|text| parse_holder(key::HEIR, text))
@@ -175,7 +178,7 @@ pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
 }
 
 /// Decodes the member Lease of `pod`.
-pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, Malformed> {
+pub(super) fn decode_member(value: &Value, pod: &PodName) -> Result<MemberRecord, Malformed> {
     let lease = Lease(value);
     let text = lease.spec("holderIdentity").and_then(Value::as_str);
     let text = text.ok_or(Malformed::Missing("spec.holderIdentity"))?;
@@ -189,14 +192,14 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
     }
     let claim = lease.required(key::CLAIM)?;
     let wrong_claim = |_| Malformed::wrong(key::CLAIM, claim, "must be 64 bits in hexadecimal");
-    let found = lease.required(key::LIFE)?;
-    let life = match found {
+    let life_text = lease.required(key::LIFE)?;
+    let life = match life_text {
         "Live" => Life::Live,
         "Marked" => Life::Marked,
         "Gone" => Life::Gone,
         _ => {
             let expected = "must be Live, Marked or Gone";
-            return Err(Malformed::wrong(key::LIFE, found, expected));
+            return Err(Malformed::wrong(key::LIFE, life_text, expected));
         }
     };
     let challenge = lease.annotation(key::CHALLENGE);
@@ -217,7 +220,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
         term: lease.number_or_0(key::TERM)?,
         released: lease.number_or_0(key::RELEASED)?,
         renewals: lease.number(key::RENEWALS)?,
-        renewed: lease.renewed()?,
+        renewed: lease.renew_time()?,
         life,
         challenge: challenge
             .map(|text| parse_holder(key::CHALLENGE, text))
@@ -228,7 +231,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
 
 fn parse_holder(field: &'static str, text: &str) -> Result<Holder, Malformed> {
     text.parse()
-        .map_err(|_not| Malformed::wrong(field, text, "must be `pod#incarnation`"))
+        .map_err(|_invalid| Malformed::wrong(field, text, "must be `pod#incarnation`"))
 }
 
 /// A Lease as JSON, with methods to read its fields.
@@ -241,13 +244,13 @@ impl<'v> Lease<'v> {
     }
 
     fn annotation(self, key: &str) -> Option<&'v str> {
-        let notes = self.0.get("metadata")?.get("annotations")?;
-        notes.get(key)?.as_str()
+        let annotations = self.0.get("metadata")?.get("annotations")?;
+        annotations.get(key)?.as_str()
     }
 
     fn required(self, key: &'static str) -> Result<&'v str, Malformed> {
         let text = self.annotation(key).ok_or(Malformed::Missing(key))?;
-        if text.len() > LONGEST {
+        if text.len() > MAX_ANNOTATION_BYTES {
             return Err(Malformed::wrong(key, text, "is longer than 512 bytes"));
         }
         Ok(text)
@@ -260,7 +263,7 @@ impl<'v> Lease<'v> {
     fn parsed<T: FromStr>(self, key: &'static str, expected: &'static str) -> Result<T, Malformed> {
         let text = self.required(key)?;
         text.parse()
-            .map_err(|_not| Malformed::wrong(key, text, expected))
+            .map_err(|_invalid| Malformed::wrong(key, text, expected))
     }
 
     fn number(self, key: &'static str) -> Result<u64, Malformed> {
@@ -276,13 +279,13 @@ impl<'v> Lease<'v> {
         self.annotation(key).map_or(Ok(0), |_| self.number(key))
     }
 
-    fn renewed(self) -> Result<Moment, Malformed> {
+    fn renew_time(self) -> Result<Moment, Malformed> {
         const FIELD: &str = "spec.renewTime";
         let text = self.spec("renewTime").and_then(Value::as_str);
         let text = text.ok_or(Malformed::Missing(FIELD))?;
         let time: jiff::Timestamp = text
             .parse()
-            .map_err(|_not| Malformed::wrong(FIELD, text, "must be a time in RFC 3339"))?;
+            .map_err(|_invalid| Malformed::wrong(FIELD, text, "must be a time in RFC 3339"))?;
         Ok(Moment(
             u64::try_from(time.as_microsecond()).unwrap_or_default(),
         ))

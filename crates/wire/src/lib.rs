@@ -84,21 +84,21 @@ impl FleetNames {
     /// Returns which of the fleet's objects a Lease with this name is. `None`: it doesn't belong to the fleet.
     #[must_use]
     pub fn lease(&self, name: &str) -> Option<Object> {
-        let rest = name.strip_prefix(&*self.release)?;
-        if rest == "-leader" {
+        let suffix = name.strip_prefix(&*self.release)?;
+        if suffix == "-leader" {
             return Some(Object::Leader);
         }
-        let pod = rest.strip_prefix(MEMBER).filter(|pod| !pod.is_empty())?;
+        let pod = suffix.strip_prefix(MEMBER).filter(|pod| !pod.is_empty())?;
         Some(Object::Member(coordination::names::PodName(pod.into())))
     }
 
     /// Encodes a Lease or the ShardMap as JSON, to create it or, with `metadata.resourceVersion` added, to replace
     /// it. Returns `None` for [`Record::Malformed`], which has no such form.
     #[must_use]
-    pub fn encode(&self, object: &Object, record: &Record, lease: Seconds) -> Option<Value> {
+    pub fn encode(&self, object: &Object, record: &Record, duration: Seconds) -> Option<Value> {
         let mut value = match record {
-            Record::Leader(record) => lease::leader(record, lease),
-            Record::Member(record) => lease::member(record, lease, self.owned),
+            Record::Leader(record) => lease::encode_leader(record, duration),
+            Record::Member(record) => lease::encode_member(record, duration, self.owned),
             Record::Map(map) => map::encode(map)?,
             Record::Malformed(_) => return None,
         };
@@ -122,18 +122,18 @@ pub const fn resource(object: &Object) -> (&'static str, &'static str, &'static 
 #[must_use]
 pub fn decode(object: &Object, value: &Value) -> Stored {
     let record = match object {
-        Object::Leader => lease::read_leader(value).map(Record::Leader),
-        Object::Member(pod) => lease::read_member(value, pod).map(Record::Member),
+        Object::Leader => lease::decode_leader(value).map(Record::Leader),
+        Object::Member(pod) => lease::decode_member(value, pod).map(Record::Member),
         Object::Map => map::decode(value).map(|map| Record::Map(Arc::new(map))),
     };
-    let text = |field: &str| -> Arc<str> {
-        let found = value.get("metadata").and_then(|meta| meta.get(field));
-        found.and_then(Value::as_str).unwrap_or_default().into()
+    let metadata_text = |field: &str| -> Arc<str> {
+        let entry = value.get("metadata").and_then(|meta| meta.get(field));
+        entry.and_then(Value::as_str).unwrap_or_default().into()
     };
     Stored {
         record: record.unwrap_or_else(|why| Record::Malformed(why.to_string().into())),
-        resource_version: text("resourceVersion"),
-        uid: text("uid"),
+        resource_version: metadata_text("resourceVersion"),
+        uid: metadata_text("uid"),
     }
 }
 

@@ -20,10 +20,10 @@ use coordination::{
 pub const MOST_FRAME: usize = 64 * 1024;
 
 /// Maximum size of a ShardMap in a message, in bytes: twice what one in the API may have.
-const MOST_MAP: usize = 32 * 1024;
+const MAX_MAP_BYTES: usize = 32 * 1024;
 
 /// Maximum length of a name, an address or a build in a message, in bytes.
-const LONGEST: usize = 512;
+const MAX_TEXT_BYTES: usize = 512;
 
 /// Reason why a frame of another replica can't be decoded. Such a frame changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,7 +52,7 @@ impl Hello {
         proto::Hello {
             fleet: self.fleet.to_string(),
             protocol: self.protocol,
-            holder: Some(holder(&self.holder)),
+            holder: Some(encode_holder(&self.holder)),
             region: self.region.to_string(),
             zone: self.zone.to_string(),
             build: self.build.to_string(),
@@ -63,7 +63,7 @@ impl Hello {
 
     pub fn decode(hello: proto::Hello) -> Result<Self, Malformed> {
         Ok(Self {
-            holder: read_holder(hello.holder)?,
+            holder: decode_holder(hello.holder)?,
             protocol: hello.protocol,
             fleet: bounded_text(hello.fleet)?,
             region: bounded_text(hello.region)?,
@@ -76,20 +76,20 @@ impl Hello {
 }
 
 fn bounded_text(text: String) -> Result<Arc<str>, Malformed> {
-    if text.len() > LONGEST {
+    if text.len() > MAX_TEXT_BYTES {
         return Err(Malformed("a text is longer than 512 bytes"));
     }
     Ok(text.into())
 }
 
-pub(super) fn holder(holder: &Holder) -> proto::Holder {
+pub(super) fn encode_holder(holder: &Holder) -> proto::Holder {
     proto::Holder {
         pod: holder.pod.to_string(),
         incarnation: holder.incarnation,
     }
 }
 
-pub(super) fn read_holder(holder: Option<proto::Holder>) -> Result<Holder, Malformed> {
+pub(super) fn decode_holder(holder: Option<proto::Holder>) -> Result<Holder, Malformed> {
     let holder = holder.ok_or(Malformed("a holder is missing"))?;
     let name = &holder.pod;
     if name.is_empty() || name.len() > 253 || name.contains('#') || holder.incarnation > MOST {
@@ -109,8 +109,8 @@ pub fn encode(message: &Message) -> proto::Message {
     let body = match &message.body {
         Body::Hint => Wire::Hint(proto::Hint {}),
         Body::Vote(vote) => Wire::Vote(proto::Vote {
-            suspect: Some(holder(&vote.suspect)),
-            link: link(vote.link).into(),
+            suspect: Some(encode_holder(&vote.suspect)),
+            link: encode_link(vote.link).into(),
             age_micros: u64::try_from(vote.age.as_micros()).unwrap_or(u64::MAX),
         }),
         Body::Released { buckets, version } => Wire::Released(proto::Released {
@@ -125,7 +125,7 @@ pub fn encode(message: &Message) -> proto::Message {
         } => Wire::Fenced(proto::Fenced {
             bucket: bucket.0.into(),
             epoch: epoch.0,
-            holder: Some(holder(stored)),
+            holder: Some(encode_holder(stored)),
         }),
         Body::Load(loads) => Wire::Load(proto::Load {
             buckets: loads.iter().map(|(bucket, _)| bucket.0.into()).collect(),
@@ -139,7 +139,7 @@ pub fn encode(message: &Message) -> proto::Message {
         } => Wire::Remember(proto::Remember {
             number: *number,
             highest: *highest,
-            map: map.as_deref().map(map_text).unwrap_or_default(),
+            map: map.as_deref().map(encode_map).unwrap_or_default(),
         }),
     };
     proto::Message {
@@ -157,25 +157,25 @@ pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malform
     let body = match message.body {
         Some(Wire::Hint(proto::Hint {})) => Body::Hint,
         Some(Wire::Vote(vote)) => Body::Vote(Vote {
-            link: read_link(vote.link())?,
-            suspect: read_holder(vote.suspect)?,
+            link: decode_link(vote.link())?,
+            suspect: decode_holder(vote.suspect)?,
             age: Duration::from_micros(vote.age_micros),
         }),
         Some(Wire::Released(released)) => {
             let epochs = released
                 .epochs
                 .into_iter()
-                .map(number)
+                .map(check_range)
                 .map(|n| n.map(Epoch));
             Body::Released {
                 buckets: zip_buckets(released.buckets, epochs)?,
-                version: number(released.version)?,
+                version: check_range(released.version)?,
             }
         }
         Some(Wire::Fenced(fenced)) => Body::Fenced {
-            bucket: bucket(fenced.bucket)?,
-            epoch: Epoch(number(fenced.epoch)?),
-            holder: read_holder(fenced.holder)?,
+            bucket: decode_bucket(fenced.bucket)?,
+            epoch: Epoch(check_range(fenced.epoch)?),
+            holder: decode_holder(fenced.holder)?,
         },
         Some(Wire::Load(load)) => {
             Body::Load(zip_buckets(load.buckets, load.loads.into_iter().map(Ok))?)
@@ -185,27 +185,27 @@ pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malform
         },
         Some(Wire::Remember(remember)) => Body::Remember {
             number: remember.number,
-            highest: number(remember.highest)?,
-            map: read_map(&remember.map)?,
+            highest: check_range(remember.highest)?,
+            map: decode_map(&remember.map)?,
         },
         None => return Err(Malformed("a message says nothing that is known here")),
     };
     Ok(Message {
         fleet: Arc::clone(&hello.fleet),
         protocol: hello.protocol,
-        version: number(message.version)?,
+        version: check_range(message.version)?,
         body,
     })
 }
 
-fn number(number: u64) -> Result<u64, Malformed> {
+fn check_range(number: u64) -> Result<u64, Malformed> {
     if number > MOST {
         return Err(Malformed("a number is not below 2^52"));
     }
     Ok(number)
 }
 
-fn bucket(bucket: u32) -> Result<Bucket, Malformed> {
+fn decode_bucket(bucket: u32) -> Result<Bucket, Malformed> {
     u16::try_from(bucket)
         .ok()
         .filter(|bucket| *bucket < BUCKETS)
@@ -224,11 +224,11 @@ fn zip_buckets<T>(
     }
     let pairs = buckets.into_iter().zip(values);
     pairs
-        .map(|(number, value)| Ok((bucket(number)?, value?)))
+        .map(|(number, value)| Ok((decode_bucket(number)?, value?)))
         .collect()
 }
 
-const fn link(link: Link) -> proto::Link {
+const fn encode_link(link: Link) -> proto::Link {
     match link {
         Link::Reached => proto::Link::Reached,
         Link::Refused => proto::Link::Refused,
@@ -236,7 +236,7 @@ const fn link(link: Link) -> proto::Link {
     }
 }
 
-const fn read_link(link: proto::Link) -> Result<Link, Malformed> {
+const fn decode_link(link: proto::Link) -> Result<Link, Malformed> {
     match link {
         proto::Link::Reached => Ok(Link::Reached),
         proto::Link::Refused => Ok(Link::Refused),
@@ -246,15 +246,15 @@ const fn read_link(link: proto::Link) -> Result<Link, Malformed> {
 }
 
 /// Encodes a ShardMap as JSON. If that failed, which can't happen, the empty text would stand for no ShardMap.
-fn map_text(map: &ShardMapSpec) -> Vec<u8> {
+fn encode_map(map: &ShardMapSpec) -> Vec<u8> {
     serde_json::to_vec(&text::encode(map)).unwrap_or_default()
 }
 
-fn read_map(bytes: &[u8]) -> Result<Option<Arc<ShardMapSpec>>, Malformed> {
+fn decode_map(bytes: &[u8]) -> Result<Option<Arc<ShardMapSpec>>, Malformed> {
     if bytes.is_empty() {
         return Ok(None);
     }
-    if bytes.len() > MOST_MAP {
+    if bytes.len() > MAX_MAP_BYTES {
         return Err(Malformed("a map is longer than 32 KiB"));
     }
     let value = serde_json::from_slice(bytes).map_err(|_json| Malformed("a map is not JSON"))?;

@@ -17,7 +17,7 @@ use coordination::names::{Holder, PodName};
 
 /// Maximum size of one part of a gossip packet, in bytes: an identity with names of full length, and room for
 /// fields of later builds.
-const MOST_PART: usize = 2 * 1024;
+const MAX_PART_BYTES: usize = 2 * 1024;
 
 /// Identity of a replica in the gossip protocol SWIM: `pod#incarnation`, and a number (`life`). The number rises
 /// each time that the replica comes back after others had taken it for silent.
@@ -33,7 +33,7 @@ impl Identity {
     #[must_use]
     pub fn new(holder: &Holder, region: &str, zone: &str, address: &str) -> Self {
         let wire = proto::Identity {
-            holder: Some(message::holder(holder)),
+            holder: Some(message::encode_holder(holder)),
             life: 0,
             region: region.to_owned(),
             zone: zone.to_owned(),
@@ -62,7 +62,7 @@ impl Identity {
         let wire = proto::Identity::decode(&*bytes);
         let wire = wire.map_err(|_wire| Malformed("an identity can't be read"))?;
         Ok(Self {
-            holder: message::read_holder(wire.holder)?,
+            holder: message::decode_holder(wire.holder)?,
             life: wire.life,
             bytes,
         })
@@ -71,7 +71,7 @@ impl Identity {
     /// Encodes only the fields that identify the replica, without its region, zone and address.
     fn encode_minimal(&self) -> Bytes {
         let wire = proto::Identity {
-            holder: Some(message::holder(&self.holder)),
+            holder: Some(message::encode_holder(&self.holder)),
             life: self.life,
             ..proto::Identity::default()
         };
@@ -113,7 +113,7 @@ impl foca::Identity for Identity {
     }
 
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        let rank = |of: &Self| (of.holder.incarnation, of.life);
+        let rank = |identity: &Self| (identity.holder.incarnation, identity.life);
         rank(self) > rank(adversary)
     }
 }
@@ -130,28 +130,28 @@ impl foca::Codec<Identity> for Codec {
         header: &Header<Identity>,
         buffer: impl BufMut,
     ) -> Result<(), Malformed> {
-        let (kind, probe, about) = split_message(&header.message);
+        let (kind, probe, subject) = split_message(&header.message);
         let wire = proto::Header {
             from: header.src.bytes.to_vec(),
             refutations: header.src_incarnation.into(),
             to: header.dst.encode_minimal().to_vec(),
             kind: kind.into(),
             probe: probe.into(),
-            about: about
-                .map(|about| about.encode_minimal().to_vec())
+            about: subject
+                .map(|subject| subject.encode_minimal().to_vec())
                 .unwrap_or_default(),
         };
-        put(&wire, buffer)
+        write_part(&wire, buffer)
     }
 
     fn decode_header(&mut self, buffer: impl Buf) -> Result<Header<Identity>, Malformed> {
-        let wire: proto::Header = take(buffer)?;
+        let wire: proto::Header = read_part(buffer)?;
         let kind = wire.kind();
         let probe = u8::try_from(wire.probe).map_err(|_big| Malformed("a probe's number"))?;
         let message = join_message(kind, probe, wire.about)?;
         Ok(Header {
             src: Identity::decode(wire.from.into())?,
-            src_incarnation: refutations(wire.refutations)?,
+            src_incarnation: decode_refutations(wire.refutations)?,
             dst: Identity::decode(wire.to.into())?,
             message,
         })
@@ -172,11 +172,11 @@ impl foca::Codec<Identity> for Codec {
             refutations: member.incarnation().into(),
             state: state.into(),
         };
-        put(&wire, buffer)
+        write_part(&wire, buffer)
     }
 
     fn decode_member(&mut self, buffer: impl Buf) -> Result<Member<Identity>, Malformed> {
-        let wire: proto::Update = take(buffer)?;
+        let wire: proto::Update = read_part(buffer)?;
         let state = match wire.state() {
             proto::State::Alive => State::Alive,
             proto::State::Suspect => State::Suspect,
@@ -184,7 +184,11 @@ impl foca::Codec<Identity> for Codec {
             proto::State::Unspecified => return Err(Malformed("a member's state is unknown")),
         };
         let id = Identity::decode(wire.who.into())?;
-        Ok(Member::new(id, refutations(wire.refutations)?, state))
+        Ok(Member::new(
+            id,
+            decode_refutations(wire.refutations)?,
+            state,
+        ))
     }
 }
 
@@ -193,12 +197,12 @@ impl foca::Codec<Identity> for Codec {
 /// # Errors
 /// The packet can't be decoded.
 pub fn sender(packet: &[u8]) -> Result<Arc<str>, Malformed> {
-    let wire: proto::Header = take(packet)?;
+    let wire: proto::Header = read_part(packet)?;
     Ok(Identity::decode(wire.from.into())?.holder.pod.0)
 }
 
 /// Writes one part of a gossip packet with its length before it. Writes nothing if it doesn't fit.
-fn put(part: &impl prost::Message, mut buffer: impl BufMut) -> Result<(), Malformed> {
+fn write_part(part: &impl prost::Message, mut buffer: impl BufMut) -> Result<(), Malformed> {
     let length = part.encoded_len();
     if length + prost::length_delimiter_len(length) > buffer.remaining_mut() {
         return Err(Malformed("the packet is full"));
@@ -208,17 +212,17 @@ fn put(part: &impl prost::Message, mut buffer: impl BufMut) -> Result<(), Malfor
 }
 
 /// Reads one part of a gossip packet with its length before it.
-fn take<T: prost::Message + Default>(mut buffer: impl Buf) -> Result<T, Malformed> {
+fn read_part<T: prost::Message + Default>(mut buffer: impl Buf) -> Result<T, Malformed> {
     let length = prost::decode_length_delimiter(&mut buffer)
         .map_err(|_wire| Malformed("a part has no length"))?;
-    if length > buffer.remaining() || length > MOST_PART {
+    if length > buffer.remaining() || length > MAX_PART_BYTES {
         return Err(Malformed("a part is longer than its packet, or than 2 KiB"));
     }
     let part = buffer.copy_to_bytes(length);
     T::decode(part).map_err(|_wire| Malformed("a part can't be read"))
 }
 
-fn refutations(number: u32) -> Result<foca::Incarnation, Malformed> {
+fn decode_refutations(number: u32) -> Result<foca::Incarnation, Malformed> {
     foca::Incarnation::try_from(number).map_err(|_big| Malformed("too many refutations"))
 }
 
@@ -253,26 +257,26 @@ fn split_message(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
 fn join_message(
     kind: Kind,
     probe_number: u8,
-    about: Vec<u8>,
+    subject: Vec<u8>,
 ) -> Result<Message<Identity>, Malformed> {
-    let about = || Identity::decode(about.into());
+    let subject = || Identity::decode(subject.into());
     Ok(match kind {
         Kind::Ping => Message::Ping(probe_number),
         Kind::Ack => Message::Ack(probe_number),
         Kind::PingRequest => Message::PingReq {
-            target: about()?,
+            target: subject()?,
             probe_number,
         },
         Kind::IndirectPing => Message::IndirectPing {
-            origin: about()?,
+            origin: subject()?,
             probe_number,
         },
         Kind::IndirectAck => Message::IndirectAck {
-            target: about()?,
+            target: subject()?,
             probe_number,
         },
         Kind::ForwardedAck => Message::ForwardedAck {
-            origin: about()?,
+            origin: subject()?,
             probe_number,
         },
         Kind::Announce => Message::Announce,

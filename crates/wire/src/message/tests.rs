@@ -153,7 +153,7 @@ fn impossible_values_are_refused() {
         released(vec![1], vec![1], u64::MAX),
         released(vec![0; many as usize], vec![1; many as usize], 1),
         Wire::Vote(proto::Vote {
-            suspect: Some(holder(&hello().holder)),
+            suspect: Some(encode_holder(&hello().holder)),
             link: 17,
             age_micros: 0,
         }),
@@ -165,7 +165,7 @@ fn impossible_values_are_refused() {
         Wire::Remember(proto::Remember {
             number: 1,
             highest: 1,
-            map: vec![b' '; MOST_MAP + 1],
+            map: vec![b' '; MAX_MAP_BYTES + 1],
         }),
         Wire::Remember(proto::Remember {
             number: 1,
