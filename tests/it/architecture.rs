@@ -21,7 +21,6 @@ const PURE: &[&str] = &[
     "crates/cel/",
     "crates/config/src/bounds.rs",
     "crates/config/src/relations.rs",
-    "crates/config/src/relations/",
     "crates/config/src/value.rs",
     "crates/controllers/src/conditions.rs",
     "crates/controllers/src/destinations/status.rs",

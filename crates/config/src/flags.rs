@@ -69,25 +69,19 @@ impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
 }
 
 fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
-    let mut config = Config::default();
-    SETTINGS
-        .iter()
-        .filter(|setting| setting.flag && is_wanted(setting))
-        .fold(command, |command, setting| {
-            command.arg(argument(setting, &mut config))
-        })
+    let mut defaults = Config::default();
+    let flags = SETTINGS.iter().filter(|setting| setting.flag);
+    let wanted = flags.filter(|setting| is_wanted(setting));
+    command.args(wanted.map(|setting| argument(setting, &mut defaults)))
 }
 
-fn argument(setting: &Setting, config: &mut Config) -> Arg {
-    let default = (setting.place)(config).show();
+fn argument(setting: &Setting, defaults: &mut Config) -> Arg {
+    let default = (setting.place)(defaults).show();
+    let (help, variable) = (setting.help, setting.variable());
     let help = if default.is_empty() {
-        format!("{} [env: {}]", setting.help, setting.variable())
+        format!("{help} [env: {variable}]")
     } else {
-        format!(
-            "{} [default: {default}] [env: {}]",
-            setting.help,
-            setting.variable()
-        )
+        format!("{help} [default: {default}] [env: {variable}]")
     };
     let argument = Arg::new(setting.name)
         .long(setting.name)

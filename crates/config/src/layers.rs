@@ -7,7 +7,6 @@ use super::{Config, Roles, SETTINGS, flags, relations};
 /// Origin of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The default value: neither the environment nor a flag sets another.
     Default,
     Environment,
     Flag,
@@ -37,15 +36,13 @@ pub struct Effective {
     pub name: &'static str,
     /// Value of the setting; empty when unset.
     pub value: String,
-    /// Where the setting's value comes from: the default, an environment variable or a flag.
     pub origin: Origin,
 }
 
 /// An error in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Name of the setting to correct: a flag, an environment variable, or several settings that contradict each
-    /// other.
+    /// What to correct: a flag, an environment variable, or several settings that contradict each other.
     pub place: String,
     pub message: String,
 }
@@ -88,11 +85,7 @@ const PER_PROCESS: [&str; 5] = [
 ];
 
 impl Loaded {
-    /// Loads the configuration for a process of `role`: the defaults, replaced by the environment, replaced by the
-    /// flags. Refuses it if a setting that the role needs is missing.
-    ///
-    /// # Errors
-    /// The configuration is invalid, as in [`Loaded::of`], or a setting that the role needs is missing.
+    /// Loads the configuration as [`Loaded::of`] does, and also refuses it if a setting that `role` needs is missing.
     pub fn of_role(
         role: Roles,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -149,10 +142,12 @@ impl Loaded {
                 }
             }
         }
-        problems.extend(variables.into_keys().map(unknown_variable));
-        problems.extend(relations::contradictions(&config, &|name| {
-            origins.contains_key(name)
+        problems.extend(variables.into_keys().map(|variable| Problem {
+            place: variable,
+            message: "names no setting; `zen-fabric config` lists them all".to_owned(),
         }));
+        let is_set = |name: &str| origins.contains_key(name);
+        problems.extend(relations::contradictions(&config, &is_set));
         if problems.is_empty() {
             Ok(Self { config, origins })
         } else {
@@ -168,7 +163,6 @@ impl Loaded {
         SETTINGS
             .iter()
             .filter(|setting| setting.roles.any(role) && setting.roles.any(Roles::DEV))
-            // Each process has its own value of these.
             .filter(|setting| !PER_PROCESS.contains(&setting.name))
             .filter(|setting| self.origins.get(setting.name) == Some(&Origin::Flag))
             .map(|setting| format!("--{}={}", setting.name, (setting.place)(&mut config).show()))
@@ -190,11 +184,7 @@ impl Loaded {
             .map(|setting| Effective {
                 name: setting.name,
                 value: (setting.place)(&mut config).show(),
-                origin: self
-                    .origins
-                    .get(setting.name)
-                    .copied()
-                    .unwrap_or(Origin::Default),
+                origin: *self.origins.get(setting.name).unwrap_or(&Origin::Default),
             })
             .collect()
     }
@@ -211,11 +201,4 @@ fn is_service_link(name: &str, value: &str) -> bool {
         .iter()
         .any(|protocol| name.contains(protocol));
     is_url || is_port_detail || name.ends_with("_SERVICE_HOST") || name.contains("_SERVICE_PORT")
-}
-
-fn unknown_variable(variable: String) -> Problem {
-    Problem {
-        place: variable,
-        message: "names no setting; `zen-fabric config` lists them all".to_owned(),
-    }
 }

@@ -42,19 +42,12 @@ with_defaults! {
         pub data_dir: PathBuf = PathBuf::from(".zen-fabric/dev"),
         /// File that the process writes when it is ready for its work. It has the process's addresses as JSON.
         pub ready_file: Option<PathBuf> = None,
-        /// Settings of the gateway's HTTP server, which receives events.
         pub gateway: Gateway = Gateway::default(),
-        /// Settings of the admin port, which serves probes, metrics and dead letters.
         pub admin: Admin = Admin::default(),
-        /// Settings of the Kubernetes API that this process uses.
         pub api: ApiServer = ApiServer::default(),
-        /// Settings of the journal, which makes accepted events durable.
         pub journal: Journal = Journal::default(),
-        /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.
         pub fleet: Fleet = Fleet::default(),
-        /// Settings of the engine, which makes Observations of accepted events.
         pub engine: Engine = Engine::default(),
-        /// Settings of logs and traces.
         pub telemetry: Telemetry = Telemetry::default(),
         /// True if the kernel may write core dumps of this process, and debuggers may attach to it. Both see secrets.
         pub core_dumps: bool = false,

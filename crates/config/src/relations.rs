@@ -1,16 +1,20 @@
 //! Finds settings that contradict each other, although each of them alone is valid.
 
-mod tenant;
-
 use std::{
+    fmt::Display,
     net::{IpAddr, Ipv4Addr},
+    ops::RangeInclusive,
     time::Duration,
 };
 
+use tracing_subscriber::EnvFilter;
+
 use super::{Bytes, Config, Problem, Roles, bounds, settings::largest_body};
 use api::{
+    duration::IDEMPOTENCY_WINDOW,
     limits::{LABEL, SUBDOMAIN, WEIGHT},
     names::is_subdomain,
+    tenant::MOST,
 };
 use coordination::timing::Timing;
 use wire::MEMBER;
@@ -22,13 +26,15 @@ pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> 
     check_timeouts(config, is_set, &mut problems);
     check_positive(config, &mut problems);
     check_request_limits(config, &mut problems);
-    tenant::check(config, &mut problems);
+    check_tenant_limits(config, &mut problems);
     check_exposure(config, &mut problems);
+    check_ports(config, &mut problems);
     check_api(config, is_set, &mut problems);
     check_journal(config, &mut problems);
-    check_urls(config, &mut problems);
+    check_urls_and_telemetry(config, &mut problems);
     check_fleet(config, &mut problems);
-    check_threads(config, &mut problems);
+    let threads = config.engine.threads;
+    problems.require_within("worker-threads", threads, bounds::THREADS, "; 1 is usual");
     problems.0
 }
 
@@ -38,9 +44,8 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
     if role == Roles::DEV {
         return problems.0;
     }
-    problems.require(is_set("data-dir"), "data-dir", || {
-        "is needed: the process keeps its own files there".to_owned()
-    });
+    let message = "is needed: the process keeps its own files there";
+    problems.require(is_set("data-dir"), "data-dir", message);
     let fleet = &config.fleet;
     let files = [
         ("peer-ca", &fleet.peer_ca),
@@ -48,26 +53,18 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
         ("peer-key", &fleet.peer_key),
     ];
     for (name, file) in files {
-        problems.require(file.is_some(), name, || {
-            "is needed: cores and gateways connect by mutual TLS".to_owned()
-        });
+        let message = "is needed: cores and gateways connect by mutual TLS";
+        problems.require(file.is_some(), name, message);
     }
     if role == Roles::CORE {
-        problems.require(fleet.pod_name.is_some(), "pod-name", || {
-            "is needed: the name of this core's Pod (metadata.name, by the downward API)".to_owned()
-        });
-        problems.require(fleet.pod_uid.is_some(), "pod-uid", || {
-            "is needed: the UID of this core's Pod (metadata.uid, by the downward API)".to_owned()
-        });
-        problems.require(
-            !fleet.peer_bind.is_unspecified() || fleet.peer_address.is_some(),
-            "peer-address",
-            || {
-                "is needed if peer-bind is 0.0.0.0 or ::, because other cores can't connect to that; \
-                 give the Pod's IP (status.podIP, by the downward API) and the port"
-                    .to_owned()
-            },
-        );
+        let message = "is needed: the name of this core's Pod (metadata.name, by the downward API)";
+        problems.require(fleet.pod_name.is_some(), "pod-name", message);
+        let message = "is needed: the UID of this core's Pod (metadata.uid, by the downward API)";
+        problems.require(fleet.pod_uid.is_some(), "pod-uid", message);
+        let has_address = !fleet.peer_bind.is_unspecified() || fleet.peer_address.is_some();
+        let message = "is needed if peer-bind is 0.0.0.0 or ::, because other cores can't connect to that; \
+                       give the Pod's IP (status.podIP, by the downward API) and the port";
+        problems.require(has_address, "peer-address", message);
         // Of the last quarter, half is for what the engine has in flight, and half for goodbyes.
         let drain = Timing::default();
         problems.require_below(
@@ -75,9 +72,8 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
             ("3/4 of grace-period", config.gateway.grace_period * 3 / 4),
             "a core must give its buckets away before it is killed",
         );
-        problems.require(fleet.gateways.is_some(), "gateways", || {
-            "is needed: where events come from, such as zen-fabric-journal:8084".to_owned()
-        });
+        let message = "is needed: where events come from, such as zen-fabric-journal:8084";
+        problems.require(fleet.gateways.is_some(), "gateways", message);
     }
     problems.0
 }
@@ -93,102 +89,82 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
         ("zone", Some(&fleet.zone).filter(|zone| !zone.is_empty())),
     ];
     for (name, text) in names {
-        problems.require(text.is_none_or(|text| is_dns_name(text)), name, || {
-            "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most"
-                .to_owned()
-        });
+        let is_valid = text.is_none_or(|text| text.len() <= LABEL && is_subdomain(text));
+        let message =
+            "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most";
+        problems.require(is_valid, name, message);
     }
-    let pod = fleet.pod_name.as_ref();
-    problems.require(pod.is_none_or(|pod| is_subdomain(pod)), "pod-name", || {
-        "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most"
-            .to_owned()
-    });
-    let lease = pod.map_or(0, |pod| fleet.name.len() + MEMBER.len() + pod.len());
-    problems.require(lease <= SUBDOMAIN, "pod-name", || {
-        format!(
-            "must leave room for the name of its Lease, {}{MEMBER}POD, which has \
-             {SUBDOMAIN} characters at most",
-            fleet.name
-        )
-    });
-    problems.require(WEIGHT.contains(&fleet.weight), "weight", || {
-        let (least, most) = (WEIGHT.start(), WEIGHT.end());
-        format!("must be from {least} to {most}; 100 is usual")
-    });
+    let pod = fleet.pod_name.as_deref();
+    let message =
+        "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most";
+    problems.require(pod.is_none_or(is_subdomain), "pod-name", message);
+    let lease_name_length = pod.map_or(0, |pod| fleet.name.len() + MEMBER.len() + pod.len());
+    let message = format!(
+        "must leave room for the name of its Lease, {}{MEMBER}POD, which has \
+         {SUBDOMAIN} characters at most",
+        fleet.name
+    );
+    problems.require(lease_name_length <= SUBDOMAIN, "pod-name", message);
+    problems.require_within("weight", fleet.weight, WEIGHT, "; 100 is usual");
     // The `ShardMap` and the rate of Lease writes are bounded for a fleet of 25. More cores would
     // test the fabric, and not run it on one machine.
-    problems.require((1..=25).contains(&fleet.replicas), "replicas", || {
-        "must be from 1 to 25".to_owned()
-    });
+    problems.require_within("replicas", fleet.replicas, 1..=25, "");
     for (name, addresses) in [
         ("gateways", &fleet.gateways),
         ("peer-address", &fleet.peer_address),
     ] {
-        let wrong = addresses
-            .iter()
-            .flat_map(|text| text.split(','))
-            .find(|address| {
-                let port = address.trim().rsplit_once(':').map(|(_, port)| port);
-                port.is_none_or(|port| port.parse::<u16>().is_err())
-            });
-        problems.require(wrong.is_none(), name, || {
-            format!("`{}` is no HOST:PORT", wrong.unwrap_or_default())
-        });
+        let mut addresses = addresses.iter().flat_map(|text| text.split(','));
+        if let Some(address) = addresses.find(|address| !has_port(address)) {
+            problems.add(name, format!("`{address}` is no HOST:PORT"));
+        }
     }
 }
 
-fn check_threads(config: &Config, problems: &mut Problems) {
-    let right = bounds::THREADS.contains(&config.engine.threads);
-    problems.require(right, "worker-threads", || {
-        let (least, most) = (bounds::THREADS.start(), bounds::THREADS.end());
-        format!("must be from {least} to {most}; 1 is usual")
-    });
-}
-
-fn is_dns_name(text: &str) -> bool {
-    text.len() <= LABEL && is_subdomain(text)
+fn has_port(address: &str) -> bool {
+    let parts = address.trim().rsplit_once(':');
+    parts.is_some_and(|(_, port)| port.parse::<u16>().is_ok())
 }
 
 struct Problems(Vec<Problem>);
 
 impl Problems {
-    fn require(&mut self, holds: bool, place: &str, message: impl FnOnce() -> String) {
+    fn add(&mut self, place: &str, message: impl Into<String>) {
+        let (place, message) = (place.to_owned(), message.into());
+        self.0.push(Problem { place, message });
+    }
+
+    fn require(&mut self, holds: bool, place: &str, message: impl Into<String>) {
         if !holds {
-            self.0.push(Problem {
-                place: place.to_owned(),
-                message: message(),
-            });
+            self.add(place, message);
         }
     }
 
+    fn require_within<T>(&mut self, place: &str, value: T, range: RangeInclusive<T>, hint: &str)
+    where
+        T: PartialOrd + Display,
+    {
+        let message = format!("must be from {} to {}{hint}", range.start(), range.end());
+        self.require(range.contains(&value), place, message);
+    }
+
     fn require_below(&mut self, lower: (&str, Duration), upper: (&str, Duration), why: &str) {
-        self.require(
-            lower.1 < upper.1,
-            &format!("{}, {}", lower.0, upper.0),
-            || {
-                format!(
-                    "{} ({:?}) must be below {} ({:?}): {why}",
-                    lower.0, lower.1, upper.0, upper.1
-                )
-            },
-        );
+        let ((name, time), (limit_name, limit)) = (lower, upper);
+        let message = format!("{name} ({time:?}) must be below {limit_name} ({limit:?}): {why}");
+        self.require(time < limit, &format!("{name}, {limit_name}"), message);
     }
 }
 
 fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let gateway = &config.gateway;
     // By default the delay gives way to shorter drains.
-    problems.require(
-        !is_set("shutdown-delay") || gateway.notice() == gateway.shutdown_delay,
-        "shutdown-delay, drain-timeout",
-        || {
-            format!(
-                "shutdown-delay ({:?}) and body-timeout ({:?}) must fit into drain-timeout ({:?}): a \
-                 request that comes last is finished, too",
-                gateway.shutdown_delay, gateway.body_timeout, gateway.drain_timeout
-            )
-        },
-    );
+    if is_set("shutdown-delay") && gateway.notice() != gateway.shutdown_delay {
+        let message = format!(
+            "shutdown-delay ({:?}) and body-timeout ({:?}) must fit into drain-timeout ({:?}): a \
+             request that comes last is finished, too",
+            gateway.shutdown_delay, gateway.body_timeout, gateway.drain_timeout
+        );
+        problems.add("shutdown-delay, drain-timeout", message);
+    }
     problems.require_below(
         ("body-timeout + max-wait", gateway.longest_request()),
         ("drain-timeout", gateway.drain_timeout),
@@ -202,109 +178,93 @@ fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut
 }
 
 fn check_positive(config: &Config, problems: &mut Problems) {
-    let gateway = &config.gateway;
-    let engine = &config.engine;
-    let times = [
-        ("header-timeout", gateway.header_timeout),
-        ("body-timeout", gateway.body_timeout),
-        ("idle-timeout", gateway.idle_timeout),
-        ("sweep-interval", engine.sweep_interval),
-        ("journal-letter-age", config.journal.letter_age),
-    ];
-    for (name, time) in times {
-        problems.require(!time.is_zero(), name, || "must be above zero".to_owned());
-    }
-    let counts = [
+    let (gateway, engine) = (&config.gateway, &config.engine);
+    let failure_rate = gateway.address_failures_per_second;
+    let failure_burst = gateway.address_failures_burst;
+    let status_write_rate = engine.status_writes_per_second;
+    for (name, is_zero) in [
+        ("header-timeout", gateway.header_timeout.is_zero()),
+        ("body-timeout", gateway.body_timeout.is_zero()),
+        ("idle-timeout", gateway.idle_timeout.is_zero()),
+        ("sweep-interval", engine.sweep_interval.is_zero()),
+        ("journal-letter-age", config.journal.letter_age.is_zero()),
         ("max-connections", gateway.max_connections == 0),
         ("max-streams", gateway.max_streams == 0),
         ("max-body-bytes", gateway.max_body_bytes.0 == 0),
-        (
-            "address-failures-per-second",
-            gateway.address_failures_per_second == 0,
-        ),
-        (
-            "address-failures-burst",
-            gateway.address_failures_burst == 0,
-        ),
-        (
-            "status-writes-per-second",
-            engine.status_writes_per_second == 0,
-        ),
+        ("address-failures-per-second", failure_rate == 0),
+        ("address-failures-burst", failure_burst == 0),
+        ("status-writes-per-second", status_write_rate == 0),
         ("max-observations", engine.max_observations == 0),
         ("journal-keys", config.journal.keys == 0),
-    ];
-    for (name, zero) in counts {
-        problems.require(!zero, name, || "must be above zero".to_owned());
+    ] {
+        problems.require(!is_zero, name, "must be above zero");
     }
 }
 
 /// Checks the limits for requests. The gateway checks the same bounds when it starts.
 fn check_request_limits(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
-    let (least, most) = (bounds::HEADERS.start(), bounds::HEADERS.end());
-    problems.require(
-        bounds::HEADERS.contains(&gateway.max_headers),
-        "max-headers",
-        || format!("must be from {least} to {most}, the most that the HTTP/1 parser reads"),
-    );
-    let bytes = gateway.max_header_bytes.as_usize();
-    problems.require(
-        bounds::HEADER_BYTES.contains(&bytes),
-        "max-header-bytes",
-        || "must be from 1KiB to 64KiB".to_owned(),
-    );
-    problems.require(
-        gateway.max_waiters <= bounds::WAITERS,
-        "max-waiters",
-        || format!("must not be above {}", bounds::WAITERS),
-    );
+    let hint = ", the most that the HTTP/1 parser reads";
+    problems.require_within("max-headers", gateway.max_headers, bounds::HEADERS, hint);
+    if !bounds::HEADER_BYTES.contains(&gateway.max_header_bytes.as_usize()) {
+        problems.add("max-header-bytes", "must be from 1KiB to 64KiB");
+    }
+    if gateway.max_waiters > bounds::WAITERS {
+        let message = format!("must not be above {}", bounds::WAITERS);
+        problems.add("max-waiters", message);
+    }
+    let (idle, header) = (gateway.idle_timeout, gateway.header_timeout);
     // An idle timeout of zero has its own message.
-    problems.require(
-        gateway.idle_timeout.is_zero() || gateway.header_timeout <= gateway.idle_timeout,
-        "header-timeout, idle-timeout",
-        || {
-            format!(
-                "a connection without a request ({:?}) must have the time that a header has ({:?})",
-                gateway.idle_timeout, gateway.header_timeout
-            )
-        },
-    );
+    if !idle.is_zero() && header > idle {
+        let message = format!(
+            "a connection without a request ({idle:?}) must have the time that a header has ({header:?})"
+        );
+        problems.add("header-timeout, idle-timeout", message);
+    }
+}
+
+/// Checks the default limits for the requests to a namespace. Annotations of a Namespace, which replace these
+/// limits, have the same bounds.
+fn check_tenant_limits(config: &Config, problems: &mut Problems) {
+    let gateway = &config.gateway;
+    let (rate, burst) = (gateway.tenant_requests_per_second, gateway.tenant_burst);
+    for (name, value, max) in [
+        ("tenant-requests-per-second", rate, MOST.requests_per_second),
+        ("tenant-burst", burst, MOST.burst),
+    ] {
+        problems.require(value <= max, name, format!("must be at most {max}"));
+    }
+    let message = "says nothing without tenant-requests-per-second";
+    problems.require(burst == 0 || rate > 0, "tenant-burst", message);
+    let window = gateway.tenant_replay_window;
+    if !window.is_zero() && !IDEMPOTENCY_WINDOW.contains(&window) {
+        problems.add("tenant-replay-window", "must be from 10s to 168h, or 0s");
+    }
 }
 
 fn check_exposure(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
-    problems.require(
-        gateway.tls_cert.is_some() == gateway.tls_key.is_some(),
-        "tls-cert, tls-key",
-        || "TLS needs both files; only one is given".to_owned(),
-    );
-    let plain = gateway.tls_cert.is_none() && gateway.tls_key.is_none();
-    problems.require(
-        !plain || gateway.allow_plain_http || is_loopback(gateway.bind),
-        "gateway-bind",
-        || {
-            format!(
-                "{} is reachable from other machines without TLS: set tls-cert and tls-key, or \
-                 allow-plain-http if a proxy in front terminates TLS",
-                gateway.bind
-            )
-        },
-    );
-    let header = gateway.client_cert_header.as_deref();
-    problems.require(
-        header.is_none_or(|name| name.parse::<http::HeaderName>().is_ok()),
-        "client-cert-header",
-        || "must be the name of a header, such as Client-Cert".to_owned(),
-    );
-    problems.require(
-        header.is_none() || !gateway.trusted_proxies.is_empty(),
-        "client-cert-header, trusted-proxies",
-        || {
-            "a certificate in a header counts only if it comes from a trusted proxy: name its networks"
-                .to_owned()
-        },
-    );
-    check_ports(config, problems);
+    if gateway.tls_cert.is_some() != gateway.tls_key.is_some() {
+        let message = "TLS needs both files; only one is given";
+        problems.add("tls-cert, tls-key", message);
+    }
+    let is_plain = gateway.tls_cert.is_none() && gateway.tls_key.is_none();
+    if is_plain && !gateway.allow_plain_http && !gateway.bind.to_canonical().is_loopback() {
+        let message = format!(
+            "{} is reachable from other machines without TLS: set tls-cert and tls-key, or \
+             allow-plain-http if a proxy in front terminates TLS",
+            gateway.bind
+        );
+        problems.add("gateway-bind", message);
+    }
+    if let Some(header) = &gateway.client_cert_header {
+        let is_valid = header.parse::<http::HeaderName>().is_ok();
+        let message = "must be the name of a header, such as Client-Cert";
+        problems.require(is_valid, "client-cert-header", message);
+        let has_proxies = !gateway.trusted_proxies.is_empty();
+        let message = "a certificate in a header counts only if it comes from a trusted proxy: name its networks";
+        problems.require(has_proxies, "client-cert-header, trusted-proxies", message);
+    }
 }
 
 /// Checks that no two sockets have the same port where their addresses overlap.
@@ -312,8 +272,8 @@ fn check_ports(config: &Config, problems: &mut Problems) {
     let gateway = ("gateway-port", config.gateway.bind, config.gateway.port);
     let admin = ("admin-port", config.admin.bind, config.admin.port);
     // The embedded API listens on the loopback alone; a cluster's is elsewhere.
-    let embedded = config.api.kubeconfig.is_none();
-    let embedded = embedded.then_some(("api-port", LOOPBACK, config.api.port));
+    let has_embedded_api = config.api.kubeconfig.is_none();
+    let embedded = has_embedded_api.then_some(("api-port", LOOPBACK, config.api.port));
     let fleet = &config.fleet;
     let peer = ("peer-port", fleet.peer_bind, fleet.peer_port);
     let journal = ("journal-port", fleet.journal_bind, fleet.journal_port);
@@ -327,15 +287,13 @@ fn check_ports(config: &Config, problems: &mut Problems) {
         (gateway, Some(journal)),
     ];
     for ((name, bind, port), other_socket) in pairs {
-        let Some((other_socket, other_bind, other_port)) = other_socket else {
-            continue;
-        };
-        let collides = port == other_port && overlap(bind, other_bind);
-        problems.require(
-            port == 0 || !collides,
-            &format!("{name}, {other_socket}"),
-            || format!("both are {port}"),
-        );
+        if let Some((other_name, other_bind, other_port)) = other_socket
+            && port != 0
+            && port == other_port
+            && overlap(bind, other_bind)
+        {
+            problems.add(&format!("{name}, {other_name}"), format!("both are {port}"));
+        }
     }
 }
 
@@ -348,20 +306,16 @@ fn overlap(first: IpAddr, second: IpAddr) -> bool {
     first == second || first.is_unspecified() || second.is_unspecified()
 }
 
-fn is_loopback(address: IpAddr) -> bool {
-    address.to_canonical().is_loopback()
-}
-
 fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
-    let cluster = config.api.kubeconfig.is_some();
-    problems.require(cluster || !config.api.install_crds, "install-crds", || {
-        "only with kubeconfig: the embedded API always has the CRDs".to_owned()
-    });
-    problems.require(
-        !(cluster && is_set("api-port")),
-        "api-port, kubeconfig",
-        || "give one: with a kubeconfig there is no embedded API".to_owned(),
-    );
+    let has_cluster = config.api.kubeconfig.is_some();
+    if config.api.install_crds && !has_cluster {
+        let message = "only with kubeconfig: the embedded API always has the CRDs";
+        problems.add("install-crds", message);
+    }
+    if has_cluster && is_set("api-port") {
+        let message = "give one: with a kubeconfig there is no embedded API";
+        problems.add("api-port, kubeconfig", message);
+    }
 }
 
 /// Minimum number of segments (files) for which the journal's total size must have room. With fewer, the journal
@@ -370,7 +324,7 @@ const SEGMENTS_IN_TOTAL: u64 = 8;
 
 /// Smallest and largest size of a journal's segment, which is one file. A smaller one holds no more than its
 /// header, and offsets within a segment have 32 bits.
-const SEGMENT: (Bytes, Bytes) = (Bytes::kib(4), Bytes::gib(1));
+const SEGMENT_BYTES: RangeInclusive<Bytes> = Bytes::kib(4)..=Bytes::gib(1);
 
 /// Maximum number of idempotency keys that the journal may remember. They take about 7 GiB of memory, at 110 bytes
 /// a key.
@@ -378,95 +332,65 @@ const MAX_KEYS: u64 = 1 << 26;
 
 fn check_journal(config: &Config, problems: &mut Problems) {
     let journal = &config.journal;
-    let share = config.journal_share();
-    problems.require(
-        share <= journal.total_bytes,
-        "journal-share-bytes, journal-total-bytes",
-        || {
-            format!(
-                "a share ({share}) must not be above the total ({})",
-                journal.total_bytes
-            )
-        },
-    );
-    problems.require(
-        journal.segment_bytes.0.saturating_mul(SEGMENTS_IN_TOTAL) <= journal.total_bytes.0,
-        "journal-segment-bytes, journal-total-bytes",
-        || {
-            format!(
-                "the total ({}) must hold at least {SEGMENTS_IN_TOTAL} segments ({})",
-                journal.total_bytes, journal.segment_bytes
-            )
-        },
-    );
-    problems.require(
-        (SEGMENT.0..=SEGMENT.1).contains(&journal.segment_bytes),
-        "journal-segment-bytes",
-        || format!("must be from {} to {}", SEGMENT.0, SEGMENT.1),
-    );
-    problems.require(journal.keys <= MAX_KEYS, "journal-keys", || {
-        format!("must not be above {MAX_KEYS}")
-    });
-    problems.require(
-        journal.letter_bytes.0 <= journal.total_bytes.0 / 2,
-        "journal-letter-bytes, journal-total-bytes",
-        || {
-            format!(
-                "dead letters ({}) may take at most half of the total ({})",
-                journal.letter_bytes, journal.total_bytes
-            )
-        },
-    );
-    let largest = config.gateway.max_body_bytes;
-    let most = largest_body();
-    problems.require(largest <= most, "max-body-bytes", || {
-        format!("is {largest}, and no Ingestor may ask for more than {most}")
-    });
+    let (total, segment) = (journal.total_bytes, journal.segment_bytes);
+    let (share, letters) = (config.journal_share(), journal.letter_bytes);
+    if share > total {
+        let message = format!("a share ({share}) must not be above the total ({total})");
+        problems.add("journal-share-bytes, journal-total-bytes", message);
+    }
+    if segment.0.saturating_mul(SEGMENTS_IN_TOTAL) > total.0 {
+        let message = format!(
+            "the total ({total}) must hold at least {SEGMENTS_IN_TOTAL} segments ({segment})"
+        );
+        problems.add("journal-segment-bytes, journal-total-bytes", message);
+    }
+    problems.require_within("journal-segment-bytes", segment, SEGMENT_BYTES, "");
+    if journal.keys > MAX_KEYS {
+        problems.add("journal-keys", format!("must not be above {MAX_KEYS}"));
+    }
+    if letters.0 > total.0 / 2 {
+        let message =
+            format!("dead letters ({letters}) may take at most half of the total ({total})");
+        problems.add("journal-letter-bytes, journal-total-bytes", message);
+    }
+    let (body, max_body) = (config.gateway.max_body_bytes, largest_body());
+    if body > max_body {
+        let message = format!("is {body}, and no Ingestor may ask for more than {max_body}");
+        problems.add("max-body-bytes", message);
+    }
     let record = config.largest_record();
-    problems.require(
-        record.0 <= journal.segment_bytes.0 / 16 * 15,
-        "max-body-bytes, journal-segment-bytes",
-        || {
-            format!(
-                "the record of the largest request ({record}) must fit 15/16 of a segment ({})",
-                journal.segment_bytes
-            )
-        },
-    );
-    problems.require(
-        record <= share,
-        "max-body-bytes, journal-share-bytes",
-        || format!("the record of the largest request ({record}) must fit a share ({share})"),
-    );
+    if record.0 > segment.0 / 16 * 15 {
+        let message = format!(
+            "the record of the largest request ({record}) must fit 15/16 of a segment ({segment})"
+        );
+        problems.add("max-body-bytes, journal-segment-bytes", message);
+    }
+    if record > share {
+        let message =
+            format!("the record of the largest request ({record}) must fit a share ({share})");
+        problems.add("max-body-bytes, journal-share-bytes", message);
+    }
 }
 
-fn check_urls(config: &Config, problems: &mut Problems) {
-    if let Some(url) = &config.gateway.public_url {
-        let problem = url_problem(url);
-        problems.require(problem.is_none(), "public-url", || {
-            problem.unwrap_or_default().to_owned()
-        });
+fn check_urls_and_telemetry(config: &Config, problems: &mut Problems) {
+    let telemetry = &config.telemetry;
+    for (name, url) in [
+        ("public-url", &config.gateway.public_url),
+        ("otlp-endpoint", &telemetry.otlp_endpoint),
+    ] {
+        if let Some(problem) = url.as_deref().and_then(url_problem) {
+            problems.add(name, problem);
+        }
     }
-    if let Some(url) = &config.telemetry.otlp_endpoint {
-        let problem = url_problem(url);
-        problems.require(problem.is_none(), "otlp-endpoint", || {
-            problem.unwrap_or_default().to_owned()
-        });
+    if telemetry.otlp_headers.is_some() && telemetry.otlp_endpoint.is_none() {
+        problems.add("otlp-headers", "only with otlp-endpoint");
     }
-    problems.require(
-        config.telemetry.otlp_headers.is_none() || config.telemetry.otlp_endpoint.is_some(),
-        "otlp-headers",
-        || "only with otlp-endpoint".to_owned(),
-    );
-    problems.require(
-        (0.0..=1.0).contains(&config.telemetry.otlp_sample_ratio),
-        "otlp-sample-ratio",
-        || "must be from 0 to 1".to_owned(),
-    );
-    let filter = tracing_subscriber::EnvFilter::builder().parse(&config.telemetry.log_filter);
-    problems.require(filter.is_ok(), "log-filter", || {
-        format!("`{}` is no filter", config.telemetry.log_filter)
-    });
+    let ratio = telemetry.otlp_sample_ratio;
+    problems.require_within("otlp-sample-ratio", ratio, 0.0..=1.0, "");
+    let filter = &telemetry.log_filter;
+    if EnvFilter::builder().parse(filter).is_err() {
+        problems.add("log-filter", format!("`{filter}` is no filter"));
+    }
 }
 
 /// Returns the fault of a base URL, or `None` if it is valid. The text never repeats the URL, because it may hold a

@@ -27,7 +27,6 @@ pub struct Setting {
     pub name: &'static str,
     /// Placeholder for the setting's value in the help, such as `DIR`.
     pub form: &'static str,
-    /// Description of the setting in the help.
     pub help: &'static str,
     /// True if the setting has a command-line flag. Secrets, and settings that only measurements need, have none.
     pub flag: bool,
@@ -37,9 +36,8 @@ pub struct Setting {
     pub place: fn(&mut Config) -> &mut dyn Value,
 }
 
-/// Number that stands for the role `dev`: one bit in a set of [`Roles`]. The type [`super::flags::RoleFlags`], which holds
-/// the command-line flags of one role, has this number as its parameter, because Rust allows only simple values
-/// there.
+/// Bit of the role `dev` in a set of [`Roles`]. It is a plain number, so that it can be the const parameter of
+/// [`super::flags::RoleFlags`].
 pub const DEV_ROLE: u8 = 1;
 pub const GATEWAY_ROLE: u8 = 2;
 pub const CORE_ROLE: u8 = 4;
@@ -73,17 +71,14 @@ const DEV: Roles = Roles::DEV;
 const GATEWAY: Roles = Roles::GATEWAY.union(DEV);
 const CORE: Roles = Roles::CORE.union(DEV);
 const EVERY: Roles = GATEWAY.union(CORE);
-/// Roles of the settings that are flags of the command `zen-fabric core`, but not of `zen-fabric dev`, which sets
-/// these values itself for the cores that it starts.
+/// Flags of `core` alone: `dev` sets these values itself for the cores that it starts.
 const REPLICA: Roles = Roles::CORE;
-/// Roles of the settings that are flags of the command `zen-fabric gateway`, but not of `zen-fabric dev`, which
-/// picks a free port for its gateway itself and tells it to its cores.
+/// Flags of `gateway` alone: `dev` picks a free port for its gateway and tells it to its cores.
 const SERVED: Roles = Roles::GATEWAY;
 const PEER: Roles = Roles::CORE.union(Roles::GATEWAY);
 
 impl Setting {
-    /// Returns the name of the setting's environment variable, such as `ZEN_FABRIC_GATEWAY_PORT` for
-    /// `gateway-port`.
+    /// Returns the name of the environment variable, such as `ZEN_FABRIC_GATEWAY_PORT` for `gateway-port`.
     #[must_use]
     pub fn variable(&self) -> String {
         let name = self.name.replace('-', "_").to_ascii_uppercase();
@@ -248,6 +243,7 @@ settings! {
         "grace-period" EVERY "TIME" => grace_period: Duration = Duration::from_secs(40),
     }
 
+    /// Settings of the admin port, which serves probes, metrics and dead letters.
     #[derive(Clone, Debug)]
     pub struct Admin in admin {
         /// Address of the admin port
@@ -269,6 +265,7 @@ settings! {
         "install-crds" DEV SWITCH => install_crds: bool = false,
     }
 
+    /// Settings of the journal, which makes accepted events durable.
     #[derive(Clone, Debug)]
     pub struct Journal in journal {
         /// Directory of the journal; default: `journal` in the data directory
@@ -382,8 +379,7 @@ pub(crate) fn largest_body() -> Bytes {
 }
 
 impl Fleet {
-    /// Returns the availability zone of this replica. If the setting is empty, as the documented configuration
-    /// gives it on a node without a zone, this is `local`.
+    /// Returns the availability zone of this replica; `local` if the setting is empty, as on a node without a zone.
     #[must_use]
     pub fn zone(&self) -> &str {
         if self.zone.is_empty() {

@@ -49,22 +49,17 @@ impl Bytes {
 
 impl fmt::Display for Bytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let unit = SIZES
-            .iter()
-            .find(|(_, size)| self.0 != 0 && self.0.is_multiple_of(*size));
-        match unit {
-            Some((name, size)) => write!(f, "{}{name}", self.0 / size),
-            None => write!(f, "{}", self.0),
-        }
+        f.write_str(&show_with_unit(self.0, &SIZES).unwrap_or_else(|| "0".to_owned()))
     }
 }
 
 /// Units of sizes, largest first, so that a size is shown in its shortest form.
-const SIZES: [(&str, u64); 4] = [
+const SIZES: [(&str, u64); 5] = [
     ("TiB", 1 << 40),
     ("GiB", 1 << 30),
     ("MiB", 1 << 20),
     ("KiB", 1 << 10),
+    ("", 1),
 ];
 
 /// Durability of the journal: with or without a sync to disk before the sender's answer.
@@ -99,20 +94,7 @@ impl Value for SyncMode {
 
 impl Value for Bytes {
     fn set(&mut self, text: &str) -> Result<(), String> {
-        let (number, unit) = split_unit(text);
-        let size = match unit {
-            "" => Some(1),
-            unit => SIZES
-                .iter()
-                .find(|(name, _)| *name == unit)
-                .map(|(_, size)| *size),
-        };
-        let bytes = number
-            .parse::<u64>()
-            .ok()
-            .zip(size)
-            .and_then(|(number, size)| number.checked_mul(size));
-        *self = Self(bytes.ok_or_else(|| {
+        *self = Self(parse_with_unit(text, &SIZES).ok_or_else(|| {
             format!("`{text}` is not a size: write bytes, or a number with KiB, MiB, GiB or TiB")
         })?);
         Ok(())
@@ -134,14 +116,7 @@ const TIMES: [(&str, u64); 5] = [
 
 impl Value for Duration {
     fn set(&mut self, text: &str) -> Result<(), String> {
-        let (number, unit) = split_unit(text);
-        let size = TIMES.iter().find(|(name, _)| *name == unit);
-        let millis = number
-            .parse::<u64>()
-            .ok()
-            .zip(size)
-            .and_then(|(number, (_, size))| number.checked_mul(*size));
-        *self = Self::from_millis(millis.ok_or_else(|| {
+        *self = Self::from_millis(parse_with_unit(text, &TIMES).ok_or_else(|| {
             format!("`{text}` is not a duration: write a number with ms, s, m, h or d, such as 25s")
         })?);
         Ok(())
@@ -149,22 +124,24 @@ impl Value for Duration {
 
     fn show(&self) -> String {
         let millis = u64::try_from(self.as_millis()).unwrap_or(u64::MAX);
-        TIMES
-            .iter()
-            .find(|(_, size)| millis != 0 && millis.is_multiple_of(*size))
-            .map_or_else(
-                || "0s".to_owned(),
-                |(name, size)| format!("{}{name}", millis / size),
-            )
+        show_with_unit(millis, &TIMES).unwrap_or_else(|| "0s".to_owned())
     }
 }
 
-/// Splits a text into its leading digits and the rest.
-fn split_unit(text: &str) -> (&str, &str) {
-    let end = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
-    text.split_at(end)
+/// Parses digits that are followed by one of `units`, and returns the amount in the smallest unit.
+fn parse_with_unit(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+    let unit = text.trim_start_matches(|char: char| char.is_ascii_digit());
+    let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
+    let (_, factor) = units.iter().find(|(name, _)| *name == unit)?;
+    number.checked_mul(*factor)
+}
+
+/// Writes an amount in the first of `units` that divides it. Returns `None` for 0, which all of them divide.
+fn show_with_unit(amount: u64, units: &[(&str, u64)]) -> Option<String> {
+    let (name, factor) = units
+        .iter()
+        .find(|(_, factor)| amount.is_multiple_of(*factor))?;
+    (amount != 0).then(|| format!("{}{name}", amount / factor))
 }
 
 impl Value for bool {
@@ -255,12 +232,9 @@ impl Value for Vec<IpNet> {
             .map(str::trim)
             .filter(|part| !part.is_empty())
             .map(|part| {
-                part.parse::<IpNet>()
-                    .or_else(|error| {
-                        part.parse::<IpAddr>()
-                            .map(IpNet::from)
-                            .map_err(|_not_one_address| error)
-                    })
+                let single_address = part.parse::<IpAddr>().map(IpNet::from);
+                single_address
+                    .or_else(|_| part.parse::<IpNet>())
                     .map_err(|error| format!("`{part}` is no network such as 10.0.0.0/8: {error}"))
             })
             .collect::<Result<_, _>>()?;
