@@ -19,7 +19,6 @@ pub mod token;
 pub mod wire;
 
 use std::{
-    convert::Infallible,
     io,
     net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock},
@@ -66,16 +65,13 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for one request. The slowest is a page of dead letters.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pause after a connection to the admin port could not be accepted: most often, the process is out of file
-/// descriptors.
+/// Pause after a failed `accept`: most often, the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Data that the admin port's routes `/livez`, `/readyz` and `/metrics` show. These routes need no token.
+/// State of the routes `/livez`, `/readyz` and `/metrics`, which need no token.
 #[derive(Clone, Debug)]
 pub struct Probes {
-    /// The conditions for the process to be ready (readiness gates), which `/readyz` reports.
     pub readiness: Readiness,
-    /// The metrics that `/metrics` reports.
     pub registry: Registry,
 }
 
@@ -97,9 +93,6 @@ pub struct Admin {
 
 impl Admin {
     /// Opens the admin port; 0 picks a free one.
-    ///
-    /// # Errors
-    /// The admin port can't be opened, for example because another process uses it.
     pub async fn bind(address: IpAddr, port: u16) -> Result<Self, BindError> {
         let requested = SocketAddr::new(address, port);
         let bind_error = |source| BindError {
@@ -111,7 +104,6 @@ impl Admin {
         Ok(Self { listener, address })
     }
 
-    /// Returns the address on which the server listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -119,10 +111,8 @@ impl Admin {
 
     /// Serves the admin port until `tasks` is asked to stop; open requests are then answered first.
     pub fn serve(self, router: Router, tasks: &Tasks) {
-        let connections = tasks.clone();
-        tasks.spawn("admin", async move {
-            accept_connections(self.listener, router, connections).await;
-        });
+        let accepting = accept_connections(self.listener, router, tasks.clone());
+        tasks.spawn("admin", accepting);
     }
 }
 
@@ -131,8 +121,7 @@ impl Admin {
 pub struct Late(Arc<OnceLock<Router>>);
 
 impl Late {
-    /// Returns a router that passes every request on to the routes that [`Late::attach`] is given. Before that
-    /// call, it answers 503.
+    /// Returns a router that answers 503 until [`Late::attach`] is called, and then passes every request on.
     pub fn routes(&self) -> Router {
         Router::new()
             .fallback(forward_if_attached)
@@ -149,23 +138,18 @@ async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -
     let Some(router) = late.0.get() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response();
     };
-    match router.clone().oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    }
+    router.clone().oneshot(request).await.into_response()
 }
 
 /// Returns the routes `/livez`, `/readyz` and `/metrics`, which need no token.
 pub fn probes(probes: Probes) -> Router {
     let scrapes = Arc::new(Semaphore::new(MAX_CONCURRENT_SCRAPES));
     let metrics = move |state| metrics_text(state, Arc::clone(&scrapes));
+    let known_hosts_only = middleware::from_fn(token::to_known_host);
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
-        .route(
-            "/metrics",
-            get(metrics).layer(middleware::from_fn(token::to_known_host)),
-        )
+        .route("/metrics", get(metrics).layer(known_hosts_only))
         .with_state(probes)
 }
 
@@ -173,14 +157,11 @@ pub fn probes(probes: Probes) -> Router {
 pub fn contract(document: String) -> Router {
     let document = Bytes::from(document);
     let json = [(header::CONTENT_TYPE, "application/json")];
-    Router::new().route(
-        "/openapi.json",
-        get(move || async move { (json, document) }),
-    )
+    let serve_document = move || async move { (json, document) };
+    Router::new().route("/openapi.json", get(serve_document))
 }
 
-/// Answers `/readyz`, which says whether the process is ready. With `?verbose`, the answer also lists the
-/// conditions (readiness gates) that are met, as that of a Kubernetes API server does.
+/// Answers `/readyz`. With `?verbose`, it also lists the open gates, as a Kubernetes API server does.
 async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Response {
     let gates = probes.readiness.gates();
     let is_ready = gates.iter().all(|(_, reason)| reason.is_none());
@@ -218,11 +199,10 @@ async fn metrics_text(State(probes): State<Probes>, scrapes: Arc<Semaphore>) -> 
     let _permit = scrapes.acquire().await;
     match metrics::text(&probes.registry) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
-        Err(error) => (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("gather metrics: {error}\n"),
-        )
-            .into_response(),
+        Err(error) => {
+            let message = format!("gather metrics: {error}\n");
+            (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
+        }
     }
 }
 
@@ -264,10 +244,7 @@ async fn serve_connection(
         async move {
             let _busy = busy;
             let answer = tokio::time::timeout(REQUEST_TIMEOUT, answer).await;
-            Ok::<_, Infallible>(match answer {
-                Ok(Ok(response)) => response,
-                Err(_elapsed) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-            })
+            answer.unwrap_or_else(|_elapsed| Ok(StatusCode::SERVICE_UNAVAILABLE.into_response()))
         }
     });
     let connection = hyper::server::conn::http1::Builder::new()

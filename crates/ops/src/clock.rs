@@ -35,8 +35,7 @@ pub struct Reading {
 pub struct FleetClock {
     local: Arc<dyn Clock>,
     started_at: Instant,
-    /// The API server's time at the instant `began`, in milliseconds since the Unix epoch. [`UNSET`]: that isn't
-    /// known yet, and this clock shows the machine's time.
+    /// The API server's Unix time at `started_at`; [`UNSET`] until it is known.
     start_millis: AtomicI64,
 }
 
@@ -47,10 +46,8 @@ impl Reading {
     /// and 0 if the two may be equal.
     #[must_use]
     pub const fn ahead(&self) -> i64 {
-        let min_offset = self
-            .asked
-            .0
-            .saturating_sub(self.server.0.saturating_add(999));
+        let server_at_latest = self.server.0.saturating_add(999);
+        let min_offset = self.asked.0.saturating_sub(server_at_latest);
         let max_offset = self.answered.0.saturating_sub(self.server.0);
         if min_offset <= 0 && max_offset >= 0 {
             return 0;
@@ -70,15 +67,11 @@ impl FleetClock {
         }
     }
 
-    /// Corrects this clock by the difference between the machine's clock and the API server's. `ahead` says by how
-    /// many milliseconds the machine's clock is ahead; it is negative if the clock is behind. Up to a difference of
+    /// Corrects this clock, given that the machine's is `ahead` of the API server's by so many milliseconds. Up to
     /// [`TOLERATED`], the machine's clock is used as it is: it is more exact, because it isn't rounded.
     pub fn set(&self, ahead: i64) {
-        let correction = if ahead.saturating_abs() > TOLERATED {
-            ahead
-        } else {
-            0
-        };
+        let is_skewed = ahead.saturating_abs() > TOLERATED;
+        let correction = if is_skewed { ahead } else { 0 };
         let now = self.local.now().0.saturating_sub(correction);
         let start_millis = now.saturating_sub(self.elapsed_millis());
         self.start_millis.store(start_millis, Ordering::Relaxed);
@@ -131,11 +124,8 @@ mod tests {
         };
         assert_eq!(ahead(5_900, 5_910, 5_000), 0);
         assert_eq!(ahead(5_000, 5_010, 5_000), 0);
-        assert_eq!(
-            ahead(1_000, 21_000, 5_000),
-            0,
-            "a slow answer tells nothing"
-        );
+        // A slow answer tells nothing.
+        assert_eq!(ahead(1_000, 21_000, 5_000), 0);
         assert_eq!(ahead(HOUR, HOUR + 1, 0), HOUR - 500);
         assert_eq!(ahead(0, 1_000, HOUR), 1 - HOUR);
     }

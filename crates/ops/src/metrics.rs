@@ -12,7 +12,7 @@ use prometheus::{
     Encoder as _, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts,
     Registry, TextEncoder,
     core::{Collector, Desc},
-    proto::MetricFamily,
+    proto::{Metric, MetricFamily},
 };
 
 /// Prefix of every metric's name.
@@ -64,19 +64,13 @@ impl Registrar<'_> {
 }
 
 /// Creates a registry with the process's own metrics.
-///
-/// # Errors
-/// A metric can't be registered. This never happens, because the registry is new.
 pub fn registry() -> prometheus::Result<Registry> {
     let registry = Registry::new_custom(Some(NAMESPACE.to_owned()), None)?;
-    let build = GaugeVec::new(
-        Opts::new("build_info", "The version of this binary; always 1"),
-        &["version"],
-    )?;
-    build
-        .with_label_values(&[env!("CARGO_PKG_VERSION")])
-        .set(1.0);
-    registry.register(Box::new(build))?;
+    let add = Registrar(&registry);
+    let options = Opts::new("build_info", "The version of this binary; always 1");
+    let build = add.put(GaugeVec::new(options, &["version"])?)?;
+    let version = env!("CARGO_PKG_VERSION");
+    build.with_label_values(&[version]).set(1.0);
     registry.register(Box::new(process::Process::new()?))?;
     Ok(registry)
 }
@@ -103,13 +97,8 @@ impl Collector for Nameless {
     fn collect(&self) -> Vec<MetricFamily> {
         let mut families = self.0.gather();
         families.retain(|family| {
-            let labels = family
-                .get_metric()
-                .iter()
-                .flat_map(prometheus::proto::Metric::get_label);
-            labels
-                .into_iter()
-                .all(|label| ![INGESTOR, "destination"].contains(&label.name()))
+            let mut labels = family.get_metric().iter().flat_map(Metric::get_label);
+            labels.all(|label| ![INGESTOR, "destination"].contains(&label.name()))
         });
         families
     }
@@ -117,9 +106,6 @@ impl Collector for Nameless {
 
 /// Returns a view of a registry without the metrics that name Ingestors or Destinations, for readers who may not
 /// know which there are.
-///
-/// # Errors
-/// The view can't be registered. This never happens, because its registry is new.
 pub fn nameless(registry: Registry) -> prometheus::Result<Registry> {
     let view = Registry::new();
     view.register(Box::new(Nameless(registry)))?;
@@ -140,10 +126,8 @@ mod tests {
         let text = |registry: &Registry| String::from_utf8(text(registry).unwrap()).unwrap();
         assert!(text(&registry).contains("team-a"));
         let shown = text(&nameless(registry).unwrap());
-        assert!(
-            !shown.contains("team-a") && !shown.contains("github"),
-            "{shown}"
-        );
+        assert!(!shown.contains("team-a"), "{shown}");
+        assert!(!shown.contains("github"), "{shown}");
         assert!(shown.contains("zen_fabric_build_info{version="), "{shown}");
     }
 

@@ -13,21 +13,18 @@ use std::{
 use tokio::sync::oneshot;
 use tracing::warn;
 
-/// Maximum number of texts that wait to be written to the process's output. While the queue is full, new ones are
-/// dropped.
+/// Maximum number of texts that wait to be written. Further ones are dropped.
 const QUEUE_CAPACITY: usize = 64;
 
 /// Maximum time for which [`Printer::tell`] waits until somebody reads the process's output. A reader that works
 /// needs only milliseconds.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Writes texts to the process's output in order, on a thread of its own, so that a pipe that nobody reads holds up
-/// nothing else.
+/// Writes texts to the process's output in order, on a thread of its own.
 #[derive(Debug)]
 pub struct Printer {
     queue: SyncSender<Text>,
-    /// True if the last text for the process's output was dropped, because too many texts waited to be written.
-    /// Only the first of several drops in a row is logged.
+    /// True if the last text was dropped. Only the first of several drops in a row is logged.
     was_full: AtomicBool,
 }
 
@@ -40,9 +37,6 @@ struct Text {
 impl Printer {
     /// Starts the thread that writes to `out`. Nothing waits for its end, because it may hang as long as nobody
     /// reads.
-    ///
-    /// # Errors
-    /// The thread can't be started.
     pub fn start(out: Box<dyn Write + Send>) -> io::Result<Self> {
         let (queue, texts) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new()
@@ -62,11 +56,7 @@ impl Printer {
         });
     }
 
-    /// Writes a text to the process's output and waits until that is done, but for at most a second if nobody
-    /// reads.
-    ///
-    /// # Errors
-    /// The text can't be written, for example because the reader of the pipe is gone.
+    /// Writes a text and waits until that is done, but for at most a second. Fails if the reader of the pipe is gone.
     pub async fn tell(&self, text: String) -> io::Result<()> {
         let (result_sender, result) = oneshot::channel();
         let result_sender = Some(result_sender);
@@ -82,11 +72,10 @@ impl Printer {
     }
 
     fn enqueue(&self, text: Text) {
-        let full = self.queue.try_send(text).is_err();
-        if full && !self.was_full.swap(full, Ordering::Relaxed) {
+        let is_full = self.queue.try_send(text).is_err();
+        let was_full = self.was_full.swap(is_full, Ordering::Relaxed);
+        if is_full && !was_full {
             warn!("nobody reads this process's output; what it would be told there is left out");
-        } else if !full {
-            self.was_full.store(false, Ordering::Relaxed);
         }
     }
 }
@@ -99,17 +88,14 @@ fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
     } in texts
     {
         let result = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-        match result_sender {
+        if let Some(result_sender) = result_sender {
             // This fails when nobody waits for the outcome any more.
-            Some(result_sender) => drop(result_sender.send(result)),
+            drop(result_sender.send(result));
+        } else if let Err(error) = result
+            && !std::mem::replace(&mut has_warned, true)
+        {
             // The process works on without a reader of its output.
-            None => {
-                if let Err(error) = result
-                    && !std::mem::replace(&mut has_warned, true)
-                {
-                    warn!(%error, "this process's output can't be written; not logged again");
-                }
-            }
+            warn!(%error, "this process's output can't be written; not logged again");
         }
     }
 }
@@ -120,7 +106,6 @@ mod tests {
 
     use super::*;
 
-    /// Returns a printer that writes to a pipe, and the pipe's reader.
     fn piped() -> (Printer, PipeReader) {
         let (reader, writer) = io::pipe().unwrap();
         (Printer::start(Box::new(writer)).unwrap(), reader)
@@ -133,10 +118,8 @@ mod tests {
         printer.tell("two\n".to_owned()).await.unwrap();
         printer.line("three");
         drop(printer);
-        assert_eq!(
-            io::read_to_string(&mut reader).unwrap(),
-            "one\ntwo\nthree\n"
-        );
+        let written = io::read_to_string(&mut reader).unwrap();
+        assert_eq!(written, "one\ntwo\nthree\n");
     }
 
     #[tokio::test]

@@ -9,9 +9,6 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 /// The limit stops cores that the kernel writes to a file. Those that it pipes to a program don't
 /// mind the limit: on Linux the process is marked as not dumpable, which also keeps out debuggers
 /// of its own user.
-///
-/// # Errors
-/// The kernel refuses the request.
 pub fn forbid_core_dumps() -> io::Result<()> {
     let zero = Rlimit {
         current: Some(0),
@@ -25,9 +22,6 @@ pub fn forbid_core_dumps() -> io::Result<()> {
 
 /// Lowers the priority of the calling thread and of the threads that it starts. If there isn't CPU for all, they
 /// get a tenth of what another thread of the process gets.
-///
-/// # Errors
-/// The kernel refuses the request.
 pub fn step_back() -> io::Result<()> {
     // Elsewhere than on Linux this would hold for the whole process.
     #[cfg(target_os = "linux")]

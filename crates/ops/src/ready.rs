@@ -22,15 +22,13 @@ pub struct Gate {
 }
 
 impl Readiness {
-    /// Creates the readiness of a process, to which conditions (gates) can be added. Without any, the process
-    /// counts as ready.
+    /// Creates a readiness without gates, which counts as ready.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a condition for the process to be ready, as a readiness gate. The condition counts as not met, for the
-    /// reason "starting", until the gate is opened.
+    /// Adds a gate, which is shut for the reason "starting" until it is opened.
     pub fn gate(&self, name: &'static str) -> Gate {
         let gate = Gate {
             name,
@@ -40,50 +38,38 @@ impl Readiness {
         gate
     }
 
-    /// Returns the readiness gates that are shut, which are the conditions that aren't met, each with the reason.
-    /// Empty if the process is ready.
+    /// Returns the shut gates, each with the reason. Empty if the process is ready.
     #[must_use]
     pub fn waiting(&self) -> Vec<(&'static str, String)> {
-        let gates = self.gates.lock();
+        let gates = self.gates().into_iter();
         gates
-            .iter()
-            .filter_map(|(name, reason)| Some((*name, reason.clone()?)))
+            .filter_map(|(name, reason)| Some((name, reason?)))
             .collect()
     }
 
-    /// Returns why the condition of a readiness gate isn't met. `None`: it is met, or there is no gate of this
-    /// name.
+    /// Returns why a gate is shut. `None`: it is open, or there is no gate of this name.
     #[must_use]
     pub fn why(&self, name: &str) -> Option<String> {
-        let gates = self.gates.lock();
-        gates.get(name).cloned().flatten()
+        self.gates.lock().get(name).cloned().flatten()
     }
 
-    /// Returns the names of all readiness gates, each with the reason why its condition isn't met. `None`: it is
-    /// met.
+    /// Returns all gates, each with the reason why it is shut. `None`: it is open.
     #[must_use]
     pub fn gates(&self) -> Vec<(&'static str, Option<String>)> {
-        let gates = self.gates.lock();
-        gates
-            .iter()
-            .map(|(name, reason)| (*name, reason.clone()))
-            .collect()
+        self.gates.lock().clone().into_iter().collect()
     }
 }
 
 impl Gate {
-    /// Opens the readiness gate, because its condition is met.
     pub fn open(&self) {
         self.set(None);
     }
 
-    /// Shuts the readiness gate, for the reason `reason`.
     pub fn shut(&self, reason: impl Into<String>) {
         self.set(Some(reason.into()));
     }
 
     fn set(&self, reason: Option<String>) {
-        let mut gates = self.readiness.gates.lock();
-        gates.insert(self.name, reason);
+        self.readiness.gates.lock().insert(self.name, reason);
     }
 }

@@ -14,15 +14,12 @@ use serde::Serialize;
 #[doc(hidden)]
 pub use RecentEvent as Kept;
 
-/// Maximum number of recent events that are kept of one Ingestor for the admin port's web page.
 const MAX_PER_INGESTOR: usize = 200;
 
-/// Largest payload that is kept for the admin port's web page, in bytes. Larger events are kept without their
-/// payload.
+/// Larger events are kept without their payload.
 const MAX_PAYLOAD_BYTES: usize = 64 * 1_024;
 
-/// Maximum number of events that are copied for the admin port's web page in one second, in addition to the first
-/// of each Ingestor. More would cost senders time.
+/// More copies would cost senders time. Each Ingestor's first event of a second is copied in any case.
 const MAX_COPIES_PER_SECOND: u32 = 200;
 
 /// One row on the admin port's web page: an event and its result.
@@ -31,16 +28,13 @@ pub struct Row {
     /// Event type, such as `github_push`. Empty while it isn't known.
     pub event: String,
     pub kind: Kind,
-    /// Result of the event in a word or two, such as `Filtered` or `Observation`. The web page shows it at the
-    /// beginning of the event's last column.
+    /// Result of the event in a word or two, such as `Filtered` or `Observation`.
     pub word: &'static str,
-    /// Details of the event's result, such as the name of the filter that dropped it. The web page shows them in
-    /// the same column as `word`, after a colon. Empty: there are none.
+    /// Details of the result, such as the name of the filter that dropped the event; may be empty.
     pub rest: String,
 }
 
-/// Kind of an event's result. It decides the colour of the event's row on the web page, and which filter of the
-/// page shows it.
+/// Kind of an event's result. It decides the colour of the row, and which filter of the page shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
@@ -60,8 +54,7 @@ pub struct RecentEvent {
     pub client: Option<IpAddr>,
     /// True if the payload was small enough to be kept.
     pub has_payload: bool,
-    /// True if the sender had delivered the same event before. If so, `record` has the journal position of the
-    /// first delivery.
+    /// True if the sender had delivered the event before; `record` then has the position of the first delivery.
     pub is_repeat: bool,
 }
 
@@ -89,9 +82,9 @@ struct Memory {
     last_id: u64,
     entries: BTreeMap<u64, Entry>,
     by_ingestor: HashMap<IngestorUid, IngestorEvents>,
-    /// Current second as a Unix time, and the number of events that were copied in it for the admin port's web
-    /// page. The number is limited, because copies cost senders time.
-    second: (i64, u32),
+    /// Unix time of the second in which `copies` were made.
+    second: i64,
+    copies: u32,
 }
 
 /// The recent events of one Ingestor, oldest first.
@@ -176,11 +169,12 @@ impl Memory {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
         let is_first = events.is_none_or(|events| events.newest_second != second);
-        if self.second.0 != second {
-            self.second = (second, 0);
+        if self.second != second {
+            self.second = second;
+            self.copies = 0;
         }
-        self.second.1 += 1;
-        is_first || self.second.1 <= MAX_COPIES_PER_SECOND
+        self.copies += 1;
+        is_first || self.copies <= MAX_COPIES_PER_SECOND
     }
 
     fn insert(&mut self, recent: RecentEvent, max_bytes: usize) {
@@ -188,19 +182,14 @@ impl Memory {
         if size > max_bytes {
             return;
         }
-        if self
-            .by_ingestor
-            .get(&uid)
-            .is_some_and(|events| events.ids.len() >= MAX_PER_INGESTOR)
-        {
+        let events = self.by_ingestor.get(&uid);
+        if events.is_some_and(|events| events.ids.len() >= MAX_PER_INGESTOR) {
             self.drop_oldest(&uid);
         }
         // The Ingestor with the most bytes gives way, so that a busy one doesn't push out a quiet one.
         while self.used_bytes + size > max_bytes {
-            let largest = self
-                .by_ingestor
-                .iter()
-                .max_by_key(|(_, events)| events.bytes);
+            let ingestors = self.by_ingestor.iter();
+            let largest = ingestors.max_by_key(|(_, events)| events.bytes);
             let Some(largest) = largest.map(|(uid, _)| uid.clone()) else {
                 return;
             };
@@ -236,8 +225,7 @@ impl Memory {
 }
 
 impl RecentEvent {
-    /// Returns how many bytes of memory the event takes. 512 of them are for its identifiers and for its row on the
-    /// web page.
+    /// Returns the bytes of memory that the event takes, with 512 for its identifiers and its row.
     fn size(&self) -> usize {
         let event = &self.record.event;
         let headers = event.headers.iter();

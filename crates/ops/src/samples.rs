@@ -11,9 +11,7 @@ pub struct Samples(Vec<f64>);
 pub struct Summary {
     pub count: usize,
     pub min: f64,
-    /// The median: half of the values are at most this.
     pub p50: f64,
-    /// The 99th percentile: 99 of 100 values are at most this.
     pub p99: f64,
     pub max: f64,
 }
@@ -40,8 +38,7 @@ impl Samples {
         self.0.is_empty()
     }
 
-    /// Returns the number, the extremes and the percentiles of the measured values, or `None` if there are no
-    /// values.
+    /// Returns the count, the extremes and the percentiles, or `None` if there are no values.
     #[must_use]
     pub fn summary(&self) -> Option<Summary> {
         let mut sorted = self.0.clone();
@@ -59,7 +56,7 @@ impl Samples {
 impl FromIterator<f64> for Samples {
     fn from_iter<I: IntoIterator<Item = f64>>(values: I) -> Self {
         let mut samples = Self::default();
-        values.into_iter().for_each(|value| samples.add(value));
+        samples.extend(values);
         samples
     }
 }

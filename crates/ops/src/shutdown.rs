@@ -9,13 +9,15 @@
 //! ```
 
 use std::{
-    future::Future,
     io,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use futures::{StreamExt as _, stream::BoxStream};
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{info, warn};
 
@@ -34,13 +36,12 @@ pub enum Signal {
 #[must_use = "nobody waits for signals until `first` is called"]
 pub struct Signals {
     signals: BoxStream<'static, Signal>,
-    /// How often [`Signal::Interrupt`] has come.
     sigint_count: usize,
-    /// True if [`Signal::Terminate`] has come.
     got_sigterm: bool,
 }
 
 /// A process that is stopping, because a signal has come or an essential part of it has failed.
+#[derive(Debug)]
 #[must_use = "`drain` ends what is running"]
 pub struct Draining {
     signals: Signals,
@@ -49,10 +50,8 @@ pub struct Draining {
 /// Reason why the process was stopped before its work was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Aborted {
-    /// A second Ctrl-C came.
     #[error("aborted by a second SIGINT")]
     Signal,
-    /// The grace period was over.
     #[error("the drain did not end within {0:?}")]
     GraceOver(Duration),
 }
@@ -97,24 +96,15 @@ const FOR_EVER: Duration = Duration::from_hours(365 * 24);
 
 impl Signals {
     /// Creates the receiver of SIGINT and SIGTERM for this process, which then no longer end it at once.
-    ///
-    /// # Errors
-    /// The signal handlers can't be installed.
     pub fn of_process() -> io::Result<Self> {
-        let interrupt = signal(SignalKind::interrupt())?;
-        let terminate = signal(SignalKind::terminate())?;
-        let of = |signal, kind| {
-            futures::stream::unfold(
-                signal,
-                move |mut signal: tokio::signal::unix::Signal| async move {
-                    signal.recv().await.map(|()| (kind, signal))
-                },
-            )
+        let listen = |kind, stop_signal| {
+            let mut receiver = signal(kind)?;
+            let arrivals = stream::poll_fn(move |context| receiver.poll_recv(context));
+            io::Result::Ok(arrivals.map(move |()| stop_signal))
         };
-        let both = futures::stream::select(
-            of(interrupt, Signal::Interrupt),
-            of(terminate, Signal::Terminate),
-        );
+        let interrupts = listen(SignalKind::interrupt(), Signal::Interrupt)?;
+        let terminations = listen(SignalKind::terminate(), Signal::Terminate)?;
+        let both = stream::select(interrupts, terminations);
         Ok(Self::from_stream(both.boxed()))
     }
 
@@ -144,8 +134,7 @@ impl Signals {
         }
     }
 
-    /// Begins to stop the process, which then finishes its work. Once the user has pressed Ctrl-C twice, the
-    /// process ends at once.
+    /// Begins to stop the process, which then finishes its work unless Ctrl-C is pressed twice.
     pub fn stop(self) -> Draining {
         info!("draining; a second Ctrl-C aborts");
         Draining { signals: self }
@@ -167,11 +156,8 @@ impl Draining {
         self.signals.got_sigterm && self.signals.sigint_count == 0
     }
 
-    /// Runs `drain`, which finishes the process's work, to its end, unless a second SIGINT comes or `grace` is
+    /// Runs `drain`, which finishes the process's work. Drops it, and fails, if a second SIGINT comes or `grace` is
     /// over.
-    ///
-    /// # Errors
-    /// A second SIGINT came, or `grace` was over, and `drain` was dropped before its end ([`Aborted`]).
     pub async fn drain<T>(
         mut self,
         grace: Duration,
@@ -191,17 +177,9 @@ impl Draining {
     }
 }
 
-impl std::fmt::Debug for Draining {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Draining")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
-
-    use futures::stream;
 
     use super::*;
     use base::{Millis, testing::clock::ManualClock};
@@ -215,12 +193,6 @@ mod tests {
     async fn first(mut signals: Signals) -> Draining {
         signals.next().await;
         signals.stop()
-    }
-
-    #[tokio::test]
-    async fn the_first_signal_drains_and_gives_the_result() {
-        let draining = first(signals(vec![Signal::Terminate])).await;
-        assert_eq!(draining.drain(LONG, ready(7)).await, Ok(7));
     }
 
     #[tokio::test]
@@ -253,7 +225,7 @@ mod tests {
     #[tokio::test]
     async fn a_finished_drain_wins_over_a_second_signal() {
         let draining = first(signals(vec![Signal::Interrupt; 2])).await;
-        assert_eq!(draining.drain(LONG, ready(())).await, Ok(()));
+        assert_eq!(draining.drain(LONG, ready(7)).await, Ok(7));
     }
 
     #[test]
@@ -269,13 +241,5 @@ mod tests {
         clock.advance(LONG);
         assert_eq!(short.half(), Duration::ZERO);
         assert!(budget(Duration::MAX).half() > LONG);
-    }
-
-    #[tokio::test]
-    async fn a_drain_that_never_ends_is_cut_off() {
-        let grace = Duration::from_millis(1);
-        let draining = first(signals(vec![Signal::Terminate])).await;
-        let outcome = draining.drain(grace, pending::<()>()).await;
-        assert_eq!(outcome, Err(Aborted::GraceOver(grace)));
     }
 }

@@ -71,10 +71,8 @@ const FLUSH_TIMEOUT: Duration = EXPORT_TIMEOUT;
 /// Error while logs or traces were started.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The filter of log lines is wrong.
     #[error("read the log filter")]
     Filter(#[source] ParseError),
-    /// The exporter that sends traces to the collector could not be built.
     #[error("build the OTLP exporter for {endpoint}")]
     Exporter {
         endpoint: String,
@@ -114,17 +112,10 @@ impl Telemetry {
     where
         W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
     {
+        let rename = |filter: String, (from, to): &(&str, &str)| filter.replace(from, to);
         let by_module = &config.log_filter;
-        let by_crate = MODULE_TO_CRATE
-            .iter()
-            .fold(by_module.clone(), |filter, (module, name)| {
-                filter.replace(module, name)
-            });
-        let by_part = CRATE_TO_PART
-            .iter()
-            .fold(by_crate.clone(), |filter, (whole, part)| {
-                filter.replace(whole, part)
-            });
+        let by_crate = MODULE_TO_CRATE.iter().fold(by_module.clone(), rename);
+        let by_part = CRATE_TO_PART.iter().fold(by_crate.clone(), rename);
         let filter = EnvFilter::builder()
             .parse(format!(
                 "{NOISY_TARGET}=off,{by_module},{by_crate},{by_part},{TRACES}=off"
@@ -134,22 +125,18 @@ impl Telemetry {
         let subscriber: Sink = match &provider {
             // Without a layer for traces the filter is one of the whole subscriber: spans that it
             // turns off are never made. A filter of one layer would only keep them from that layer.
-            None => Box::new(
-                Registry::default()
-                    .with(filter)
-                    .with(log_layer(config.log_format, writer)),
-            ),
+            None => {
+                let logs = log_layer(config.log_format, writer);
+                Box::new(Registry::default().with(filter).with(logs))
+            }
             Some(provider) => {
                 let traces = tracing_opentelemetry::layer()
                     .with_tracer(provider.tracer("zen-fabric"))
                     .with_location(false)
                     .with_threads(false)
                     .with_filter(Targets::new().with_target(TRACES, LevelFilter::INFO));
-                Box::new(
-                    Registry::default()
-                        .with(log_layer(config.log_format, writer).with_filter(filter))
-                        .with(traces),
-                )
+                let logs = log_layer(config.log_format, writer).with_filter(filter);
+                Box::new(Registry::default().with(logs).with(traces))
             }
         };
         Ok((
@@ -166,11 +153,9 @@ impl Telemetry {
             return;
         };
         // This blocks until the exporter's thread is done, which needs this runtime to send.
-        let flushed = tokio::task::spawn_blocking(move || {
-            provider.shutdown_with_timeout(time_left.min(FLUSH_TIMEOUT))
-        })
-        .await;
-        if let Ok(Err(error)) = flushed {
+        let timeout = time_left.min(FLUSH_TIMEOUT);
+        let flushing = tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(timeout));
+        if let Ok(Err(error)) = flushing.await {
             warn!(%error, "the last spans did not reach the collector");
         }
     }
@@ -192,12 +177,10 @@ fn tracer_provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvide
     let Some(endpoint) = &config.otlp_endpoint else {
         return Ok(None);
     };
-    let headers = config
-        .otlp_headers
-        .as_ref()
-        .map_or(Ok(MetadataMap::new()), |headers| {
-            parse_headers(headers.expose_secret())
-        })?;
+    let headers = match &config.otlp_headers {
+        Some(text) => parse_headers(text.expose_secret())?,
+        None => MetadataMap::new(),
+    };
     let mut exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_tonic()
         .with_endpoint(endpoint)
@@ -215,16 +198,13 @@ fn tracer_provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvide
         .with_service_name("zen-fabric")
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .build();
-    let sampler = Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(
-        config.otlp_sample_ratio,
-    )));
-    Ok(Some(
-        SdkTracerProvider::builder()
-            .with_batch_exporter(exporter)
-            .with_sampler(sampler)
-            .with_resource(resource)
-            .build(),
-    ))
+    let by_ratio = Sampler::TraceIdRatioBased(config.otlp_sample_ratio);
+    let provider = SdkTracerProvider::builder()
+        .with_batch_exporter(exporter)
+        .with_sampler(Sampler::ParentBased(Box::new(by_ratio)))
+        .with_resource(resource)
+        .build();
+    Ok(Some(provider))
 }
 
 fn is_https(endpoint: &str) -> bool {

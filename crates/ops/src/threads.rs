@@ -1,6 +1,6 @@
 //! Runs a part of the process on threads of its own, so that it doesn't delay the other parts.
 
-use std::{future::Future, io};
+use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::context::TokioContext;
@@ -24,9 +24,6 @@ pub struct Threads {
 }
 
 /// Creates a runtime with `count` threads for tasks, or with one per CPU.
-///
-/// # Errors
-/// The threads can't be started.
 pub fn runtime(name: &str, count: Option<usize>) -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     if let Some(count) = count {
@@ -42,9 +39,6 @@ pub fn runtime(name: &str, count: Option<usize>) -> io::Result<Runtime> {
 
 impl Threads {
     /// Starts a tokio runtime that has `count` threads of its own.
-    ///
-    /// # Errors
-    /// The threads can't be started.
     pub fn start(name: &str, count: usize) -> io::Result<Self> {
         let runtime = runtime(name, Some(count))?;
         Ok(Self {
@@ -59,8 +53,7 @@ impl Threads {
         Tasks::on(self.handle.clone())
     }
 
-    /// Runs the future `future` on the calling thread. The connections that it opens and the tasks that it starts
-    /// are served by the threads of this runtime.
+    /// Runs `future` on the calling thread, while this runtime serves the connections and tasks that it creates.
     pub async fn make<F: Future>(&self, future: F) -> F::Output {
         TokioContext::new(future, self.handle.clone()).await
     }

@@ -18,12 +18,10 @@ pub(super) struct Connections {
 /// An open connection to the admin port. The value is dropped when the connection ends.
 #[derive(Debug, Default)]
 pub(super) struct Connection {
-    /// True if a request is being answered.
     is_busy: AtomicBool,
     eviction: CancellationToken,
 }
 
-/// Marks a connection to the admin port as busy until this value is dropped.
 #[derive(Debug)]
 pub(super) struct BusyGuard(Arc<Connection>);
 
@@ -33,8 +31,7 @@ impl Connections {
         Self { limit, tracked }
     }
 
-    /// Adds a connection. If there are too many, the oldest idle one is closed, or the oldest of all if none is
-    /// idle.
+    /// Adds a connection. At the limit, it evicts the oldest idle one, or the oldest of all if none is idle.
     pub(super) fn open(&mut self) -> Arc<Connection> {
         self.tracked.retain(|weak| weak.strong_count() > 0);
         if self.tracked.len() >= self.limit {

@@ -1,7 +1,7 @@
 //! Serves the admin port's routes that need a token: the numbers of events, and the dead letters to look at and to
 //! replay.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, str::FromStr as _, sync::Arc};
 
 use axum::{
     Json, Router,
@@ -25,8 +25,7 @@ use base::{Event, IngestorUid, Origin, SpecDigest};
 use decide::names;
 use journal::{AppendError, DeadLetter, Journal, facts::FactSource};
 
-/// Number of dead letters on a page of the list, unless the caller asks for another number, which may be 500 at
-/// most.
+/// Number of dead letters on a page, unless the caller asks for another.
 const DEFAULT_PAGE_SIZE: usize = 100;
 const MAX_PAGE_SIZE: usize = 500;
 
@@ -79,19 +78,8 @@ pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
 
 // === answers ===
 
-/// An error answer of the admin port, with its status and what went wrong.
+/// An error answer of the admin port: its status, and what went wrong.
 pub(super) struct ErrorResponse(pub(super) StatusCode, pub(super) String);
-
-impl ErrorResponse {
-    fn letter_not_found(name: &str) -> Self {
-        Self(
-            StatusCode::NOT_FOUND,
-            format!(
-                "there is no dead letter {name}: its time may be over; `zen-fabric events list` shows all"
-            ),
-        )
-    }
-}
 
 impl From<wire::NoLetterName> for ErrorResponse {
     fn from(error: wire::NoLetterName) -> Self {
@@ -115,10 +103,8 @@ impl Events {
     fn identify_ingestor(&self, uid: &IngestorUid) -> wire::Whose {
         let name = self.journal.spec_in_force(uid).and_then(|spec| {
             let spec: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
-            Some(format!(
-                "{}/{}",
-                spec.ingestor.namespace, spec.ingestor.name
-            ))
+            let ingestor = spec.ingestor;
+            Some(format!("{}/{}", ingestor.namespace, ingestor.name))
         });
         wire::Whose {
             uid: uid.to_string(),
@@ -128,10 +114,10 @@ impl Events {
 
     async fn find_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
         let id = name.parse::<wire::LetterName>()?;
-        self.journal
-            .letter(id.0)
-            .await
-            .ok_or_else(|| ErrorResponse::letter_not_found(name))
+        self.journal.letter(id.0).await.ok_or_else(|| {
+let detail = format!("there is no dead letter {name}: its time may be over; `zen-fabric events list` shows all");
+ErrorResponse(StatusCode::NOT_FOUND, detail)
+})
     }
 }
 
@@ -141,11 +127,13 @@ async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
     let items = tallies
         .into_iter()
         .map(|(uid, tally)| {
-            wire::IngestorTally::of(
-                events.identify_ingestor(&uid),
+            let share = events.journal.share(&uid);
+            wire::IngestorTally {
+                ingestor: events.identify_ingestor(&uid),
                 tally,
-                events.journal.share(&uid),
-            )
+                share_used: share.used,
+                share_limit: share.limit,
+            }
         })
         .collect();
     Json(wire::Tallies {
@@ -169,15 +157,11 @@ async fn list(
         .limit
         .unwrap_or(DEFAULT_PAGE_SIZE)
         .clamp(1, MAX_PAGE_SIZE);
-    let after = query
-        .after
-        .map(|name| name.parse::<wire::LetterName>())
-        .transpose()?;
-    let letters = events
-        .journal
-        .letters(after.map(|name| name.0), limit)
-        .await;
-    let mut names = wire::Names::new();
+    let after = query.after.as_deref().map(wire::LetterName::from_str);
+    let after = after.transpose()?.map(|name| name.0);
+    let letters = events.journal.letters(after, limit).await;
+    // Each Ingestor is looked up once for a page.
+    let mut names = BTreeMap::new();
     let items: Vec<wire::Summary> = letters
         .into_iter()
         .map(|letter| {
@@ -187,9 +171,8 @@ async fn list(
             wire::Summary::new(letter, ingestor.clone())
         })
         .collect();
-    let next = (items.len() == limit)
-        .then(|| items.last().map(|last| last.id.clone()))
-        .flatten();
+    let last_of_full_page = items.last().filter(|_| items.len() == limit);
+    let next = last_of_full_page.map(|last| last.id.clone());
     Ok(Json(wire::Page { items, next }))
 }
 
@@ -226,35 +209,26 @@ async fn replay(
         wire::Replay::default()
     } else {
         serde_json::from_slice(&body).map_err(|error| {
-            ErrorResponse(
-                StatusCode::BAD_REQUEST,
-                format!("read the request: {error}"),
-            )
+            let detail = format!("read the request: {error}");
+            ErrorResponse(StatusCode::BAD_REQUEST, detail)
         })?
     };
     let name = format!("{log}/{position}/{index}");
     let letter = events.find_letter(&name).await?;
     let uid = &letter.event.ingestor;
-    let is_routed = events
-        .facts
-        .facts(uid)
-        .is_some_and(|facts| facts.generation.is_some());
+    let facts = events.facts.facts(uid);
+    let is_routed = facts.is_some_and(|facts| facts.generation.is_some());
     let spec = events.journal.spec_in_force(uid).filter(|_| is_routed);
     let Some(spec) = spec else {
-        return Err(ErrorResponse(
-            StatusCode::NOT_FOUND,
-            format!(
-                "the Ingestor of {name} is disabled, deleted or has no decision spec in force: enable it, or let the letter age"
-            ),
-        ));
+        let detail = format!(
+            "the Ingestor of {name} is disabled, deleted or has no decision spec in force: enable it, or let the letter age"
+        );
+        return Err(ErrorResponse(StatusCode::NOT_FOUND, detail));
     };
     let event = replay_event(&letter, spec.digest);
     let event_id = event.event_id.to_string();
-    let record = events
-        .journal
-        .replay(event, request.force)
-        .await
-        .map_err(|error| replay_error(&name, &error))?;
+    let appended = events.journal.replay(event, request.force).await;
+    let record = appended.map_err(|error| replay_error(&name, &error))?;
     let replayed = wire::Replayed {
         record: record.to_string(),
         event_id,
@@ -263,21 +237,20 @@ async fn replay(
 }
 
 fn replay_error(name: &str, error: &AppendError) -> ErrorResponse {
-    match error {
-        AppendError::AlreadyReplayed => ErrorResponse(
-            StatusCode::CONFLICT,
-            format!("{name} was replayed before; force it to do so again"),
-        ),
-        AppendError::ShareFull => ErrorResponse(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
-        AppendError::UnknownSpec(_) | AppendError::Conflict(_) => ErrorResponse(
-            StatusCode::CONFLICT,
-            format!("replay {name} again: {error}"),
-        ),
-        AppendError::TooLarge { .. } => {
-            ErrorResponse(StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
+    let status = match error {
+        AppendError::AlreadyReplayed => {
+            let detail = format!("{name} was replayed before; force it to do so again");
+            return ErrorResponse(StatusCode::CONFLICT, detail);
         }
+        AppendError::UnknownSpec(_) | AppendError::Conflict(_) => {
+            let detail = format!("replay {name} again: {error}");
+            return ErrorResponse(StatusCode::CONFLICT, detail);
+        }
+        AppendError::ShareFull => StatusCode::TOO_MANY_REQUESTS,
+        AppendError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         AppendError::Full | AppendError::NoSpace | AppendError::Disk(_) | AppendError::Closing => {
-            ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
+            StatusCode::SERVICE_UNAVAILABLE
         }
-    }
+    };
+    ErrorResponse(status, error.to_string())
 }

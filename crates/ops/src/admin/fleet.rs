@@ -22,15 +22,14 @@ use super::token::{self, Token};
 use api::ingestor::{Followers, Missing};
 pub use journal::outgoing::StoredObservations;
 
-/// State of the fleet (all gateways and cores of one installation), as one of its replicas sees it.
+/// State of the fleet, as one of its replicas sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     pub fleet: String,
     /// Region of the replica that has made this answer.
     pub region: String,
-    /// The replica that has made this answer, as `pod#incarnation`. The incarnation is a number, another one for
-    /// each start of the process. Absent at the start, until the replica has this number.
+    /// The replica that answers, as `pod#incarnation`. Absent at the start, until it has an incarnation.
     pub answered_by: Option<String>,
     /// Name of the Pod of the replica that has made this answer.
     pub pod: String,
@@ -77,12 +76,10 @@ pub struct Member {
     /// Buckets that the replica owns, by the version of the `ShardMap` that gave them to it, such as
     /// `{"117": "0-3,9"}`.
     pub epochs: BTreeMap<u64, String>,
-    /// State of the connection from the answering replica to the one described here: `reached`, `refused`,
-    /// or `silent` if it gets no answer.
+    /// State of the answering replica's connection to this one: `reached`, `refused`, or `silent`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub link: Option<String>,
-    /// The replica's permission to write Observations and statuses at the moment: `open` or `shut`. A replica knows
-    /// this only of itself, so the field is missing for all replicas but the one that answers.
+    /// The replica's permission to write: `open` or `shut`. Only its own answer has this field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gate: Option<String>,
     /// Number of events that wait for the replica to process them. Only the replica's own answer has this field.
@@ -184,7 +181,7 @@ mod tests {
     use super::*;
     use api::ingestor::Follower;
 
-    /// A fake replica whose status names one Ingestor. The tests check which callers see this name.
+    /// A replica whose status names one Ingestor.
     #[derive(Debug)]
     struct FleetWithSource;
 

@@ -24,7 +24,7 @@ pub trait Regions: Send + Sync + fmt::Debug + 'static {
     fn all(&self) -> Vec<Region>;
 }
 
-/// Returns the admin port's route `/regions`, which shows the state of all regions.
+/// Returns the route `/regions`.
 pub fn open(regions: Arc<dyn Regions>) -> Router {
     Router::new()
         .route("/regions", get(all))

@@ -37,6 +37,7 @@ pub struct Retirement {
 
 /// A gateway that can retire: it accepts no more events, and cores finish those that it has.
 pub trait Retiring: Send + Sync + fmt::Debug + 'static {
+    /// Returns how far the retirement is.
     fn standing(&self) -> Retirement;
 
     /// Retires the gateway: it accepts no more events, not even after a restart. If `end` is set, the process ends
@@ -55,15 +56,13 @@ pub trait Retiring: Send + Sync + fmt::Debug + 'static {
 }
 
 #[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct RetireQuery {
-    #[serde(default)]
     end: bool,
-    #[serde(default)]
     undo: bool,
 }
 
-/// Returns the routes of `/retire`, by which a gateway is told to accept no more events, so that it can be removed.
-/// They need `token`.
+/// Returns the routes of `/retire`, which need `token`.
 pub fn routes(gateway: Arc<dyn Retiring>, token: Token) -> Router {
     Router::new()
         .route("/retire", get(standing).post(retire))

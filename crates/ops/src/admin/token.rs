@@ -34,7 +34,7 @@ pub const PAGE_FILE: &str = "page-token";
 #[derive(Clone, Debug)]
 pub struct Token {
     secret: SecretString,
-    /// A second token. Callers may send either of the two. `None`: only the first one is accepted.
+    /// A second token that is accepted, too.
     alternative: Option<SecretString>,
 }
 
@@ -59,12 +59,8 @@ impl Token {
         Ok(token)
     }
 
-    /// Creates a token for the admin port's web page, and writes it into `data_dir`. If `reuse` is set and an
-    /// earlier process has left a token there, that one is used again, so that an open page works on after a
-    /// restart.
-    ///
-    /// # Errors
-    /// The random source or the disk fails.
+    /// Creates a token for the web page, and writes it into `data_dir`. With `reuse`, the token of an earlier process
+    /// is used again, so that an open page works on after a restart.
     pub fn write_page(data_dir: &Path, reuse: bool) -> Result<Self, FileError> {
         let path = data_dir.join(PAGE_FILE);
         match fs::read_to_string(&path) {
@@ -119,11 +115,7 @@ impl Token {
         Self::read_file(data_dir, TOKEN_FILE)
     }
 
-    /// Reads a token for the admin port from the file `name` in `data_dir`, and the port's URL from the file
-    /// `admin-url` there.
-    ///
-    /// # Errors
-    /// A file can't be read, as in [`Token::read`].
+    /// Reads the token in the file `name` of `data_dir`, and the admin port's URL.
     pub fn read_file(data_dir: &Path, name: &str) -> Result<(Self, String), FileError> {
         let read = |name| {
             let path = data_dir.join(name);
@@ -169,9 +161,10 @@ fn write_atomically(path: &Path, text: &str) -> Result<(), FileError> {
         source,
     };
     let temporary = path.with_extension("new");
-    match fs::remove_file(&temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
-        Ok(()) | Err(_) => {}
+    if let Err(error) = fs::remove_file(&temporary)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(write_error(error));
     }
     let mut file = OpenOptions::new()
         .write(true)
@@ -186,8 +179,7 @@ fn write_atomically(path: &Path, text: &str) -> Result<(), FileError> {
 /// Length of a token: 32 bytes in base64.
 const TOKEN_LENGTH: usize = 43;
 
-/// Returns the answer 403 if a request doesn't come from this machine's loopback address. `None`: it does, and may
-/// go on.
+/// Returns the answer 403 if a request doesn't come from a loopback address.
 fn refuse_unless_loopback(request: &Request) -> Option<Response> {
     let is_loopback = request
         .extensions()
@@ -197,7 +189,7 @@ fn refuse_unless_loopback(request: &Request) -> Option<Response> {
     (!is_loopback).then(|| (StatusCode::FORBIDDEN, message).into_response())
 }
 
-/// Passes a request on to its route if it comes from this machine's loopback address, and refuses it otherwise.
+/// Refuses a request unless it comes from a loopback address.
 pub async fn from_here(request: Request, next: Next) -> Response {
     match refuse_unless_loopback(&request) {
         Some(refusal) => refusal,
@@ -210,7 +202,7 @@ pub async fn from_here(request: Request, next: Next) -> Response {
 pub async fn to_known_host(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST);
     if refuse_unless_loopback(&request).is_some()
-        || host.is_none_or(|host| is_private_host(host.to_str().ok()))
+        || host.is_none_or(|host| host.to_str().is_ok_and(is_private_host))
     {
         return next.run(request).await;
     }
@@ -220,8 +212,8 @@ pub async fn to_known_host(request: Request, next: Next) -> Response {
 }
 
 /// Returns whether a header `Host` has an address, or a name that nobody can have on the internet.
-fn is_private_host(host: Option<&str>) -> bool {
-    let Some(Ok(host)) = host.map(str::parse::<Authority>) else {
+fn is_private_host(host: &str) -> bool {
+    let Ok(host) = host.parse::<Authority>() else {
         return false;
     };
     let name = host.host().trim_end_matches('.').to_ascii_lowercase();
@@ -232,8 +224,7 @@ fn is_private_host(host: Option<&str>) -> bool {
         || private_suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 
-/// Passes a request on to its route if it comes from this machine's loopback address and shows the token, and
-/// refuses it otherwise.
+/// Refuses a request unless it comes from a loopback address and shows the token.
 pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> Response {
     if let Some(refusal) = refuse_unless_loopback(&request) {
         return refusal;
@@ -260,11 +251,8 @@ mod tests {
         let address = SocketAddr::from(([127, 0, 0, 1], 8081));
         let first = Token::write(dir.path(), address).unwrap();
         let second = Token::write(dir.path(), address).unwrap();
-        let mode = fs::metadata(dir.path().join(TOKEN_FILE))
-            .unwrap()
-            .permissions()
-            .mode();
-        assert_eq!(mode & 0o777, 0o600);
+        let metadata = fs::metadata(dir.path().join(TOKEN_FILE)).unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
         let (read, url) = Token::read(dir.path()).unwrap();
         assert_eq!(url, "http://127.0.0.1:8081");
         assert!(second.accepts(read.bearer().as_bytes()));
@@ -287,7 +275,7 @@ mod tests {
             "host.docker.internal",
         ];
         for host in known {
-            assert!(is_private_host(Some(host)), "{host}");
+            assert!(is_private_host(host), "{host}");
         }
         for host in [
             "evil.example:8081",
@@ -296,7 +284,7 @@ mod tests {
             "a b",
             "",
         ] {
-            assert!(!is_private_host(Some(host)), "{host}");
+            assert!(!is_private_host(host), "{host}");
         }
     }
 

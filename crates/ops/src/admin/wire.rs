@@ -1,14 +1,13 @@
 //! The JSON that the admin server's guarded routes exchange with their callers.
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
 use base::{LetterId, LogId, Position, RecordId};
-use journal::{LetterSummary, Share, Tally};
+use journal::{LetterSummary, Tally};
 
-/// Name by which people and requests refer to a dead letter: `log/position/index`. `log` is the journal's id in
-/// hexadecimal.
+/// Name of a dead letter: `log/position/index`, where `log` is the journal's id in hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LetterName(pub LetterId);
 
@@ -62,7 +61,6 @@ pub struct Whose {
 pub struct Summary {
     /// Name of the dead letter, `log/position/index`; see [`LetterName`].
     pub id: String,
-    /// The Ingestor to which the dead letter's event had come.
     pub ingestor: Whose,
     /// Reason why the event is a dead letter: one stable word, such as `KeyReused`.
     pub reason: String,
@@ -74,7 +72,6 @@ pub struct Summary {
     pub accepted_at: String,
     pub event_id: String,
     pub replayed: bool,
-    /// Size of the event's body in bytes.
     pub body_bytes: usize,
 }
 
@@ -91,8 +88,6 @@ pub struct Page {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Detail {
-    /// Id, reason and other fields of the dead letter. The list of dead letters has only these, without the event's
-    /// content.
     #[serde(flatten)]
     pub summary: Summary,
     /// The request's headers, without credentials.
@@ -106,7 +101,7 @@ pub struct Detail {
     pub body_base64: Option<String>,
 }
 
-/// Body of a request to replay a dead letter: to process its event again.
+/// Body of a request to replay a dead letter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Replay {
@@ -143,7 +138,6 @@ pub struct Tallies {
     /// Id of the gateway's journal, in hexadecimal.
     pub log: String,
     pub items: Vec<IngestorTally>,
-    /// Numbers of events of all Ingestors together.
     pub total: Tally,
 }
 
@@ -153,17 +147,6 @@ pub struct Problem {
     pub status: u16,
     /// Explanation why the request is refused, and of what the caller can do.
     pub detail: String,
-}
-
-impl IngestorTally {
-    pub(super) fn of(ingestor: Whose, tally: Tally, share: Share) -> Self {
-        Self {
-            ingestor,
-            tally,
-            share_used: share.used,
-            share_limit: share.limit,
-        }
-    }
 }
 
 impl Summary {
@@ -186,9 +169,6 @@ fn rfc3339(at: base::Millis) -> String {
     jiff::Timestamp::from_millisecond(at.0)
         .map_or_else(|_out_of_range| at.0.to_string(), |at| at.to_string())
 }
-
-/// Names of the Ingestors that were already looked up for a page of dead letters.
-pub(super) type Names = BTreeMap<base::IngestorUid, Whose>;
 
 #[cfg(test)]
 mod tests {

@@ -21,9 +21,6 @@ pub struct CoreAccount {
 impl CoreAccount {
     /// Asks the API server for the service account as which this process runs. Returns `None` if it runs as another
     /// user, such as that of a kubeconfig.
-    ///
-    /// # Errors
-    /// The API server doesn't answer.
     pub async fn ask(client: &Client) -> Result<Option<Self>, Failure> {
         let body = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";

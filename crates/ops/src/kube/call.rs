@@ -31,21 +31,17 @@ pub struct Call {
     pub object: String,
     /// Path and query of the URL.
     pub uri: String,
-    /// `Content-Type` of the body.
     pub content_type: &'static str,
     /// Body of the request; empty for a read.
     pub body: Bytes,
 }
 
-/// Media type JSON, that of most bodies.
 pub const JSON: &str = "application/json";
 
-/// Media type of a JSON merge patch.
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 
 impl Call {
-    /// Creates a request without a body. `object` names the object in error messages, and `uri` is the path and query
-    /// of the URL.
+    /// Creates a request without a body.
     #[must_use]
     pub fn new(verb: Verb, object: impl Into<String>, uri: impl Into<String>) -> Self {
         Self {
@@ -88,27 +84,31 @@ impl Call {
 /// # Errors
 /// The API server answers with another status than 2xx, or not within [`TIME_LIMIT`].
 pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
-    exchange_in_time(client, call, &[])
-        .await
-        .map(|(_, body)| body)
+    send_as(client, call, &[]).await
 }
 
 /// Sends a request as [`send`] does, but impersonates the first of these users who may do it.
-///
-/// # Errors
-/// The request fails, as in [`send`].
 pub async fn send_as(client: &Client, call: Call, users: &[String]) -> Result<Bytes, Failure> {
-    let answer = exchange_in_time(client, call, users).await;
-    answer.map(|(_, body)| body)
+    let response = exchange_in_time(client, &call, users).await?;
+    Ok(response.into_body())
 }
 
 async fn exchange_in_time(
     client: &Client,
-    call: Call,
+    call: &Call,
     users: &[String],
-) -> Result<(HeaderMap, Bytes), Failure> {
-    let answer = tokio::time::timeout(TIME_LIMIT, exchange(client, &call, users)).await;
-    let outcome = answer.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
+) -> Result<Response<Bytes>, Failure> {
+    let exchange = async {
+        let (head, body) = begin(client, call, users).await?.into_parts();
+        let body = read_body(body).await?;
+        if head.status.is_success() {
+            return Ok(Response::from_parts(head, body));
+        }
+        let retry_after = retry_after(&head.headers);
+        Err(Cause::from_answer(head.status.as_u16(), retry_after, &body))
+    };
+    let timed = tokio::time::timeout(TIME_LIMIT, exchange).await;
+    let outcome = timed.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
     outcome.map_err(|cause| call.failure(cause))
 }
 
@@ -121,9 +121,6 @@ pub async fn send_for<T: DeserializeOwned>(client: &Client, call: Call) -> Resul
 }
 
 /// Reads one object from the API server with a quorum read, never from a cache that may lag.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
 pub async fn get<K>(client: &Client, namespace: Option<&str>, name: &str) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -138,9 +135,6 @@ where
 
 /// Reads all objects of a kind in a namespace from the API server with a quorum read. Objects that this release
 /// can't decode are left out.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
 pub async fn list<K>(client: &Client, namespace: &str) -> Result<Vec<K>, Failure>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -161,37 +155,15 @@ where
         .collect())
 }
 
-/// Sends a request to the API server and reads the JSON of its answer, as [`send_for`] does. Also returns the
-/// server's time when it answered; `None` if the answer has no date.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
+/// Does what [`send_for`] does, and also returns the server's time if the answer has a date.
 pub async fn send_for_dated<T: DeserializeOwned>(
     client: &Client,
     call: Call,
 ) -> Result<(T, Option<Millis>), Failure> {
-    let (verb, object) = (call.verb, call.object.clone());
-    let (headers, body) = exchange_in_time(client, call, &[]).await?;
-    let read = serde_json::from_slice(&body).map_err(|error| Failure {
-        verb,
-        object,
-        cause: Cause::Garbled(error.to_string()),
-    });
-    Ok((read?, date::of(&headers)))
-}
-
-async fn exchange(
-    client: &Client,
-    call: &Call,
-    users: &[String],
-) -> Result<(HeaderMap, Bytes), Cause> {
-    let (head, body) = begin(client, call, users).await?.into_parts();
-    let body = read_body(body).await?;
-    if head.status.is_success() {
-        return Ok((head.headers, body));
-    }
-    let retry_after = retry_after(&head.headers);
-    Err(Cause::from_answer(head.status.as_u16(), retry_after, &body))
+    let response = exchange_in_time(client, &call, &[]).await?;
+    let object = serde_json::from_slice(response.body())
+        .map_err(|error| call.failure(Cause::Garbled(error.to_string())))?;
+    Ok((object, date::of(response.headers())))
 }
 
 /// Sends a request, and impersonates the first of these users who may do it, if any are given. Returns whatever the
@@ -238,7 +210,6 @@ async fn begin_as(
     client.send(request).await.map_err(cause_of)
 }
 
-/// Reads the rest of the body of an API server's answer.
 async fn read_body(body: Body) -> Result<Bytes, Cause> {
     let body = body.collect().await.map_err(cause_of)?;
     Ok(body.to_bytes())
@@ -282,19 +253,15 @@ fn cause_of(error: kube::Error) -> Cause {
 /// Returns the text of an error and of its sources. With hyper, only a source says "connection refused".
 fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        let words = inner.to_string();
-        if !text.contains(&words) {
-            text.push_str(": ");
-            text.push_str(&words);
+    for source in std::iter::successors(error.source(), |error| error.source()) {
+        let message = source.to_string();
+        if !text.contains(&message) {
+            text.extend([": ", &message]);
         }
-        source = inner.source();
     }
     text
 }
 
-/// Returns the seconds in an answer's header `Retry-After`.
 pub fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let value = headers.get(header::RETRY_AFTER)?;
     value.to_str().ok()?.trim().parse().ok()

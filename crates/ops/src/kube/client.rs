@@ -29,7 +29,6 @@ const WATCH_SECONDS: u32 = 55;
 /// Reason why no client for the Kubernetes API could be built. Nothing was sent to any server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The kubeconfig can't be used.
     #[error("read the kubeconfig {}", path.display())]
     Kubeconfig {
         path: PathBuf,
@@ -41,7 +40,6 @@ pub enum Error {
         "no kubeconfig was named (--kubeconfig), and this process runs in no Pod with a service account"
     )]
     NoCluster(#[source] Box<kube::config::InClusterError>),
-    /// No client can be built from the configuration.
     #[error("build a client for the Kubernetes API at {server}")]
     Build {
         server: String,
@@ -51,9 +49,6 @@ pub enum Error {
 }
 
 /// Returns a client for the cluster that a kubeconfig's current context names, and that cluster's address.
-///
-/// # Errors
-/// The file can't be read, or names no usable cluster.
 pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
     let kubeconfig_error = |source| Error::Kubeconfig {
         path: path.to_owned(),
@@ -70,9 +65,6 @@ pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
 
 /// Returns a client for the cluster that `kubeconfig` names, or else for the one in which this process runs. Also
 /// returns that cluster's address.
-///
-/// # Errors
-/// No client can be built, as in [`from_kubeconfig`] and [`in_cluster`].
 pub async fn of(kubeconfig: Option<&Path>) -> Result<(Client, String), Error> {
     match kubeconfig {
         Some(path) => from_kubeconfig(path).await,
@@ -92,9 +84,6 @@ pub fn in_cluster() -> Result<(Client, String), Error> {
 }
 
 /// Builds a client from `config`, with the client's own retry switched off.
-///
-/// # Errors
-/// No client can be built from the configuration.
 pub fn from_config(mut config: Config) -> Result<Client, Error> {
     // A retry below the engine would hide 429 and 503 from its pacing, and answer late.
     config.default_retry = false;

@@ -78,24 +78,15 @@ impl Cause {
     /// body that is no `Status`.
     #[must_use]
     pub fn from_answer(code: u16, retry_after: Option<u64>, body: &[u8]) -> Self {
-        let parsed = serde_json::from_slice::<Status>(body).ok();
-        let status = parsed.unwrap_or_else(|| {
-            let text = String::from_utf8_lossy(body);
-            Status::failure(text.trim(), "")
-        });
+        let status = serde_json::from_slice(body)
+            .unwrap_or_else(|_| Status::failure(String::from_utf8_lossy(body).trim(), ""));
         let details = status.details.as_ref();
         let body_seconds = details.map_or(0, |details| u64::from(details.retry_after_seconds));
-        let seconds = retry_after
-            .into_iter()
-            .chain([body_seconds])
-            .max()
-            .unwrap_or(0);
+        let seconds = body_seconds.max(retry_after.unwrap_or(0));
         Self::Refused {
             code,
             reason: truncate_message(&status.reason),
-            resource: details
-                .map(|d| truncate_message(&d.kind))
-                .unwrap_or_default(),
+            resource: truncate_message(details.map_or("", |details| &details.kind)),
             message: truncate_message(&without_values(&status.message)),
             retry_after: (seconds > 0).then(|| Duration::from_secs(seconds)),
         }
@@ -232,16 +223,14 @@ mod tests {
                 "spec.token: Duplicate value: \"hunter2\"",
                 "spec.token: Duplicate value: …",
             ),
-            (
-                "metadata.name: Required value: name or generateName is required",
-                "metadata.name: Required value: name or generateName is required",
-            ),
-            (
-                "such as `spec: { replicas: 5 }`",
-                "such as `spec: { replicas: 5 }`",
-            ),
         ] {
             assert_eq!(without_values(message), expected);
+        }
+        for harmless in [
+            "metadata.name: Required value: name or generateName is required",
+            "such as `spec: { replicas: 5 }`",
+        ] {
+            assert_eq!(without_values(harmless), harmless);
         }
     }
 

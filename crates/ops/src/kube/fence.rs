@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kube::{Client, core::PartialObjectMeta};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::{
     call::{self, Call},
@@ -29,15 +29,13 @@ pub const KINDS: [&str; 2] = [
     "validatingadmissionpolicybindings",
 ];
 
-/// Returns the API path at which the API server lists the objects of `kind`, which is one of the [`KINDS`] that
-/// make up an admission policy.
+/// Returns the API path of the objects of `kind`, which is one of [`KINDS`].
 #[must_use]
 pub fn collection(kind: &str) -> String {
     format!("/apis/admissionregistration.k8s.io/v1/{kind}")
 }
 
-/// Returns the message for a cluster that lacks the admission policy for statuses, which lets a core write only the
-/// statuses that it owns. The message says what can go wrong, and how to install the policy.
+/// Returns the message for a cluster that lacks [`POLICY`]: what can go wrong, and how to install it.
 #[must_use]
 pub fn missing() -> String {
     format!(
@@ -48,8 +46,7 @@ pub fn missing() -> String {
 /// State of the admission policy that checks who approves a remediation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Approvals {
-    /// Approvals aren't checked, because the admission policy that lets only authorized users approve a remediation
-    /// is missing, or its binding.
+    /// The policy [`APPROVAL`] or its binding is missing.
     Unchecked,
     /// Approvals are checked for remediations that were created from this time on.
     CheckedSince {
@@ -61,23 +58,16 @@ pub enum Approvals {
 
 /// Returns whether the API server checks who approves a remediation. An API server that doesn't support admission
 /// policies counts as one that checks: only `dev` has such a server, and its one user may approve everything.
-///
-/// # Errors
-/// The API server refuses the request, or doesn't answer.
 pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
     let mut since = Millis(i64::MIN);
     let mut policy = String::new();
     for kind in KINDS {
-        let object: PartialObjectMeta = match read(client, &collection(kind), APPROVAL).await {
-            Ok(object) => object,
-            Err(failure) if failure.cause.code() == Some(404) => {
-                return if is_served(client).await? {
-                    Ok(Approvals::Unchecked)
-                } else {
-                    Ok(Approvals::CheckedSince { since, policy })
-                };
+        let object: Option<PartialObjectMeta> = get(client, &collection(kind), APPROVAL).await?;
+        let Some(object) = object else {
+            if supports_policies(client).await? {
+                return Ok(Approvals::Unchecked);
             }
-            Err(failure) => return Err(failure),
+            break;
         };
         if policy.is_empty() {
             policy = object.metadata.uid.unwrap_or_default();
@@ -89,38 +79,29 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
     Ok(Approvals::CheckedSince { since, policy })
 }
 
-/// Returns whether the API server has admission policies at all.
-async fn is_served(client: &Client) -> Result<bool, Failure> {
-    let served: Result<serde_json::Value, _> =
-        read(client, "/apis/admissionregistration.k8s.io", "v1").await;
-    match served {
-        Ok(_) => Ok(true),
-        Err(failure) if failure.cause.code() == Some(404) => Ok(false),
-        Err(failure) => Err(failure),
+async fn supports_policies(client: &Client) -> Result<bool, Failure> {
+    let group: Option<IgnoredAny> = get(client, "/apis/admissionregistration.k8s.io", "v1").await?;
+    Ok(group.is_some())
+}
+
+async fn get<T: DeserializeOwned>(
+    client: &Client,
+    path: &str,
+    name: &str,
+) -> Result<Option<T>, Failure> {
+    let object = format!("admission policy {name}");
+    let call = Call::new(Verb::Get, object, format!("{path}/{name}"));
+    match call::send_for(client, call).await {
+        Err(failure) if failure.cause.code() == Some(404) => Ok(None),
+        result => result.map(Some),
     }
 }
 
-async fn read<T: DeserializeOwned>(client: &Client, path: &str, name: &str) -> Result<T, Failure> {
-    let call = Call::new(
-        Verb::Get,
-        format!("admission policy {name}"),
-        format!("{path}/{name}"),
-    );
-    call::send_for(client, call).await
-}
-
-/// Returns whether the API server has the admission policy that lets a core write only the statuses that it owns,
-/// and the binding of this policy.
-///
-/// # Errors
-/// The API server refuses the request, or doesn't answer.
+/// Returns whether the API server has the admission policy [`POLICY`] and its binding.
 pub async fn is_there(client: &Client) -> Result<bool, Failure> {
     for kind in KINDS {
-        let call = Call::new(
-            Verb::Get,
-            format!("{kind} {POLICY}"),
-            format!("{}/{POLICY}", collection(kind)),
-        );
+        let uri = format!("{}/{POLICY}", collection(kind));
+        let call = Call::new(Verb::Get, format!("{kind} {POLICY}"), uri);
         match call::send(client, call).await {
             Ok(_) => {}
             Err(failure) if failure.cause.code() == Some(404) => return Ok(false),

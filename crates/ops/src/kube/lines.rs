@@ -12,7 +12,6 @@ const DEFAULT_MAX_BYTES: usize = 10 * 1024 * 1024;
 /// Error that interrupts reading the body of an answer.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Error for a line in an API server's answer that is longer than the limit.
 #[derive(Debug, thiserror::Error)]
 #[error("a line is longer than {0} bytes")]
 struct TooLong(usize);
@@ -20,18 +19,15 @@ struct TooLong(usize);
 /// Treatment of a line that is longer than the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Overflow {
-    /// Reading stops with an error, and the rest of the API server's answer isn't read.
-    Fails,
-    /// The line is cut to the limit.
-    IsCut,
+    Fail,
+    Truncate,
 }
 
 #[derive(Debug)]
 pub struct Lines<B> {
     body: B,
     buffer: BytesMut,
-    /// Number of bytes at the beginning of the buffer that are known to have no line end, and aren't searched
-    /// again.
+    /// Number of bytes at the start of the buffer that are known to have no line end.
     scanned: usize,
     max_bytes: usize,
     overflow: Overflow,
@@ -54,7 +50,7 @@ where
             buffer: BytesMut::new(),
             scanned: 0,
             max_bytes: DEFAULT_MAX_BYTES,
-            overflow: Overflow::Fails,
+            overflow: Overflow::Fail,
             is_cut: false,
             skip_to_line_end: false,
             keep_unterminated: false,
@@ -63,22 +59,17 @@ where
 
     /// Cuts lines that are longer than `max_bytes` bytes, instead of failing.
     #[must_use]
-    pub fn cut_at(self, max_bytes: usize) -> Self {
-        let overflow = Overflow::IsCut;
-        Self {
-            max_bytes,
-            overflow,
-            ..self
-        }
+    pub fn cut_at(mut self, max_bytes: usize) -> Self {
+        self.max_bytes = max_bytes;
+        self.overflow = Overflow::Truncate;
+        self
     }
 
     /// Sets whether to return a last line that has no line end.
     #[must_use]
-    pub fn with_rest(self, keep_unterminated: bool) -> Self {
-        Self {
-            keep_unterminated,
-            ..self
-        }
+    pub fn with_rest(mut self, keep_unterminated: bool) -> Self {
+        self.keep_unterminated = keep_unterminated;
+        self
     }
 
     /// Returns whether the last line that was returned is cut.
@@ -101,8 +92,8 @@ where
                 if line.is_empty() {
                     continue;
                 }
-                self.is_cut =
-                    self.overflow == Overflow::IsCut && truncate_at_char(&mut line, self.max_bytes);
+                self.is_cut = self.overflow == Overflow::Truncate
+                    && truncate_at_char(&mut line, self.max_bytes);
                 return Ok(Some(line));
             }
             if self.skip_to_line_end {
@@ -110,7 +101,7 @@ where
             }
             self.scanned = self.buffer.len();
             if self.scanned > self.max_bytes {
-                if self.overflow == Overflow::Fails {
+                if self.overflow == Overflow::Fail {
                     return Err(TooLong(self.max_bytes).into());
                 }
                 let mut line = std::mem::take(&mut self.buffer);
@@ -158,25 +149,22 @@ mod tests {
 
     use super::*;
 
-    async fn lines(parts: Vec<Vec<u8>>) -> Result<Vec<String>, Error> {
-        let frames = parts
-            .into_iter()
-            .map(|part| Ok::<_, std::io::Error>(Frame::data(Bytes::from(part))));
-        let mut lines = Lines::new(StreamBody::new(stream::iter(frames)));
-        let mut found = Vec::new();
-        while let Some(line) = lines.next().await? {
-            found.push(String::from_utf8(line.to_vec()).unwrap());
-        }
-        Ok(found)
+    /// Returns a reader of a body that arrives in chunks of `size` bytes.
+    fn chunked(body: &[u8], size: usize) -> Lines<impl Body<Data = Bytes, Error = Error> + Unpin> {
+        let chunks = body.chunks(size).map(Bytes::copy_from_slice);
+        let frames = chunks.map(|chunk| Ok(Frame::data(chunk)));
+        Lines::new(StreamBody::new(stream::iter(frames)))
     }
 
     #[tokio::test]
     async fn lines_are_whole_however_they_come() {
-        let whole = b"one\ntwo\r\n\n\nthree\nhalf".to_vec();
-        let expected = ["one", "two", "three"];
-        assert_eq!(lines(vec![whole.clone()]).await.unwrap(), expected);
-        let bytes = whole.into_iter().map(|byte| vec![byte]).collect();
-        assert_eq!(lines(bytes).await.unwrap(), expected);
+        for size in [1, 100] {
+            let mut lines = chunked(b"one\ntwo\r\n\n\nthree\nhalf", size);
+            for expected in ["one", "two", "three"] {
+                assert_eq!(lines.next().await.unwrap().unwrap(), expected);
+            }
+            assert!(lines.next().await.unwrap().is_none());
+        }
     }
 
     #[tokio::test]
@@ -189,11 +177,7 @@ mod tests {
             ("last", false),
         ];
         for size in 1..text.len() {
-            let frames = text.as_bytes().chunks(size);
-            let frames = frames
-                .map(|part| Ok::<_, std::io::Error>(Frame::data(Bytes::copy_from_slice(part))));
-            let body = StreamBody::new(stream::iter(frames));
-            let mut lines = Lines::new(body).cut_at(8);
+            let mut lines = chunked(text.as_bytes(), size).cut_at(8);
             for expected_line in expected {
                 let line = lines.next().await.unwrap().unwrap();
                 let line = std::str::from_utf8(&line).unwrap();
@@ -205,8 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn unterminated_line_is_returned_on_request() {
-        let body = http_body_util::Full::new(Bytes::from_static(b"one\nlast words"));
-        let mut lines = Lines::new(body).cut_at(8).with_rest(true);
+        let mut lines = chunked(b"one\nlast words", 100).cut_at(8).with_rest(true);
         for (text, is_cut) in [("one", false), ("last wor", true)] {
             assert_eq!(lines.next().await.unwrap().unwrap(), text);
             assert_eq!(lines.is_cut(), is_cut);
@@ -216,7 +199,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_line_without_an_end_is_cut_off() {
-        let parts = vec![vec![b'x'; 1024 * 1024]; 11];
-        assert!(lines(parts).await.is_err());
+        let body = vec![b'x'; 11 << 20];
+        assert!(chunked(&body, 1 << 20).next().await.is_err());
     }
 }

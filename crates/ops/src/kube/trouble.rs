@@ -33,7 +33,6 @@ pub const MISSING_WAIT: Duration = Duration::from_secs(4);
 struct LoggedFailure<K> {
     kind: K,
     logged_at: Instant,
-    /// When the same failure last happened, whether or not it was logged again.
     failed_at: Instant,
     log_pause: Duration,
 }
@@ -129,8 +128,7 @@ pub fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-/// Returns an explanation of a failed watch for the operator, if only people can fix the cause. `None` for any
-/// other failure.
+/// Explains a failed watch to the operator, if only people can fix the cause.
 #[must_use]
 pub fn explained(what: &str, code: Option<u16>) -> Option<String> {
     match code? {
@@ -157,12 +155,9 @@ mod tests {
     fn repeated_failure_is_logged_with_backoff() {
         let begun = SystemClock.instant();
         let mut trouble = Trouble::<Option<u16>>::default();
-        let mut logged = Vec::new();
-        for second in 0..3_600_u64 {
-            if trouble.is_news(Some(404), begun + Duration::from_secs(second)) {
-                logged.push(second);
-            }
-        }
+        let is_logged =
+            |second: &u64| trouble.is_news(Some(404), begun + Duration::from_secs(*second));
+        let logged: Vec<_> = (0..3_600).filter(is_logged).collect();
         assert_eq!(logged, [0, 60, 180, 420, 900, 1_800, 2_700]);
         let later = begun + Duration::from_secs(3_600);
         assert!(trouble.is_news(None, later), "it is another trouble");

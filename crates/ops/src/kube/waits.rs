@@ -7,21 +7,21 @@ use kube::runtime::utils::Backoff;
 /// Shortest and longest wait before a failed watch is tried again. Within two seconds after an outage of the API
 /// server, a replica must know changed Secrets and go on with its work. That may take two waits and three requests:
 /// the first request may fail because the server has forgotten the version from which the watch was to go on.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(750));
+const MIN_WAIT: Duration = Duration::from_millis(100);
+const MAX_WAIT: Duration = Duration::from_millis(750);
 
 /// Backoff of failed watches: the waits double, with jitter. The `kube` crate's own backoff goes up to a minute:
 /// for so long after an outage a replica would not know what has changed.
 #[derive(Clone, Debug)]
 pub struct Waits {
     next: Duration,
-    /// Number of events that the watch has delivered since its last error, such as a changed object.
     events_since_error: u32,
 }
 
 impl Default for Waits {
     fn default() -> Self {
         Self {
-            next: BACKOFF.0,
+            next: MIN_WAIT,
             events_since_error: 0,
         }
     }
@@ -32,7 +32,7 @@ impl Iterator for Waits {
 
     fn next(&mut self) -> Option<Duration> {
         let wait = self.next;
-        self.next = (wait * 2).min(BACKOFF.1);
+        self.next = (wait * 2).min(MAX_WAIT);
         self.events_since_error = 0;
         // A quarter of jitter, so that many processes don't come back at one moment.
         Some(wait.mul_f64(0.75 + 0.25 * rand::random::<f64>()))
@@ -46,7 +46,7 @@ impl Backoff for Waits {
     fn reset(&mut self) {
         self.events_since_error = self.events_since_error.saturating_add(1);
         if self.events_since_error > 1 {
-            self.next = BACKOFF.0;
+            self.next = MIN_WAIT;
         }
     }
 }
@@ -59,14 +59,14 @@ mod tests {
     fn waits_double_up_to_their_most_and_begin_anew() {
         let mut waits = Waits::default();
         let first = waits.next().unwrap();
-        assert!(first <= BACKOFF.0 && first >= BACKOFF.0.mul_f64(0.75));
+        assert!(first <= MIN_WAIT && first >= MIN_WAIT.mul_f64(0.75));
         let later: Vec<_> = waits.by_ref().take(10).collect();
-        assert!(later.iter().all(|wait| *wait <= BACKOFF.1), "{later:?}");
-        assert!(later.last() >= Some(&BACKOFF.1.mul_f64(0.75)), "{later:?}");
+        assert!(later.iter().all(|wait| *wait <= MAX_WAIT), "{later:?}");
+        assert!(later.last() >= Some(&MAX_WAIT.mul_f64(0.75)), "{later:?}");
         waits.reset();
-        assert!(waits.next().unwrap() >= BACKOFF.1.mul_f64(0.75));
+        assert!(waits.next().unwrap() >= MAX_WAIT.mul_f64(0.75));
         waits.reset();
         waits.reset();
-        assert!(waits.next().unwrap() <= BACKOFF.0);
+        assert!(waits.next().unwrap() <= MIN_WAIT);
     }
 }

@@ -8,8 +8,7 @@ use prometheus::{
 
 use crate::ready::Readiness;
 
-/// Metric with one series for each readiness gate, which is a condition for the process to be ready: 1 while the
-/// condition is met, else 0.
+/// Metric with one series for each readiness gate: 1 while it is open, else 0.
 #[derive(Debug)]
 pub struct Gates {
     readiness: Readiness,
@@ -17,10 +16,6 @@ pub struct Gates {
 }
 
 impl Gates {
-    /// Creates the metric of the readiness gates, to be registered.
-    ///
-    /// # Errors
-    /// The metric can't be created. This never happens, because its name is a constant.
     pub fn new(readiness: Readiness) -> prometheus::Result<Self> {
         let help = "Whether this part of the process is ready; /readyz says why not";
         let ready = IntGaugeVec::new(Opts::new("ready", help), &["gate"])?;

@@ -71,21 +71,13 @@ const SIZES: [(&str, &str); 17] = [
 ];
 
 impl JournalMetrics {
-    /// Creates the metrics of `journal`, to be registered.
-    ///
-    /// # Errors
-    /// A metric can't be created. This never happens, because the names are constants.
     pub fn new(journal: Arc<dyn Journal>) -> prometheus::Result<Self> {
+        let accepted = Opts::new("events_accepted", "Accepted events, by origin");
+        let ended = Opts::new("events_ended", "Events that have an end, by end");
         Ok(Self {
             journal,
-            accepted: GaugeVec::new(
-                Opts::new("events_accepted", "Accepted events, by origin"),
-                &["origin"],
-            )?,
-            ended: GaugeVec::new(
-                Opts::new("events_ended", "Events that have an end, by end"),
-                &["end"],
-            )?,
+            accepted: GaugeVec::new(accepted, &["origin"])?,
+            ended: GaugeVec::new(ended, &["end"])?,
             sizes: SIZES
                 .iter()
                 .map(|(name, help)| Gauge::new(*name, *help))

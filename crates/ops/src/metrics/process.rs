@@ -28,42 +28,34 @@ impl Process {
         })
     }
 
-    fn gauges(&self) -> [&Gauge; 3] {
-        [&self.resident_bytes, &self.open_files, &self.cpu_seconds]
+    fn gauges(&self) -> impl Iterator<Item = &Gauge> {
+        [&self.resident_bytes, &self.open_files, &self.cpu_seconds].into_iter()
     }
 }
 
 impl Collector for Process {
     fn desc(&self) -> Vec<&Desc> {
-        self.gauges()
-            .into_iter()
-            .flat_map(Collector::desc)
-            .collect()
+        self.gauges().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        if let Some(pages) = fs::read_to_string("/proc/self/statm")
-            .ok()
-            .and_then(|text| text.split(' ').nth(1)?.parse::<u32>().ok())
+        let read = |path| fs::read_to_string(path).unwrap_or_default();
+        if let Some(Ok(pages)) = read("/proc/self/statm")
+            .split(' ')
+            .nth(1)
+            .map(str::parse::<u32>)
         {
             let page = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
             self.resident_bytes.set(f64::from(pages) * f64::from(page));
         }
         if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-            self.open_files.set(f64::from(
-                u32::try_from(entries.count()).unwrap_or(u32::MAX),
-            ));
+            let count = u32::try_from(entries.count()).unwrap_or(u32::MAX);
+            self.open_files.set(f64::from(count));
         }
-        if let Some(seconds) = fs::read_to_string("/proc/self/stat")
-            .ok()
-            .and_then(|text| cpu_seconds(&text))
-        {
+        if let Some(seconds) = cpu_seconds(&read("/proc/self/stat")) {
             self.cpu_seconds.set(seconds);
         }
-        self.gauges()
-            .into_iter()
-            .flat_map(Collector::collect)
-            .collect()
+        self.gauges().flat_map(Collector::collect).collect()
     }
 }
 

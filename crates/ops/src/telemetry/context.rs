@@ -7,8 +7,6 @@
 //!                 └─────▶ write         one a batch; linked to the others whose items are in it
 //! ```
 
-use std::fmt::Write as _;
-
 use http::{StatusCode, request::Parts};
 use opentelemetry::{
     Context, SpanId, TraceFlags, TraceId,
@@ -106,8 +104,7 @@ pub fn failed(span: &Span, reason: &'static str, message: &str) {
     }
 }
 
-/// Returns the `traceparent` to store in the journal with an event: that of `span` if it has one, else the
-/// sender's.
+/// Returns the `traceparent` to store with an event: that of `span` if it has one, else the sender's.
 #[must_use]
 pub fn carry_on(span: &Span, traceparent: Option<&str>) -> Option<String> {
     if !span.is_disabled() {
@@ -158,14 +155,6 @@ pub fn parse_traceparent(text: &str) -> Option<SpanContext> {
 }
 
 fn format_traceparent(context: &SpanContext) -> String {
-    let mut text = String::with_capacity(55);
-    let written = write!(
-        text,
-        "00-{}-{}-{:02x}",
-        context.trace_id(),
-        context.span_id(),
-        context.trace_flags().to_u8()
-    );
-    debug_assert!(written.is_ok(), "writing into a String");
-    text
+    let (trace, span) = (context.trace_id(), context.span_id());
+    format!("00-{trace}-{span}-{:02x}", context.trace_flags().to_u8())
 }

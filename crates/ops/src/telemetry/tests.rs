@@ -1,4 +1,4 @@
-use std::{convert::Infallible, io, sync::Arc};
+use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, request::Parts};
@@ -12,8 +12,9 @@ use opentelemetry_sdk::{
 use parking_lot::Mutex;
 use tracing::{debug, info};
 
-use super::{context, *};
+use super::*;
 use base::tasks::Tasks;
+use config::LogFormat;
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
@@ -22,57 +23,36 @@ fn head() -> Parts {
     request.body(()).unwrap().into_parts().0
 }
 
-/// Collects log lines.
-#[derive(Clone, Default)]
-struct Lines(Arc<Mutex<Vec<u8>>>);
-
-impl Lines {
-    fn text(&self) -> String {
-        String::from_utf8(self.0.lock().clone()).unwrap()
-    }
-}
-
-impl io::Write for Lines {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 /// Collects finished spans.
 #[derive(Clone, Debug, Default)]
 struct Spans(Arc<Mutex<Vec<SpanData>>>);
 
 impl SpanExporter for Spans {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
-        let mut spans = self.0.lock();
-        spans.extend(batch);
+        self.0.lock().extend(batch);
         Ok(())
     }
 }
 
-fn config(format: config::LogFormat) -> config::Telemetry {
-    config::Telemetry {
-        log_format: format,
+/// Runs `work`, and returns what it has logged.
+fn logged(log_format: LogFormat, log_filter: &str, work: impl FnOnce()) -> String {
+    let config = config::Telemetry {
+        log_format,
+        log_filter: log_filter.to_owned(),
         ..config::Telemetry::default()
-    }
+    };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (subscriber, _telemetry) = Telemetry::build(&config, file.reopen().unwrap()).unwrap();
+    tracing::subscriber::with_default(subscriber, work);
+    io::read_to_string(file).unwrap()
 }
 
 #[test]
 fn json_lines_are_one_object_each() {
-    let lines = Lines::default();
-    let writer = lines.clone();
-    let (subscriber, _telemetry) =
-        Telemetry::build(&config(config::LogFormat::Json), move || writer.clone()).unwrap();
-    tracing::subscriber::with_default(subscriber, || {
+    let text = logged(LogFormat::Json, "info", || {
         info!(ingestor = "github", "accepted\nnot two lines");
         info!("second");
     });
-    let text = lines.text();
     let objects: Vec<serde_json::Value> = text
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -83,14 +63,9 @@ fn json_lines_are_one_object_each() {
 
 #[test]
 fn a_filter_names_modules_of_the_library() {
-    let mut filtered = config(config::LogFormat::Human);
-    filtered.log_filter =
-        "info,zen_fabric::gateway=debug,zen_fabric::kube=warn,zen_fabric::engine::sources=debug"
-            .to_owned();
-    let lines = Lines::default();
-    let writer = lines.clone();
-    let (subscriber, _telemetry) = Telemetry::build(&filtered, move || writer.clone()).unwrap();
-    tracing::subscriber::with_default(subscriber, || {
+    let filter =
+        "info,zen_fabric::gateway=debug,zen_fabric::kube=warn,zen_fabric::engine::sources=debug";
+    let text = logged(LogFormat::Human, filter, || {
         debug!(target: "zen_fabric_gateway::handler", "refused");
         debug!(target: "zen_fabric_engine::worker", "fetched");
         info!(target: "zen_fabric_ops::kube::call", "called");
@@ -98,31 +73,19 @@ fn a_filter_names_modules_of_the_library() {
         info!(target: "zen_fabric_resources::status", "patched");
         debug!(target: "zen_fabric_controllers::sources::run", "followed");
     });
-    let text = lines.text();
-    let has = [
-        "refused",
-        "fetched",
-        "called",
-        "listening",
-        "patched",
-        "followed",
-    ]
-    .map(|line| text.contains(line));
-    assert_eq!(has, [true, false, false, true, false, true], "{text}");
+    let messages: Vec<_> = text
+        .lines()
+        .flat_map(|line| line.rsplit(' ').next())
+        .collect();
+    assert_eq!(messages, ["refused", "listening", "followed"], "{text}");
 }
 
 #[test]
 fn context_propagates_without_a_collector() {
-    let mut everything = config(config::LogFormat::Human);
-    everything.log_filter = "trace".to_owned();
-    let (subscriber, _telemetry) = Telemetry::build(&everything, Lines::default).unwrap();
-    tracing::subscriber::with_default(subscriber, || {
+    logged(LogFormat::Human, "trace", || {
         let span = context::request_span(&head());
         assert!(span.is_disabled());
-        assert_eq!(
-            context::carry_on(&span, Some(PARENT)).as_deref(),
-            Some(PARENT)
-        );
+        assert_eq!(context::carry_on(&span, Some(PARENT)).unwrap(), PARENT);
         assert_eq!(context::carry_on(&span, Some("nonsense")), None);
         assert_eq!(context::carry_on(&span, None), None);
     });
@@ -184,8 +147,7 @@ fn bad_otlp_header_is_not_quoted() {
     assert_eq!(headers.get("x-api-key").unwrap(), "abc=");
 }
 
-/// Calls that a simulated trace collector got: path, value of `x-api-key`, body.
-type Calls = Arc<Mutex<Vec<(String, String, Vec<u8>)>>>;
+type Calls = Arc<Mutex<Vec<(Parts, Bytes)>>>;
 
 /// Starts a simulated trace collector, which does what OTLP over gRPC needs: HTTP/2, an empty message, a status in
 /// the trailers. Returns its address and the calls that it gets.
@@ -199,24 +161,15 @@ async fn collector() -> (String, Calls) {
         let service = service_fn(move |request: Request<Incoming>| {
             let calls = Arc::clone(&keep);
             async move {
-                let path = request.uri().path().to_owned();
-                let key = request
-                    .headers()
-                    .get("x-api-key")
-                    .map(|key| key.to_str().unwrap().to_owned());
-                let body = request.into_body().collect().await.unwrap().to_bytes();
-                calls
-                    .lock()
-                    .push((path, key.unwrap_or_default(), body.to_vec()));
+                let (head, body) = request.into_parts();
+                let body = body.collect().await.unwrap().to_bytes();
+                calls.lock().push((head, body));
                 let mut trailers = HeaderMap::new();
                 trailers.insert("grpc-status", HeaderValue::from_static("0"));
                 let body = Full::new(Bytes::from_static(&[0; 5]))
                     .with_trailers(async { Some(Ok(trailers)) });
-                let mut answer = Response::new(body);
-                answer
-                    .headers_mut()
-                    .insert("content-type", HeaderValue::from_static("application/grpc"));
-                Ok::<_, Infallible>(answer)
+                let response = Response::builder().header("content-type", "application/grpc");
+                response.body(body)
             }
         });
         http2::Builder::new(TokioExecutor::new())
@@ -230,9 +183,11 @@ async fn collector() -> (String, Calls) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn flush_exports_spans() {
     let (endpoint, calls) = collector().await;
-    let mut traced = config(config::LogFormat::Human);
-    traced.otlp_endpoint = Some(endpoint);
-    traced.otlp_headers = Some("x-api-key=hunter2".into());
+    let traced = config::Telemetry {
+        otlp_endpoint: Some(endpoint),
+        otlp_headers: Some("x-api-key=hunter2".into()),
+        ..config::Telemetry::default()
+    };
     let (subscriber, telemetry) = Telemetry::build(&traced, io::sink).unwrap();
     tracing::subscriber::with_default(subscriber, || {
         let span = context::request_span(&head());
@@ -240,15 +195,11 @@ async fn flush_exports_spans() {
     });
     telemetry.flush(FLUSH_TIMEOUT).await;
     let calls = calls.lock();
-    let (path, key, body) = calls.first().unwrap();
-    assert_eq!(
-        path,
-        "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
-    );
-    assert_eq!(key, "hunter2");
-    let trace = context::parse_traceparent(PARENT)
-        .unwrap()
-        .trace_id()
-        .to_bytes();
+    let (head, body) = calls.first().unwrap();
+    let export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+    assert_eq!(head.uri.path(), export);
+    assert_eq!(head.headers["x-api-key"], "hunter2");
+    let parent = context::parse_traceparent(PARENT).unwrap();
+    let trace = parent.trace_id().to_bytes();
     assert!(body.windows(trace.len()).any(|window| window == trace));
 }
