@@ -21,7 +21,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{
-    StreamExt as _,
+    Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
 use prost::Message as _;
@@ -54,41 +54,44 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Estimated overhead of each frame, in bytes: the headers of gRPC, of HTTP/2, of a TLS record, and
 /// of TCP and IP together.
-const FRAME_OVERHEAD: usize = 5 + 9 + 22 + 52;
+pub(super) const FRAME_OVERHEAD: usize = 5 + 9 + 22 + 52;
 
 /// Pauses between attempts to connect to another replica: the first and the longest.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
 /// Queue of frames that wait to be sent to another replica.
 pub(super) type Queue = mpsc::Sender<Frame>;
 
-/// News from the connections to other replicas: one is opened or closed, something is received, or a check of
-/// another replica's ports has a result. It goes to the task that coordinates this replica with the others.
+/// News for the driver from the connections to other replicas.
 pub(super) enum ConnectionEvent {
-    /// A connection to the pod is open.
-    Opened {
-        pod: PodName,
-        connection: u64,
-        hello: Arc<Hello>,
-        /// Greeting that this replica has sent over the connection, which may be outdated by now.
-        sent_hello: Arc<Hello>,
-        queue: Queue,
-    },
-    /// The other replica has sent a greeting, a gossip packet or a message.
+    Opened(NewConnection),
     Received {
         pod: PodName,
         connection: u64,
         payload: Payload,
     },
     /// The connection to the pod is closed or was reset.
-    Closed { pod: PodName, connection: u64 },
-    /// Result of a check whether all ports of the pod refuse connections, which would show that its process has
-    /// ended.
+    Closed {
+        pod: PodName,
+        connection: u64,
+    },
+    /// Result of a check whether all ports of the pod refuse connections, as they do once its process has ended.
     Probed {
         pod: PodName,
         probe_id: u64,
         refused: bool,
     },
+}
+
+/// A connection over which both sides have sent their greetings.
+pub(super) struct NewConnection {
+    pub(super) pod: PodName,
+    pub(super) id: u64,
+    pub(super) hello: Arc<Hello>,
+    /// Greeting that this replica has sent over the connection, which may be outdated by now.
+    pub(super) sent_hello: Arc<Hello>,
+    pub(super) queue: Queue,
 }
 
 /// Content of a frame from another replica.
@@ -113,14 +116,6 @@ pub(super) struct Net {
     pub(super) next_connection_id: Arc<AtomicU64>,
 }
 
-pub(super) const fn frame(kind: Kind) -> Frame {
-    Frame { kind: Some(kind) }
-}
-
-fn frames(mut queue: mpsc::Receiver<Frame>) -> impl futures::Stream<Item = Frame> + Send {
-    stream::poll_fn(move |context| queue.poll_recv(context))
-}
-
 impl Net {
     /// Returns the service to which other replicas connect.
     pub(super) fn server(&self) -> PeerServer<Self> {
@@ -129,8 +124,7 @@ impl Net {
             .max_encoding_message_size(MOST_FRAME)
     }
 
-    /// Counts that this replica has refused something from another one, such as a message that can't be read. Logs
-    /// it once per sender and reason.
+    /// Counts something that this replica refuses from another one, and logs it once per sender and reason.
     pub(super) fn refuse(&self, pod: &str, why: Why, detail: &str) {
         self.metrics.count_refusal(why);
         if self.logged_refusals.first(pod, why) {
@@ -144,21 +138,33 @@ impl Net {
         }
     }
 
-    /// Counts the bytes of a frame that is sent to another replica.
-    pub(super) fn count_sent(&self, frame: &Frame) {
-        count_bytes(&self.metrics.bytes_sent, frame);
+    /// Queues a frame for another replica. The frame is lost if that replica doesn't keep up.
+    pub(super) fn send(&self, queue: &Queue, kind: Kind) {
+        let frame = Frame { kind: Some(kind) };
+        count_bytes(&self.metrics.bytes_sent, &frame);
+        if queue.try_send(frame).is_err() {
+            self.metrics.messages_dropped.inc();
+        }
+    }
+
+    /// Creates the queue of a new connection, which begins with `hello`, and the stream that empties it.
+    fn new_queue(&self, hello: &Hello) -> (Queue, impl Stream<Item = Frame> + Send + use<>) {
+        let (queue, mut receiver) = mpsc::channel(QUEUE_CAPACITY);
+        self.send(&queue, Kind::Hello(hello.encode()));
+        let frames = stream::poll_fn(move |context| receiver.poll_recv(context));
+        (queue, frames)
     }
 
     /// Connects to another replica's pod again and again, and listens to it, until `stop` is cancelled.
     pub(super) async fn dial(self, pod: PodName, address: Arc<str>, stop: CancellationToken) {
         let dialing = async {
-            let mut backoff = BACKOFF.0;
+            let mut backoff = MIN_BACKOFF;
             loop {
                 if self.connect_once(&pod, &address).await {
-                    backoff = BACKOFF.0;
+                    backoff = MIN_BACKOFF;
                 }
                 tokio::time::sleep(backoff.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
-                backoff = (backoff * 2).min(BACKOFF.1);
+                backoff = (backoff * 2).min(MAX_BACKOFF);
             }
         };
         Box::pin(stop.run_until_cancelled(dialing)).await;
@@ -179,19 +185,14 @@ impl Net {
                 return false;
             }
         };
-        let (queue, sending) = mpsc::channel(QUEUE_CAPACITY);
-        let hello = frame(Kind::Hello(local_hello.encode()));
-        self.count_sent(&hello);
-        // The queue is new, so there is room for one.
-        drop(queue.try_send(hello));
+        let (queue, outgoing) = self.new_queue(&local_hello);
         let mut client = PeerClient::new(channel)
             .max_decoding_message_size(MOST_FRAME)
             .max_encoding_message_size(MOST_FRAME);
-        let response = tokio::time::timeout(HELLO_TIMEOUT, client.talk(frames(sending))).await;
-        match response {
+        match tokio::time::timeout(HELLO_TIMEOUT, client.talk(outgoing)).await {
             Ok(Ok(response)) => {
-                self.listen(pod, response.into_inner(), local_hello, queue)
-                    .await
+                let incoming = response.into_inner();
+                self.listen(pod, incoming, local_hello, queue).await
             }
             Ok(Err(status)) => {
                 debug!(peer = %pod, %status, "not talked to");
@@ -222,13 +223,13 @@ impl Net {
             return false;
         };
         let connection = self.next_connection_id.fetch_add(1, Ordering::Relaxed);
-        let opened = ConnectionEvent::Opened {
+        let opened = ConnectionEvent::Opened(NewConnection {
             pod: pod.clone(),
-            connection,
+            id: connection,
             hello: Arc::clone(&hello),
             sent_hello,
             queue,
-        };
+        });
         if self.events.send(opened).await.is_err() {
             return true;
         }
@@ -264,41 +265,31 @@ impl Net {
             }
         }
         let pod = pod.clone();
-        drop(
-            self.events
-                .send(ConnectionEvent::Closed { pod, connection })
-                .await,
-        );
+        let closed = ConnectionEvent::Closed { pod, connection };
+        drop(self.events.send(closed).await);
         true
     }
 
     /// Decodes a frame from another replica. Returns `None` if it is refused, or of a kind that only a later build
     /// knows.
     fn decode_frame(&self, pod: &PodName, frame: Frame, hello: &mut Arc<Hello>) -> Option<Payload> {
-        match frame.kind? {
-            Kind::Hello(again) => {
-                *hello = self.check_hello(pod, again)?;
-                Some(Payload::Hello(Arc::clone(hello)))
+        let (why, detail) = match frame.kind? {
+            Kind::Hello(new_hello) => {
+                *hello = self.check_hello(pod, new_hello)?;
+                return Some(Payload::Hello(Arc::clone(hello)));
             }
             Kind::Gossip(packet) => match swim::sender(&packet) {
-                Ok(sender) if sender == pod.0 => Some(Payload::Gossip(packet.into())),
-                Ok(_) => {
-                    self.refuse(&pod.0, Why::Name, "gossip in the name of another pod");
-                    None
-                }
-                Err(malformed) => {
-                    self.refuse(&pod.0, Why::Malformed, malformed.0);
-                    None
-                }
+                Ok(sender) if sender == pod.0 => return Some(Payload::Gossip(packet.into())),
+                Ok(_) => (Why::Name, "gossip in the name of another pod"),
+                Err(malformed) => (Why::Malformed, malformed.0),
             },
             Kind::Message(message) => match message::decode(message, hello) {
-                Ok(message) => Some(Payload::Message(message)),
-                Err(malformed) => {
-                    self.refuse(&pod.0, Why::Malformed, malformed.0);
-                    None
-                }
+                Ok(message) => return Some(Payload::Message(message)),
+                Err(malformed) => (Why::Malformed, malformed.0),
             },
-        }
+        };
+        self.refuse(&pod.0, why, detail);
+        None
     }
 
     /// Checks another replica's greeting. Returns `None` if it is refused, such as one from another fleet.
@@ -335,21 +326,14 @@ impl Peer for Net {
         // A certificate that names no pod can't say whose words these are.
         let pod = pod.ok_or_else(|| Status::permission_denied("the certificate names no pod"))?;
         if *pod >= *self.local_pod.0 {
-            self.refuse(
-                &pod,
-                Why::Uninvited,
-                "the pod with the smaller name connects",
-            );
+            let detail = "the pod with the smaller name connects";
+            self.refuse(&pod, Why::Uninvited, detail);
             return Err(Status::failed_precondition("the smaller name connects"));
         }
         let local_hello = self.hello.borrow().clone();
         let local_hello =
             local_hello.ok_or_else(|| Status::unavailable("this core is no holder yet"))?;
-        let (queue, sending) = mpsc::channel(QUEUE_CAPACITY);
-        let hello = frame(Kind::Hello(local_hello.encode()));
-        self.count_sent(&hello);
-        // The queue is new, so there is room for one.
-        drop(queue.try_send(hello));
+        let (queue, outgoing) = self.new_queue(&local_hello);
         let (net, pod, incoming) = (self.clone(), PodName(pod), request.into_inner());
         let stop = self.tasks.token();
         self.tasks.spawn_contained("peer talk", async move {
@@ -357,15 +341,6 @@ impl Peer for Net {
             Box::pin(stop.run_until_cancelled(listening)).await;
         });
         let stop = self.tasks.token().cancelled_owned();
-        let sending = frames(sending).map(Ok).take_until(stop);
-        Ok(Response::new(sending.boxed()))
-    }
-}
-
-impl std::fmt::Debug for Net {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Net")
-            .field("me", &self.local_pod)
-            .finish_non_exhaustive()
+        Ok(Response::new(outgoing.map(Ok).take_until(stop).boxed()))
     }
 }

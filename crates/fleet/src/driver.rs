@@ -20,7 +20,7 @@ use tracing::{debug, info, warn};
 use super::{
     Work, connection,
     inbox::Inbox,
-    metrics::{Metrics, Why},
+    metrics::{Metrics, Why, gauge_value},
     namesake::NameGuard,
     objects::Objects,
     peers::Peers,
@@ -29,6 +29,7 @@ use base::{Bucket, Epoch, time::Clock};
 use coordination::{
     event::{Death, Event, MessageRejection},
     port::{Action, Answer, Input, Moment, Object, Record, RequestId, ResourceVersion, Stored},
+    records::Life,
     replica::Replica,
 };
 use ops::kube::trouble::Trouble;
@@ -67,9 +68,8 @@ pub(super) struct ReportedState {
     write_refusals: Trouble<Arc<str>>,
 }
 
-/// Requests of this replica that have no answer yet. `requests` go to the API server, and concern Leases and the
-/// ShardMap. `surveys` ask gateways' journals and Ingestors' statuses for the highest epoch of their stored writes,
-/// which is needed to recreate a lost ShardMap.
+/// Requests that have no answer yet. `requests` go to the API server. `surveys` ask journals and statuses for their
+/// highest epoch, which is needed to recreate a lost ShardMap.
 #[derive(Default)]
 struct InFlight {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,
@@ -86,8 +86,7 @@ struct Orders {
 }
 
 impl Orders {
-    /// Adds an action to the orders that wait to be given to this pod's workers, if it tells them to start, stop or
-    /// drop work on a bucket. Other actions are ignored.
+    /// Gathers an action if it is an order to the workers.
     fn add(&mut self, action: &Action) {
         match *action {
             Action::Own { bucket, epoch } => self.own.push((bucket, epoch)),
@@ -104,9 +103,8 @@ impl Orders {
         }
     }
 
-    /// Gives the gathered orders to this pod's workers: on which buckets to start, stop or drop work. One call has
-    /// all orders of the same kind, so they aren't given yet if `next`, the action that follows, is another order
-    /// of that kind. Orders of different kinds stay in the right sequence.
+    /// Gives the gathered orders to the workers, unless `next`, the action that follows, is another order of their
+    /// kind. So orders of different kinds stay in sequence.
     fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
         if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
             work.own(&std::mem::take(&mut self.own));
@@ -131,10 +129,8 @@ impl Monotonic {
     }
 
     pub(super) fn now(&self) -> Moment {
-        let elapsed = self
-            .clock
-            .instant()
-            .saturating_duration_since(self.start_instant);
+        let now = self.clock.instant();
+        let elapsed = now.saturating_duration_since(self.start_instant);
         self.start_moment.after(elapsed)
     }
 }
@@ -187,13 +183,13 @@ impl Driver {
         }
     }
 
-    /// Does everything that is due now: sends gossip, checks which other replicas can be reached, and lets the
-    /// coordination code take its next steps. Returns when to call this again. `None`: nothing is planned.
+    /// Does everything that is due now: gossip, reports on links, and the replica's timers. Returns when to call this
+    /// again.
     fn run_due_work(&mut self, in_flight: &mut InFlight) -> Option<Moment> {
         self.peers.gossip.handle_timeout(self.clock.now());
         let (link_reports, links_due) = {
             let replica = self.replica.lock();
-            self.peers.links(self.clock.now(), replica.links())
+            self.peers.link_reports(self.clock.now(), replica.links())
         };
         for input in link_reports {
             self.handle_input(input, in_flight);
@@ -210,29 +206,21 @@ impl Driver {
         self.carry_out(actions, in_flight);
         self.peers.flush();
         self.update_metrics();
-        [replica_due, links_due, self.peers.gossip.next_timeout()]
-            .into_iter()
-            .flatten()
-            .min()
+        let deadlines = [replica_due, links_due, self.peers.gossip.next_timeout()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Counts and logs a Lease or ShardMap that can't be decoded, once for each of its versions. This replica
     /// ignores the content, and uses only the `resourceVersion`, which it needs to overwrite the object.
     fn report_malformed(&mut self, object: &Object, stored: Option<&Stored>) {
-        let Some(Stored {
-            record: Record::Malformed(why),
-            resource_version,
-            ..
-        }) = stored
-        else {
+        let record = stored.map(|stored| (&stored.record, &stored.resource_version));
+        let Some((Record::Malformed(why), resource_version)) = record else {
             self.reported.malformed_versions.remove(object);
             return;
         };
         let version = Arc::clone(resource_version);
-        let last_reported = self
-            .reported
-            .malformed_versions
-            .insert(object.clone(), version);
+        let versions = &mut self.reported.malformed_versions;
+        let last_reported = versions.insert(object.clone(), version);
         if last_reported.as_ref() != Some(resource_version) {
             self.metrics.count_malformed(object);
             warn!(?object, %why, "an object of the fleet can't be read; it changes nothing");
@@ -279,9 +267,8 @@ impl Driver {
                 }
                 Action::Survey => {
                     let work = Arc::clone(&self.work);
-                    in_flight
-                        .surveys
-                        .push(Box::pin(async move { work.survey().await }));
+                    let survey = async move { work.survey().await };
+                    in_flight.surveys.push(Box::pin(survey));
                 }
                 Action::Send { to, message } => self.peers.send(to, message),
                 Action::Own { bucket, .. } => {
@@ -313,44 +300,35 @@ impl Driver {
         orders.flush(&*self.work, None);
     }
 
-    /// Updates the metrics from the replica's present state.
     fn update_metrics(&mut self) {
+        let (metrics, reported) = (&self.metrics, &mut self.reported);
+        let is_name_taken = self.name_guard.is_in_use_elsewhere();
         let replica = self.replica.lock();
         let status = replica.standing();
-        self.metrics.is_leader.set(status.term.is_some().into());
-        self.metrics
-            .name_taken
-            .set(self.name_guard.is_in_use_elsewhere().into());
-        self.metrics
-            .term
-            .set(gauge(status.term.unwrap_or_default()));
-        if self.reported.map_version != status.version {
-            self.reported.map_version = status.version;
-            self.metrics.map_version.set(gauge(status.version));
+        metrics.is_leader.set(status.term.is_some().into());
+        metrics.name_taken.set(is_name_taken.into());
+        metrics.term.set(status.term.map_or(0, gauge_value));
+        if reported.map_version != status.version {
+            reported.map_version = status.version;
+            metrics.map_version.set(gauge_value(status.version));
             let moves = replica.map().map_or(0, |map| map.moves.len());
-            self.metrics
-                .moves
-                .set(i64::try_from(moves).unwrap_or(i64::MAX));
+            metrics.moves.set(gauge_value(moves));
         }
-        let live = replica
-            .members()
-            .filter(|(record, _)| record.life == coordination::records::Life::Live);
-        self.metrics
-            .members
-            .set(i64::try_from(live.count()).unwrap_or(i64::MAX));
-        for (why, total) in replica.ignored() {
-            let why = match why {
+        let members = replica.members();
+        let live = members.filter(|(record, _)| record.life == Life::Live);
+        metrics.members.set(gauge_value(live.count()));
+        for (rejection, total) in replica.ignored() {
+            let why = match rejection {
                 MessageRejection::Fleet => Why::Fleet,
                 MessageRejection::Protocol => Why::Protocol,
                 MessageRejection::Incarnation => Why::Incarnation,
                 MessageRejection::Malformed => Why::Malformed,
             };
-            self.metrics
-                .sync_refused(&mut self.reported.refused_messages, why, *total);
+            metrics.sync_refused(&mut reported.refused_messages, why, *total);
         }
         drop(replica);
-        let owned = i64::try_from(self.reported.owned_buckets.len()).unwrap_or(i64::MAX);
-        self.metrics.buckets.set(owned);
+        let bucket_count = reported.owned_buckets.len();
+        metrics.buckets.set(gauge_value(bucket_count));
     }
 
     /// Logs an event of the replica in one line, and counts it.
@@ -423,13 +401,8 @@ impl Driver {
     }
 }
 
-fn gauge(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
 
     use super::*;
     use coordination::names::Holder;
@@ -438,27 +411,21 @@ mod tests {
     #[derive(Default)]
     struct RecordingWork(Mutex<Vec<String>>);
 
-    impl RecordingWork {
-        fn add(&self, text: String) {
-            self.0.lock().push(text);
-        }
-    }
-
     impl Work for RecordingWork {
         fn became(&self, _: Holder) {}
         fn own(&self, buckets: &[(Bucket, Epoch)]) {
-            self.add(format!("own {}", buckets.len()));
+            self.0.lock().push(format!("own {}", buckets.len()));
         }
         fn release(&self, buckets: &[(Bucket, Epoch)]) {
-            self.add(format!("release {}", buckets.len()));
+            self.0.lock().push(format!("release {}", buckets.len()));
         }
         fn drop_buckets(&self, buckets: &[Bucket]) {
-            self.add(format!("drop {}", buckets.len()));
+            self.0.lock().push(format!("drop {}", buckets.len()));
         }
         fn gate(&self, _: bool) {}
         fn standby(&self, _: Vec<Bucket>) {}
         fn survey(&self) -> BoxFuture<'_, Vec<Epoch>> {
-            async { Vec::new() }.boxed()
+            Box::pin(async { Vec::new() })
         }
     }
 

@@ -36,11 +36,8 @@ const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-const fn non_zero(number: usize) -> NonZeroUsize {
-    match NonZeroUsize::new(number) {
-        Some(number) => number,
-        None => NonZeroUsize::MIN,
-    }
+fn non_zero(number: usize) -> NonZeroUsize {
+    NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN)
 }
 
 fn config() -> Config {
@@ -76,8 +73,7 @@ pub(super) struct Gossip {
     outbox: Outbox,
 }
 
-/// Packets and timers that the gossip library `foca` wants handled, and the replicas that it has found silent or
-/// active.
+/// Packets and timers that `foca` wants handled, and the replicas that it has found silent or active.
 #[derive(Default)]
 struct Outbox {
     now: Moment,
@@ -89,10 +85,6 @@ struct Outbox {
     silent: BTreeMap<PodName, Holder>,
     active: BTreeMap<PodName, Holder>,
 }
-
-/// Error: a gossip packet could not be read, for this reason.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Unread(pub(super) String);
 
 impl Gossip {
     pub(super) fn new(seed: u64) -> Self {
@@ -124,16 +116,15 @@ impl Gossip {
         }
     }
 
-    pub(super) fn receive(&mut self, now: Moment, packet: &[u8]) -> Result<(), Unread> {
+    pub(super) fn receive(&mut self, now: Moment, packet: &[u8]) -> Result<(), String> {
         self.outbox.now = now;
         let Some(foca) = &mut self.foca else {
             return Ok(());
         };
         foca.handle_data(packet, &mut self.outbox)
-            .map_err(|error| Unread(error.to_string()))
+            .map_err(|error| error.to_string())
     }
 
-    /// Handles the timers of the gossip protocol that are due.
     pub(super) fn handle_timeout(&mut self, now: Moment) {
         self.outbox.now = now;
         while let Some(timer) = self.outbox.pop_due_timer(now) {
@@ -145,7 +136,6 @@ impl Gossip {
         }
     }
 
-    /// Returns when the next timer of the gossip protocol is due.
     pub(super) fn next_timeout(&self) -> Option<Moment> {
         let first = self.outbox.timers.first_key_value();
         first.map(|((moment, _), _)| *moment)

@@ -20,7 +20,6 @@ pub(super) struct Inbox {
 
 #[derive(Debug, Default)]
 struct PendingInputs {
-    /// True if the process was told to drain and end.
     is_terminating: bool,
     is_ready: bool,
     drain: Option<Input>,
@@ -31,20 +30,16 @@ struct PendingInputs {
 
 impl Inbox {
     pub(super) fn put(&self, input: Input) {
-        let mut pending = self.pending.lock();
-        pending.put(input);
-        drop(pending);
+        self.pending.lock().put(input);
         self.changed.notify_one();
     }
 
-    /// Waits until this pod's workers or the people who operate it have something to tell this replica, for example
-    /// that work on a bucket has stopped, or that the pod is to be drained.
+    /// Waits until an input has come.
     pub(super) async fn notified(&self) {
         self.changed.notified().await;
     }
 
-    /// Takes all inputs that have come since the last call: reports of this pod's workers, for example that they
-    /// have stopped work on a bucket, and requests of operators to drain the pod.
+    /// Takes all inputs that have come since the last call.
     pub(super) fn take(&self) -> Vec<Input> {
         let mut pending = self.pending.lock();
         let is_terminating = pending.is_terminating;

@@ -27,7 +27,7 @@ mod watch;
 use std::{
     fmt,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, atomic::AtomicU64},
+    sync::Arc,
 };
 
 use futures::future::BoxFuture;
@@ -58,8 +58,7 @@ use coordination::{
 use peer::{Bounds, Credentials, Expected, Role};
 use wire::{FleetNames, Seconds, message::Hello};
 
-/// Capacity of the queue in which watches on Leases and the ShardMap report changes; the watches wait while it is
-/// full.
+/// Capacity of the queue from the watches to the driver; the watches wait while it is full.
 const WATCH_QUEUE: usize = 256;
 
 /// Capacity of the queue in which connections to other replicas report news; the connections wait while it is full.
@@ -104,8 +103,7 @@ pub struct Options {
     pub seed: u64,
 }
 
-/// Parts of the process that the coordination with other replicas uses: a client for the API server, the
-/// certificate, the listener for other replicas, the workers, and a clock.
+/// Parts of the process that the coordination uses.
 pub struct Ports {
     pub client: Client,
     pub credentials: Arc<Credentials>,
@@ -118,7 +116,6 @@ pub struct Ports {
 /// Reason why the coordination with other replicas did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Durations of the coordination contradict each other.
     #[error(transparent)]
     Timing(#[from] TimingError),
     #[error("register the metrics of coordination")]
@@ -173,9 +170,7 @@ pub fn start(
     let clock = driver::Monotonic::start(Arc::clone(&ports.clock));
 
     let (watch_sender, watch_events) = mpsc::channel(WATCH_QUEUE);
-    for (name, watch) in watch::both(&ports.client, &place, &watch_sender, &metrics) {
-        tasks.spawn(name, watch.run(tasks.token()));
-    }
+    watch::spawn_both(&ports.client, &place, &watch_sender, &metrics, tasks);
     let (event_sender, connection_events) = mpsc::channel(EVENT_QUEUE);
     let (hello, hello_receiver) = channel::channel(None);
     let net = Net {
@@ -188,18 +183,12 @@ pub fn start(
         tasks: tasks.clone(),
         metrics: metrics.clone(),
         logged_refusals: Arc::default(),
-        next_connection_id: Arc::new(AtomicU64::new(0)),
+        next_connection_id: Arc::default(),
     };
-    let (credentials, only_cores) = (ports.credentials, Expected::role(Role::Core));
+    let (listener, credentials) = (ports.listener, ports.credentials);
+    let (only_cores, bounds) = (Expected::role(Role::Core), Bounds::default());
     let routes = Routes::new(net.server());
-    peer::serve(
-        ports.listener,
-        credentials,
-        only_cores,
-        routes,
-        tasks,
-        Bounds::default(),
-    );
+    peer::serve(listener, credentials, only_cores, routes, tasks, bounds);
 
     let handle = Handle {
         fleet: Arc::clone(&me.fleet),
@@ -228,11 +217,8 @@ pub fn start(
         metrics,
         reported: driver::ReportedState::default(),
     };
-    let stop = tasks.token();
-    tasks.spawn(
-        "coordination",
-        Box::pin(driver.run(watch_events, connection_events, stop)),
-    );
+    let driving = driver.run(watch_events, connection_events, tasks.token());
+    tasks.spawn("coordination", Box::pin(driving));
     Ok(handle)
 }
 
@@ -250,8 +236,7 @@ fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
     })
 }
 
-/// Creates the greeting by which this replica introduces itself to others. The replica's identity is filled in once
-/// it has one.
+/// Creates this replica's greeting. Its incarnation is filled in once it has one.
 fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
     Hello {
         fleet: Arc::clone(&me.fleet),
@@ -268,10 +253,8 @@ fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
     }
 }
 
-/// Returns the address at which other replicas can reach this replica's admin port, which listens on `admin`. If it
-/// listens on all addresses (`0.0.0.0`), the result has the host from `peer_address`, the address for messages of other
-/// replicas. The result is empty if the port listens on a loopback address and other replicas run on other
-/// machines.
+/// Returns the address at which other replicas reach the admin port that listens on `admin`. A wildcard gets the host
+/// of `peer_address`. The result is empty for a loopback address if other replicas run on other machines.
 fn reachable_admin_address(admin: Arc<str>, peer_address: &str) -> Arc<str> {
     let Ok(bound) = admin.parse::<SocketAddr>() else {
         return admin;
@@ -279,10 +262,8 @@ fn reachable_admin_address(admin: Arc<str>, peer_address: &str) -> Arc<str> {
     let host = peer_address
         .rsplit_once(':')
         .map_or(peer_address, |(host, _)| host);
-    let peers_are_local = host
-        .trim_matches(['[', ']'])
-        .parse::<IpAddr>()
-        .is_ok_and(|ip| ip.is_loopback());
+    let peer_ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let peers_are_local = peer_ip.is_ok_and(|ip| ip.is_loopback());
     if bound.ip().is_unspecified() {
         format!("{host}:{}", bound.port()).into()
     } else if bound.ip().is_loopback() && !peers_are_local {

@@ -18,12 +18,11 @@ with_names! {
     /// Reason why something that another replica sent was refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub(super) enum Why: label {
-        /// A message was refused because its sender belongs to another fleet.
+        /// The sender belongs to another fleet.
         Fleet = "fleet",
         /// The other replica's protocol version differs by more than one.
         Protocol = "protocol",
-        /// The sender's identity `pod#incarnation` is over: it was declared dead, has left the fleet, or was
-        /// replaced by a later one.
+        /// The sender's incarnation is over: it was declared dead, has left, or was replaced by a later one.
         Incarnation = "incarnation",
         /// The message can't be decoded, or has impossible values.
         Malformed = "malformed",
@@ -31,8 +30,7 @@ with_names! {
         TooLarge = "too_large",
         /// The message names another pod than the sender's certificate.
         Name = "name",
-        /// The other replica connected although it has the greater name: it should have waited for this one to
-        /// connect.
+        /// The sender has connected although it has the greater name.
         Uninvited = "uninvited",
     }
 }
@@ -143,9 +141,8 @@ impl Metrics {
             .inc();
     }
 
-    /// Updates the metric that counts refused messages, for one reason. `total` is how many messages this replica
-    /// has refused for this reason since its start; the metric rises by the difference to the last call's total,
-    /// which is in `last_totals`.
+    /// Raises the counter of messages that were refused for a reason to the replica's own `total`. `last_totals` has
+    /// the totals of earlier calls.
     pub(super) fn sync_refused(&self, last_totals: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
         let last_total = last_totals.insert(why, total).unwrap_or_default();
         let counter = self.messages_refused.with_label_values(&[why.label()]);
@@ -171,8 +168,7 @@ impl Metrics {
         self.deaths.with_label_values(&[label]).inc();
     }
 
-    /// Counts a Lease or ShardMap in the API server that this replica ignores, because it can't be decoded, has
-    /// impossible values, or is older than a ShardMap that was seen before.
+    /// Counts a Lease or ShardMap that is ignored: it is unreadable, impossible, or older than one seen before.
     pub(super) fn count_malformed(&self, object: &Object) {
         self.objects_refused
             .with_label_values(&[object_label(object)])
@@ -187,6 +183,11 @@ impl Metrics {
             self.writes.with_label_values(&[object_label(object)]).inc();
         }
     }
+}
+
+/// Converts a number for a gauge, whose values end at `i64::MAX`.
+pub(super) fn gauge_value(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
 }
 
 const fn object_label(object: &Object) -> &'static str {

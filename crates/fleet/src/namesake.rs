@@ -34,35 +34,28 @@ const MAX_CLAIMS: usize = 4;
 /// Another process that lives under the same Pod name as this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Namesake {
-    /// Identity `pod#incarnation` of the other process that has the same Pod name as this one. The incarnation is a
-    /// number that rises when a pod restarts.
     pub holder: Holder,
-    /// Address at which replicas reach the other process, the one that has the same Pod name as this one.
+    /// Address at which replicas reach the other process.
     pub address: Arc<str>,
     pub pod_uid: Arc<str>,
     /// True if the other process says that it runs in the very Pod that this process runs in.
     pub same_pod: bool,
 }
 
-/// The member Lease for this process's Pod name, as it was last seen. Another process with the same Pod name may
-/// have written it.
+/// The member Lease for this process's Pod name, as it was last seen. A namesake may have written it.
 #[derive(Clone, Debug)]
 struct Lease {
     record: MemberRecord,
-    /// True if the process that wrote this member Lease, perhaps another one with the same Pod name, is known to have
-    /// ended.
     is_writer_gone: bool,
 }
 
 /// Keeps this process out of the fleet while another process runs under the same Pod name.
 pub(super) struct NameGuard {
     me: Me,
-    /// Time after which an unchanged member Lease is stale.
     stale_after: Duration,
     own_claims: VecDeque<u64>,
-    /// True if another process with the same Pod name has pushed this one out of the fleet. This process then joins
-    /// again only when the member Lease shows that the other one has ended; it isn't enough any more that the other
-    /// one's port refuses connections. Otherwise the two might push each other out again and again.
+    /// True if a namesake has pushed this process out of the fleet. Then only the Lease can show that the namesake has
+    /// ended, and a refusing port can't: otherwise the two might push each other out again and again.
     was_displaced: bool,
     lease: Arc<watch::Sender<Option<Lease>>>,
     namesake: watch::Sender<Option<Namesake>>,
@@ -107,8 +100,7 @@ impl NameGuard {
         }
     }
 
-    /// Returns a watch that shows the other process which lives under this one's name and keeps this one out of the
-    /// fleet.
+    /// Returns a watch of the namesake that keeps this process out of the fleet.
     pub(super) fn subscribe(&self) -> watch::Receiver<Option<Namesake>> {
         self.namesake.subscribe()
     }
@@ -128,13 +120,12 @@ impl NameGuard {
         });
     }
 
-    /// Records that another process with the same Pod name has taken this one's place in the fleet.
+    /// Records that a namesake has taken this process's place in the fleet.
     pub(super) const fn mark_displaced(&mut self) {
         self.was_displaced = true;
     }
 
-    /// Records that this process has joined the fleet. It then no longer reports that another process with the same
-    /// Pod name keeps it out.
+    /// Records that this process has joined the fleet, so that no namesake keeps it out any more.
     pub(super) fn mark_joined(&self) {
         self.publish(None);
     }
@@ -143,9 +134,8 @@ impl NameGuard {
         self.namesake.borrow().is_some()
     }
 
-    /// Sends a request to the API server about a Lease or the ShardMap. If this process would join the fleet by it
-    /// while another process with the same Pod name is a member, the request is sent only when that process has
-    /// ended.
+    /// Sends a request to the API server. If this process would join the fleet by it while a namesake (a process with
+    /// the same Pod name) is a member, the request waits until the namesake has ended.
     pub(super) fn request(
         &mut self,
         objects: Objects,
@@ -181,9 +171,8 @@ impl NameGuard {
         })
     }
 
-    /// Returns the random number that a request writes into this process's member Lease, if the process joins the
-    /// fleet by this request. The process later recognizes the Lease as its own by this number. `None`: the request
-    /// does something else.
+    /// Returns the claim (a random number) that a request writes into this process's member Lease, if the process joins
+    /// the fleet by this request.
     fn joining_claim(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
             return None;
@@ -200,8 +189,7 @@ impl NameGuard {
         }
     }
 
-    /// Returns the other process with the same Pod name as this one, if the member Lease shows that there is one
-    /// and it lives.
+    /// Returns the other process with this Pod name, if the member Lease shows that one lives.
     fn live_namesake(&self) -> Option<Namesake> {
         let lease = self.lease.borrow();
         let Lease {
@@ -237,10 +225,9 @@ impl NameGuard {
     }
 }
 
-/// Waits until the process that wrote the member Lease has ended, and returns true. It has ended if its port
-/// refuses connections, or if it hasn't renewed the Lease for the time `stale_after`; if it has pushed this process out
-/// of the fleet before (`was_displaced`), only the Lease counts. Returns false if the Lease is deleted, or says that the
-/// process is dead or has left the fleet.
+/// Waits until the writer of the member Lease has ended, and returns true. It has ended if it hasn't renewed the Lease
+/// for `stale_after`, or, unless it has displaced this process, if its port refuses connections. Returns false if the
+/// Lease is deleted, or says that its holder is dead or has left.
 async fn wait_until_gone(
     lease: &watch::Sender<Option<Lease>>,
     stale_after: Duration,

@@ -31,8 +31,7 @@ pub(super) struct Objects {
 }
 
 impl Objects {
-    /// Makes a request to the API server, and returns its answer within the time `limit`. The answer is
-    /// [`Answer::Unknown`] if nobody knows whether the request was carried out.
+    /// Makes a request to the API server. The answer is [`Answer::Unknown`] if nobody knows whether it was carried out.
     pub(super) async fn request(self, object: Object, op: Op) -> Answer {
         let started_at = self.clock.instant();
         let Some(call) = self.build_call(&object, op) else {
@@ -54,27 +53,22 @@ impl Objects {
         let namespace = &self.names.namespace;
         let collection = format!("/apis/{group}/{version}/namespaces/{namespace}/{plural}");
         let name = self.names.name(object);
-        let written = |mut value: Value, at: Option<&str>| {
-            let metadata = value.get_mut("metadata").and_then(Value::as_object_mut);
-            if let (Some(at), Some(metadata)) = (at, metadata) {
-                metadata.insert("resourceVersion".to_owned(), json!(at));
-            }
-            Bytes::from(value.to_string())
-        };
-        let (verb, uri, body) = match op {
-            Op::Read => (Verb::Get, format!("{collection}/{name}"), Bytes::new()),
+        let encode = |record| self.names.encode(object, record, self.lease_duration);
+        let (verb, uri, body) = match &op {
+            Op::Read => (Verb::Get, format!("{collection}/{name}"), String::new()),
             Op::Create(record) => {
-                let value = self.names.encode(object, &record, self.lease_duration)?;
                 let uri = format!("{collection}?fieldManager={FIELD_MANAGER}");
-                (Verb::Create, uri, written(value, None))
+                (Verb::Create, uri, encode(record)?.to_string())
             }
             Op::Replace {
                 record,
                 resource_version,
             } => {
-                let value = self.names.encode(object, &record, self.lease_duration)?;
+                let mut value = encode(record)?;
+                let metadata = value.get_mut("metadata")?.as_object_mut()?;
+                metadata.insert("resourceVersion".to_owned(), json!(&**resource_version));
                 let uri = format!("{collection}/{name}?fieldManager={FIELD_MANAGER}");
-                (Verb::Update, uri, written(value, Some(&resource_version)))
+                (Verb::Update, uri, value.to_string())
             }
             Op::Delete {
                 uid,
@@ -83,21 +77,13 @@ impl Objects {
                 let options = json!({
                     "apiVersion": "v1",
                     "kind": "DeleteOptions",
-                    "preconditions": {"uid": &*uid, "resourceVersion": &*resource_version},
+                    "preconditions": {"uid": &**uid, "resourceVersion": &**resource_version},
                 });
                 let uri = format!("{collection}/{name}");
-                (Verb::Delete, uri, Bytes::from(options.to_string()))
+                (Verb::Delete, uri, options.to_string())
             }
         };
         Some(Call::new(verb, format!("{plural} {namespace}/{name}"), uri).with(body))
-    }
-}
-
-impl std::fmt::Debug for Objects {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Objects")
-            .field("place", &self.names)
-            .finish_non_exhaustive()
     }
 }
 
@@ -138,13 +124,8 @@ mod tests {
     use coordination::port::Record;
 
     fn failed(code: u16, reason: &str) -> Cause {
-        Cause::Refused {
-            code,
-            reason: reason.to_owned(),
-            resource: String::new(),
-            message: "m".to_owned(),
-            retry_after: None,
-        }
+        let status = json!({"reason": reason, "message": "m"});
+        Cause::from_answer(code, None, status.to_string().as_bytes())
     }
 
     #[test]
@@ -157,11 +138,7 @@ mod tests {
             (Verb::Get, failed(404, "NotFound"), Answer::Absent),
             (Verb::Update, failed(404, "NotFound"), Answer::Absent),
             (Verb::Delete, failed(404, "NotFound"), Answer::Absent),
-            (
-                Verb::Update,
-                failed(429, "TooManyRequests"),
-                Answer::Unknown,
-            ),
+            (Verb::Update, failed(429, ""), Answer::Unknown),
             (Verb::Update, failed(500, "InternalError"), Answer::Unknown),
             (Verb::Update, failed(503, ""), Answer::Unknown),
             (Verb::Update, failed(504, "Timeout"), Answer::Unknown),

@@ -11,13 +11,13 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tokio::sync::{mpsc::error::TrySendError, watch};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::sync::watch;
+use tokio_util::sync::DropGuard;
 
 use super::{
-    connection::{ConnectionEvent, Net, Payload, Queue, frame},
+    connection::{ConnectionEvent, Net, NewConnection, Payload, Queue},
     gossip::Gossip,
-    metrics::{Metrics, Why},
+    metrics::{Why, gauge_value},
     port_probe::PortProbe,
 };
 use coordination::{
@@ -36,15 +36,13 @@ use wire::{
 /// vote on who is dead, so a single late report does no harm.
 const REPORT_INTERVAL: Duration = Duration::from_millis(400);
 
-/// If another replica has sent something within this time, it counts as reached, even if the gossip protocol calls
-/// it silent.
+/// A replica that has sent something within this time counts as reached, even if gossip calls it silent.
 const RECENTLY_HEARD: Duration = Duration::from_secs(1);
 
 /// Time without a connection after which another replica counts as silent, whatever gossip says.
 const DISCONNECTED_LIMIT: Duration = Duration::from_secs(3);
 
-/// Interval at which this replica introduces itself to replicas that are connected to it, but that its gossip
-/// protocol doesn't list as members yet.
+/// Interval at which this replica announces itself to connected replicas that gossip doesn't list yet.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time for which this replica goes on to watch another one whose member Lease is missing. Somebody may have
@@ -59,11 +57,10 @@ const MAX_PEERS: usize = 256;
 pub(super) struct Peers {
     net: Net,
     hello: watch::Sender<Option<Arc<Hello>>>,
-    /// Greeting by which this replica introduces itself to others; `became` fills in its identity.
+    /// This replica's greeting, without its identity.
     hello_template: Hello,
     links: BTreeMap<PodName, Peer>,
     pub(super) gossip: Gossip,
-    metrics: Metrics,
     probes_started: u64,
     announced_at: Moment,
     /// Messages to other replicas that wait for the next call of `flush`.
@@ -74,8 +71,7 @@ pub(super) struct Peers {
 struct Peer {
     /// Address in the other replica's member Lease. `None`: it has no live Lease.
     address: Option<Arc<str>>,
-    /// Address to which this replica tries to connect, and the guard that ends the attempts. `None`: it doesn't try
-    /// to connect.
+    /// Address to which this replica tries to connect, and the guard that ends the attempts.
     dialing: Option<(Arc<str>, DropGuard)>,
     connection: Option<Connection>,
     hello: Option<Arc<Hello>>,
@@ -98,7 +94,6 @@ impl Peers {
         seed: u64,
     ) -> Self {
         Self {
-            metrics: net.metrics.clone(),
             net,
             hello,
             hello_template,
@@ -116,21 +111,19 @@ impl Peers {
             holder: holder.clone(),
             ..self.hello_template.clone()
         });
-        let greeting = &self.hello_template;
-        let identity = Identity::new(holder, &greeting.region, &greeting.zone, &greeting.address);
+        let identity = Identity::new(holder, &hello.region, &hello.zone, &hello.address);
         self.gossip.become_holder(now, identity);
-        let outgoing_frame = frame(Kind::Hello(hello.encode()));
-        self.hello.send_replace(Some(hello));
-        for peer in self.links.values() {
-            if let Some(open) = &peer.connection {
-                self.net.count_sent(&outgoing_frame);
-                try_enqueue(&self.metrics, open, outgoing_frame.clone());
-            }
+        self.hello.send_replace(Some(Arc::clone(&hello)));
+        for connection in self.connections() {
+            self.net
+                .send(&connection.queue, Kind::Hello(hello.encode()));
         }
-        let pods: Vec<_> = self.links.keys().cloned().collect();
-        for pod in pods {
-            self.dial_if_needed(&pod);
-        }
+        self.dial_all();
+    }
+
+    fn connections(&self) -> impl Iterator<Item = &Connection> {
+        let peers = self.links.values();
+        peers.filter_map(|peer| peer.connection.as_ref())
     }
 
     /// Updates the known replicas and their addresses from the member Leases.
@@ -149,23 +142,26 @@ impl Peers {
             peer.address = live.get(pod).cloned();
         }
         self.links.retain(|pod, peer| {
-            let dead = dead.iter().any(|record| record.holder.pod == *pod);
-            let was_heard_lately =
-                !dead && peer.hello.is_some() && now.since(peer.last_heard) < LEASELESS_RETENTION;
-            peer.address.is_some() || peer.connection.is_some() || was_heard_lately
+            let is_dead = dead.iter().any(|record| record.holder.pod == *pod);
+            let is_recent = now.since(peer.last_heard) < LEASELESS_RETENTION;
+            let is_remembered = !is_dead && peer.hello.is_some() && is_recent;
+            peer.address.is_some() || peer.connection.is_some() || is_remembered
         });
         for (pod, address) in live {
             let peer = self.links.entry(pod).or_default();
             peer.address.get_or_insert(address);
         }
+        self.dial_all();
+    }
+
+    fn dial_all(&mut self) {
         let pods: Vec<_> = self.links.keys().cloned().collect();
         for pod in pods {
             self.dial_if_needed(&pod);
         }
     }
 
-    /// Connects to another replica's pod if that is this replica's part: of two pods, the one with the smaller name
-    /// connects.
+    /// Connects to another replica if that is this one's part: of two pods, the one with the smaller name connects.
     fn dial_if_needed(&mut self, pod: &PodName) {
         if *pod <= self.net.local_pod || self.hello.borrow().is_none() {
             return;
@@ -185,85 +181,54 @@ impl Peers {
         };
         let stop = self.net.tasks.token().child_token();
         peer.dialing = Some((Arc::clone(address), stop.clone().drop_guard()));
-        let dialing = self
-            .net
-            .clone()
-            .dial(pod.clone(), Arc::clone(address), stop);
+        let (net, address) = (self.net.clone(), Arc::clone(address));
+        let dialing = net.dial(pod.clone(), address, stop);
         self.net.tasks.spawn_contained("peer dial", dialing);
     }
 
-    /// Handles what has happened on the connections to other replicas: one was opened or closed, something was
-    /// received, or a check of another replica's ports has a result. If a message was received that this replica's
-    /// coordination code must handle, returns it.
+    /// Handles news from a connection. Returns the message for the coordination, if one was received.
     pub(super) fn handle_event(&mut self, now: Moment, event: ConnectionEvent) -> Option<Input> {
         match event {
-            ConnectionEvent::Opened {
-                pod,
-                connection,
-                hello,
-                sent_hello,
-                queue,
-            } => {
-                self.on_opened(now, pod, (connection, queue), (hello, &sent_hello));
-                None
-            }
+            ConnectionEvent::Opened(connection) => self.on_opened(now, connection),
             ConnectionEvent::Received {
                 pod,
                 connection,
                 payload,
-            } => self.on_payload(now, &pod, connection, payload),
-            ConnectionEvent::Closed { pod, connection } => {
-                self.on_closed(&pod, connection);
-                None
-            }
+            } => return self.on_payload(now, &pod, connection, payload),
+            ConnectionEvent::Closed { pod, connection } => self.on_closed(&pod, connection),
             ConnectionEvent::Probed {
                 pod,
                 probe_id,
                 refused,
             } => {
+                // Only the latest probe counts: an older one must not pass for fresh evidence.
                 if let Some(peer) = self.links.get_mut(&pod)
-                    && peer
-                        .probe
-                        .as_ref()
-                        .is_some_and(|(known, _)| *known == probe_id)
+                    && peer.probe.as_ref().is_some_and(|(id, _)| *id == probe_id)
                 {
-                    // The latest look counts: an older one must not pass for fresh evidence.
                     peer.ports_refuse = refused;
                 }
-                None
             }
         }
+        None
     }
 
-    fn on_opened(
-        &mut self,
-        now: Moment,
-        pod: PodName,
-        (connection, queue): (u64, Queue),
-        (hello, sent_hello): (Arc<Hello>, &Arc<Hello>),
-    ) {
-        if !self.links.contains_key(&pod) && self.links.len() >= MAX_PEERS {
+    fn on_opened(&mut self, now: Moment, new: NewConnection) {
+        if !self.links.contains_key(&new.pod) && self.links.len() >= MAX_PEERS {
             return;
         }
-        let holder = hello.holder.clone();
-        let peer = self.links.entry(pod).or_default();
-        peer.connection = Some(Connection {
-            id: connection,
-            queue,
-        });
-        peer.hello = Some(hello);
+        if let Some(local_hello) = &*self.hello.borrow()
+            && !Arc::ptr_eq(local_hello, &new.sent_hello)
+        {
+            self.net.send(&new.queue, Kind::Hello(local_hello.encode()));
+        }
+        self.gossip.announce(now, &new.hello.holder);
+        let (id, queue) = (new.id, new.queue);
+        let peer = self.links.entry(new.pod).or_default();
+        peer.connection = Some(Connection { id, queue });
+        peer.hello = Some(new.hello);
         peer.probe = None;
         peer.ports_refuse = false;
         peer.last_heard = now;
-        let mine = self.hello.borrow().clone();
-        if let (Some(mine), Some(open)) = (mine, &peer.connection)
-            && !Arc::ptr_eq(&mine, sent_hello)
-        {
-            let outgoing_frame = frame(Kind::Hello(mine.encode()));
-            self.net.count_sent(&outgoing_frame);
-            try_enqueue(&self.metrics, open, outgoing_frame);
-        }
-        self.gossip.announce(now, &holder);
         self.update_link_gauge();
     }
 
@@ -274,10 +239,8 @@ impl Peers {
         connection: u64,
         payload: Payload,
     ) -> Option<Input> {
-        let peer = self.links.get_mut(pod)?;
-        peer.connection
-            .as_ref()
-            .filter(|open| open.id == connection)?;
+        let peer = self.links.get_mut(pod);
+        let peer = peer.filter(|peer| peer.uses(connection))?;
         peer.last_heard = now;
         match payload {
             Payload::Hello(hello) => {
@@ -286,7 +249,7 @@ impl Peers {
             }
             Payload::Gossip(packet) => {
                 if let Err(error) = self.gossip.receive(now, &packet) {
-                    self.net.refuse(&pod.0, Why::Malformed, &error.0);
+                    self.net.refuse(&pod.0, Why::Malformed, &error);
                 }
                 None
             }
@@ -297,19 +260,12 @@ impl Peers {
         }
     }
 
-    /// Handles the end of a connection to another replica, and begins to check whether anybody still listens at its
-    /// addresses.
+    /// Handles the end of a connection, and begins to check whether anybody still listens at the peer's addresses.
     fn on_closed(&mut self, pod: &PodName, connection: u64) {
-        let Some(peer) = self.links.get_mut(pod) else {
+        let peer = self.links.get_mut(pod);
+        let Some(peer) = peer.filter(|peer| peer.uses(connection)) else {
             return;
         };
-        if peer
-            .connection
-            .as_ref()
-            .is_none_or(|open| open.id != connection)
-        {
-            return;
-        }
         peer.connection = None;
         self.probes_started += 1;
         let hello = peer.hello.as_deref();
@@ -321,7 +277,7 @@ impl Peers {
             addresses: addresses.cloned().collect(),
             events: self.net.events.clone(),
         };
-        let stop: CancellationToken = self.net.tasks.token().child_token();
+        let stop = self.net.tasks.token().child_token();
         peer.probe = Some((self.probes_started, stop.clone().drop_guard()));
         self.net.tasks.spawn_contained("peer look", probe.run(stop));
         self.dial_if_needed(pod);
@@ -329,19 +285,17 @@ impl Peers {
     }
 
     fn update_link_gauge(&self) {
-        let open = self.links.values().filter(|peer| peer.connection.is_some());
-        let open = i64::try_from(open.count()).unwrap_or(i64::MAX);
-        self.metrics.links.set(open);
+        self.net
+            .metrics
+            .links
+            .set(gauge_value(self.connections().count()));
     }
 
     /// Queues a message to another replica until this replica has done everything else that is due now. If it stops
     /// work on a hundred buckets at once, a single message then says so for all of them. Messages may be lost.
     pub(super) fn send(&mut self, receiver: Holder, message: Message) {
-        let last = self
-            .outgoing
-            .iter_mut()
-            .rev()
-            .find(|(queued_for, _)| *queued_for == receiver);
+        let mut newest_first = self.outgoing.iter_mut().rev();
+        let last = newest_first.find(|(queued_for, _)| *queued_for == receiver);
         if last.is_none_or(|(_, last)| !merge_released(last, &message)) {
             self.outgoing.push((receiver, message));
         }
@@ -349,46 +303,33 @@ impl Peers {
 
     /// Sends the gossip packets and the queued messages to other replicas.
     pub(super) fn flush(&mut self) {
-        self.send_gossip();
-        for (to, message) in std::mem::take(&mut self.outgoing) {
-            let peer = self.links.get(&to.pod);
-            let open = peer.and_then(|peer| {
-                let holder = &peer.hello.as_ref()?.holder;
-                peer.connection.as_ref().filter(|_| *holder == to)
-            });
-            let Some(open) = open else {
-                self.metrics.messages_dropped.inc();
-                continue;
-            };
-            let outgoing_frame = frame(Kind::Message(message::encode(&message)));
-            self.net.count_sent(&outgoing_frame);
-            try_enqueue(&self.metrics, open, outgoing_frame);
-        }
-    }
-
-    /// Sends the queued gossip packets.
-    fn send_gossip(&mut self) {
         while let Some((pod, packet)) = self.gossip.poll_packet() {
             let peer = self.links.get(&pod);
-            let Some(open) = peer.and_then(|peer| peer.connection.as_ref()) else {
-                continue;
-            };
-            let outgoing_frame = frame(Kind::Gossip(packet.to_vec()));
-            self.net.count_sent(&outgoing_frame);
-            try_enqueue(&self.metrics, open, outgoing_frame);
+            if let Some(open) = peer.and_then(|peer| peer.connection.as_ref()) {
+                self.net.send(&open.queue, Kind::Gossip(packet.to_vec()));
+            }
+        }
+        for (receiver, message) in std::mem::take(&mut self.outgoing) {
+            if let Some(peer) = self.links.get(&receiver.pod)
+                && let (Some(open), Some(hello)) = (&peer.connection, &peer.hello)
+                && hello.holder == receiver
+            {
+                let message = message::encode(&message);
+                self.net.send(&open.queue, Kind::Message(message));
+            } else {
+                self.net.metrics.messages_dropped.inc();
+            }
         }
     }
 
-    /// Returns reports for this replica's coordination code on which other replicas can be reached, and when to
-    /// call this next. A report is due if its result is new, or if the last one is valid for only a short time and
-    /// must be repeated. `accepted` has the results that the coordination code has accepted.
-    pub(super) fn links(
+    /// Returns the reports on which replicas can be reached that are due, because they are new or must be repeated, and
+    /// when to call this next. `accepted` has the links as the coordination knows them.
+    pub(super) fn link_reports(
         &mut self,
         now: Moment,
         accepted: &BTreeMap<Holder, Link>,
     ) -> (Vec<Input>, Option<Moment>) {
-        let (mut reports, mut wake_at) = (Vec::new(), None::<Moment>);
-        let mut wake = |at: Moment| wake_at = Some(wake_at.map_or(at, |wake_at| wake_at.min(at)));
+        let (mut reports, mut deadlines) = (Vec::new(), Vec::new());
         let mut unknown_to_gossip = Vec::new();
         for peer in self.links.values_mut() {
             let Some(holder) = peer.hello.as_ref().map(|hello| hello.holder.clone()) else {
@@ -396,9 +337,7 @@ impl Peers {
             };
             let is_silent = self.gossip.is_silent(&holder);
             let (link, changes_at) = peer.link(now, is_silent);
-            if let Some(changes_at) = changes_at {
-                wake(changes_at);
-            }
+            deadlines.extend(changes_at);
             if peer.connection.is_some() && !self.gossip.is_active(&holder) {
                 unknown_to_gossip.push(holder.clone());
             }
@@ -409,29 +348,31 @@ impl Peers {
             if report_at <= now {
                 peer.last_report = Some((holder.clone(), link, now));
                 reports.push(Input::Link { holder, link });
-                wake(now.after(REPORT_INTERVAL));
+                deadlines.push(now.after(REPORT_INTERVAL));
             } else {
-                wake(report_at);
+                deadlines.push(report_at);
             }
         }
         if !unknown_to_gossip.is_empty() {
-            let announce_at = self.announced_at.after(ANNOUNCE_INTERVAL);
-            if announce_at <= now {
+            if self.announced_at.after(ANNOUNCE_INTERVAL) <= now {
                 self.announced_at = now;
                 for holder in &unknown_to_gossip {
                     self.gossip.announce(now, holder);
                 }
             }
-            wake(self.announced_at.after(ANNOUNCE_INTERVAL));
+            deadlines.push(self.announced_at.after(ANNOUNCE_INTERVAL));
         }
-        (reports, wake_at)
+        (reports, deadlines.into_iter().min())
     }
 }
 
 impl Peer {
-    /// Returns when to tell this replica's coordination code again whether the peer can be reached. The code
-    /// ignores such reports as long as it takes the peer for dead, perhaps wrongly, so they are repeated. `None`:
-    /// the peer can be reached, and `accepted` shows that the code has accepted the report.
+    fn uses(&self, connection_id: u64) -> bool {
+        self.connection.as_ref().map(|open| open.id) == Some(connection_id)
+    }
+
+    /// Returns when to report this link to the coordination. It ignores reports while it takes the peer for dead,
+    /// perhaps wrongly, so they are repeated. `None`: the peer is reached, and the coordination has accepted that.
     fn next_report(
         &self,
         now: Moment,
@@ -450,9 +391,8 @@ impl Peer {
         }
     }
 
-    /// Returns whether this replica reaches the peer. A peer that isn't connected, or doesn't answer to gossip
-    /// (`is_silent`), still counts as reached for a short time after it last sent something. The end of this time is
-    /// then returned too.
+    /// Returns whether this replica reaches the peer, and when that changes by itself: a peer that isn't connected, or
+    /// is silent in gossip, counts as reached for a short time after it last sent something.
     fn link(&self, now: Moment, is_silent: bool) -> (Link, Option<Moment>) {
         if self.connection.is_none() && self.ports_refuse {
             return (Link::Refused, None);
@@ -471,8 +411,7 @@ impl Peer {
     }
 }
 
-/// Merges the message `next` into `last` if both report buckets on which this replica has stopped work, for the
-/// same version of the ShardMap. Returns whether it did.
+/// Merges `next` into `last` if both release buckets for the same version of the ShardMap. Returns whether it did.
 fn merge_released(last: &mut Message, next: &Message) -> bool {
     match (&mut last.body, &next.body) {
         (
@@ -491,14 +430,6 @@ fn merge_released(last: &mut Message, next: &Message) -> bool {
             true
         }
         _ => false,
-    }
-}
-
-/// Puts a frame into the queue for another replica. The frame is lost if that replica doesn't keep up.
-fn try_enqueue(metrics: &Metrics, open: &Connection, outgoing_frame: proto::fleet::Frame) {
-    match open.queue.try_send(outgoing_frame) {
-        Ok(()) => {}
-        Err(TrySendError::Full(_) | TrySendError::Closed(_)) => metrics.messages_dropped.inc(),
     }
 }
 

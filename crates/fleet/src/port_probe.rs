@@ -38,8 +38,7 @@ pub(super) struct PortProbe {
 }
 
 impl PortProbe {
-    /// Checks again and again whether the ports of another replica refuse connections, after the connection to it
-    /// was lost: that shows that its process has ended. Goes on until `stop` is cancelled.
+    /// Probes the ports again and again, and reports each result, until `stop` is cancelled.
     pub(super) async fn run(self, stop: CancellationToken) {
         let probing = async {
             let longest = PAUSES.last().copied().unwrap_or(CONNECT_TIMEOUT);
@@ -65,7 +64,6 @@ impl PortProbe {
     }
 }
 
-/// Returns whether the address refuses connections: nobody listens there any more.
 pub(super) async fn refuses_connections(address: &str) -> bool {
     match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,

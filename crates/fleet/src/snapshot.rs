@@ -21,12 +21,10 @@ use coordination::{
 )]
 pub struct Snapshot {
     pub fleet: String,
-    /// Identity under which this replica acts, such as `core-0#3`: the name of its pod, and a number that rises
-    /// when the pod restarts or was declared dead. Absent before the replica has joined the fleet.
+    /// Identity of this replica, as `pod#incarnation`. Absent before it has joined the fleet.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub holder: Option<String>,
-    /// Leader of the fleet, as the leader Lease names it, such as `core-0#3`: the name of its pod, and a number
-    /// that rises when the pod restarts or was declared dead.
+    /// Leader of the fleet, as the leader Lease names it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub leader: Option<String>,
     /// Term in the leader Lease.
@@ -56,15 +54,12 @@ pub struct Snapshot {
 #[serde(rename_all = "camelCase")]
 pub struct Member {
     pub pod: String,
-    /// Identity of the replica, such as `core-0#3`: the name of its pod, and a number that rises when the pod
-    /// restarts or was declared dead.
+    /// Identity of the replica, as `pod#incarnation`.
     pub holder: String,
-    /// State of the replica in the ShardMap: Active, Draining, Unreachable or Down; absent if the ShardMap doesn't
-    /// name it.
+    /// State in the ShardMap: Active, Draining, Unreachable or Down; absent if the map doesn't name the replica.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub state: Option<String>,
-    /// State in the replica's member Lease: Live, Marked (declared dead) or Gone (it has left); absent if there is
-    /// none.
+    /// State in the member Lease: Live, Marked (declared dead) or Gone (it has left); absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub life: Option<String>,
     /// True if the replica's caches are filled, so that it may get buckets.
@@ -80,8 +75,7 @@ pub struct Member {
     pub lease_age_millis: Option<u64>,
     /// Number of buckets that the ShardMap gives to the replica.
     pub buckets: usize,
-    /// The replica's buckets by their epochs (versions of the ShardMap at which they were assigned): `{"117":
-    /// "0-3,9"}`.
+    /// The replica's buckets by their epochs, such as `{"117": "0-3,9"}`.
     pub epochs: BTreeMap<u64, String>,
 }
 
@@ -142,62 +136,50 @@ impl Snapshot {
     }
 }
 
+/// Describes each replica that has a member Lease or is in the ShardMap.
 fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Member> {
     let mut owned: BTreeMap<&Holder, BTreeMap<u64, Buckets>> = BTreeMap::new();
     for (bucket, grant) in map.iter().flat_map(|map| &map.grants) {
-        let of = owned.entry(&grant.owner).or_default();
-        of.entry(grant.epoch.0).or_default().insert(*bucket);
+        let by_epoch = owned.entry(&grant.owner).or_default();
+        by_epoch.entry(grant.epoch.0).or_default().insert(*bucket);
     }
-    let of = |holder: &Holder| owned.get(holder).into_iter().flatten();
-    let buckets = |holder: &Holder| of(holder).map(|(_, buckets)| buckets.len()).sum();
-    let epochs = |holder: &Holder| {
-        let texts = of(holder).map(|(epoch, buckets)| (*epoch, buckets.to_string()));
-        texts.collect()
-    };
-    let link = |holder: &Holder| {
-        replica
-            .links()
-            .get(holder)
-            .map(|link| link_name(*link).to_owned())
-    };
-    let mut all: BTreeMap<String, Member> = BTreeMap::new();
-    for (record, changed) in replica.members() {
-        let holder = &record.holder;
-        let age = u64::try_from(now.since(changed).as_millis()).unwrap_or(u64::MAX);
+    let without_lease = |holder: &Holder, zone: &str| {
+        let grants = || owned.get(holder).into_iter().flatten();
+        let epochs = grants().map(|(epoch, buckets)| (*epoch, buckets.to_string()));
         let state = map.and_then(|map| map.state(holder));
-        let member = Member {
+        let link = replica.links().get(holder);
+        Member {
             pod: holder.pod.to_string(),
             holder: holder.to_string(),
             state: state.map(|state| state_name(state).to_owned()),
-            life: Some(life_name(record.life).to_owned()),
-            ready: record.ready,
-            zone: record.zone.to_string(),
-            region: record.region.to_string(),
-            build: record.build.to_string(),
-            link: link(holder),
-            lease_age_millis: Some(age),
-            buckets: buckets(holder),
-            epochs: epochs(holder),
-        };
-        all.insert(holder.to_string(), member);
-    }
-    for (holder, member) in map.iter().flat_map(|map| map.holders()) {
-        all.entry(holder.to_string()).or_insert_with(|| Member {
-            pod: holder.pod.to_string(),
-            holder: holder.to_string(),
-            state: Some(state_name(member.state).to_owned()),
             life: None,
             ready: false,
-            zone: member.zone.to_string(),
+            zone: zone.to_owned(),
             region: String::new(),
             build: String::new(),
-            link: link(&holder),
+            link: link.map(|link| link_name(*link).to_owned()),
             lease_age_millis: None,
-            buckets: buckets(&holder),
-            epochs: epochs(&holder),
-        });
+            buckets: grants().map(|(_, buckets)| buckets.len()).sum(),
+            epochs: epochs.collect(),
+        }
+    };
+    let mut members = BTreeMap::new();
+    for (holder, member) in map.iter().flat_map(|map| map.holders()) {
+        members.insert(holder.to_string(), without_lease(&holder, &member.zone));
     }
-    all.into_values().collect()
+    for (record, changed_at) in replica.members() {
+        let age = u64::try_from(now.since(changed_at).as_millis()).unwrap_or(u64::MAX);
+        let member = Member {
+            life: Some(life_name(record.life).to_owned()),
+            ready: record.ready,
+            region: record.region.to_string(),
+            build: record.build.to_string(),
+            lease_age_millis: Some(age),
+            ..without_lease(&record.holder, &record.zone)
+        };
+        members.insert(record.holder.to_string(), member);
+    }
+    members.into_values().collect()
 }
 
 fn moves(map: &ShardMapSpec) -> Vec<Move> {

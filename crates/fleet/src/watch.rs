@@ -6,7 +6,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use bytes::Bytes;
 use http::{Request, Response, header};
 use http_body_util::{BodyExt as _, Limited};
 use kube::{Client, client::Body};
@@ -16,7 +15,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::metrics::Metrics;
-use base::time::{Clock as _, SystemClock};
+use base::{
+    tasks::Tasks,
+    time::{Clock as _, SystemClock},
+};
 use coordination::port::{Input, Object};
 use ops::kube::{
     call::percent,
@@ -25,11 +27,9 @@ use ops::kube::{
 };
 use wire::FleetNames;
 
-/// Number of objects in one page of a list. Even if all of them are as large as etcd allows, the page fits into
-/// [`MAX_PAGE_BYTES`].
+/// Number of objects in a page of a list. So many of the largest that etcd allows fit into [`MAX_PAGE_BYTES`].
 const PAGE_SIZE: u32 = 16;
 
-/// Maximum size of one page of a list, in bytes.
 const MAX_PAGE_BYTES: usize = 32 * 1024 * 1024;
 
 /// Time after which the API server ends a watch, in seconds. The next watch resumes where it ended.
@@ -39,22 +39,23 @@ const WATCH_SECONDS: u32 = 290;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pauses before an interrupted watch is tried again: the first and the longest.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Objects that one watch follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+enum Kind {
     /// The leader Lease and the member Leases.
     Leases,
     Map,
 }
 
-pub(super) struct Watch {
-    pub(super) kind: Kind,
-    pub(super) client: Client,
-    pub(super) names: FleetNames,
-    pub(super) inputs: mpsc::Sender<Input>,
-    pub(super) metrics: Metrics,
+struct Watch {
+    kind: Kind,
+    client: Client,
+    names: FleetNames,
+    inputs: mpsc::Sender<Input>,
+    metrics: Metrics,
 }
 
 /// Reason why a watch on Leases or the ShardMap broke off.
@@ -103,21 +104,19 @@ impl Kind {
 
 impl Watch {
     /// Watches the Leases or the ShardMap until `stop` is cancelled, or nobody listens.
-    pub(super) async fn run(self, stop: CancellationToken) {
+    async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(self.watch_with_retries()).await;
     }
 
     async fn watch_with_retries(self) {
         let mut known = BTreeSet::new();
         let mut resume_version: Option<String> = None;
-        let mut backoff = BACKOFF.0;
+        let mut backoff = MIN_BACKOFF;
         let mut trouble = Trouble::default();
         loop {
             let previous_version = resume_version.clone();
-            let error = match self
-                .list_and_watch(&mut known, &mut resume_version, &mut backoff)
-                .await
-            {
+            let watching = self.list_and_watch(&mut known, &mut resume_version, &mut backoff);
+            let error = match watching.await {
                 // The watch has shown something: the next one resumes behind it.
                 Ok(()) if resume_version != previous_version => continue,
                 Ok(()) => WatchError::Empty,
@@ -125,7 +124,7 @@ impl Watch {
                 Err(error) => error,
             };
             // A watch that fails twice from one version would always fail there: list anew.
-            let failed_twice = backoff > BACKOFF.0 && !matches!(error, WatchError::Empty);
+            let failed_twice = backoff > MIN_BACKOFF && !matches!(error, WatchError::Empty);
             if failed_twice
                 || matches!(
                     error,
@@ -139,7 +138,7 @@ impl Watch {
             if matches!(error, WatchError::Status(404)) {
                 tokio::time::sleep(MISSING_WAIT).await;
             }
-            backoff = (backoff * 2).min(BACKOFF.1);
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
@@ -156,7 +155,7 @@ impl Watch {
         };
         let now = SystemClock.instant();
         // A first interruption that heals by itself isn't worth a line.
-        let is_transient = backoff == BACKOFF.0 && explained(self.kind.plural(), code).is_none();
+        let is_transient = backoff == MIN_BACKOFF && explained(self.kind.plural(), code).is_none();
         if is_transient || !trouble.is_news(code, now) {
             debug!(error, watch, "watch interrupted");
         } else if !tell(self.kind.plural(), code, now) {
@@ -190,7 +189,7 @@ impl Watch {
             };
             if let Some(version) = self.handle_event(known, &line).await? {
                 *resume_version = Some(version);
-                *backoff = BACKOFF.0;
+                *backoff = MIN_BACKOFF;
             }
         }
     }
@@ -295,10 +294,8 @@ impl Watch {
     }
 
     async fn send(&self, input: Input) -> Result<(), WatchError> {
-        self.inputs
-            .send(input)
-            .await
-            .map_err(|_gone| WatchError::ReceiverGone)
+        let sent = self.inputs.send(input).await;
+        sent.map_err(|_gone| WatchError::ReceiverGone)
     }
 
     async fn get(&self, query: &str) -> Result<Response<Body>, WatchError> {
@@ -317,7 +314,7 @@ impl Watch {
             .header(header::ACCEPT, "application/json")
             // Compressed, an event may be held back until there are more.
             .header(header::ACCEPT_ENCODING, "identity")
-            .body(Body::from(Bytes::new()))
+            .body(Body::empty())
             .map_err(|error| WatchError::Unreachable(error.into()))?;
         let response = tokio::time::timeout(RESPONSE_TIMEOUT, self.client.send(request)).await;
         let response = response.map_err(|_elapsed| WatchError::Stalled(RESPONSE_TIMEOUT))?;
@@ -344,27 +341,23 @@ fn metadata_text<'v>(value: &'v Value, field: &str) -> Option<&'v str> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Creates the watch on the fleet's Leases and the watch on its ShardMap.
-pub(super) fn both(
+/// Starts the watch on the fleet's Leases and the watch on its ShardMap.
+pub(super) fn spawn_both(
     client: &Client,
-    place: &FleetNames,
+    names: &FleetNames,
     inputs: &mpsc::Sender<Input>,
     metrics: &Metrics,
-) -> [(&'static str, Watch); 2] {
-    [
-        ("watch leases", Kind::Leases),
-        ("watch shardmap", Kind::Map),
-    ]
-    .map(|(name, kind)| {
-        let watch = Watch {
-            kind,
-            client: client.clone(),
-            names: place.clone(),
-            inputs: inputs.clone(),
-            metrics: metrics.clone(),
-        };
-        (name, watch)
-    })
+    tasks: &Tasks,
+) {
+    let watch = |kind| Watch {
+        kind,
+        client: client.clone(),
+        names: names.clone(),
+        inputs: inputs.clone(),
+        metrics: metrics.clone(),
+    };
+    tasks.spawn("watch leases", watch(Kind::Leases).run(tasks.token()));
+    tasks.spawn("watch shardmap", watch(Kind::Map).run(tasks.token()));
 }
 
 #[cfg(test)]

@@ -1,10 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-
-/// Overhead of each gossip packet, in bytes: the headers of gRPC, of HTTP/2, of a TLS record, and of TCP and IP
-/// together.
-const FRAMING: usize = 5 + 9 + 22 + 52;
+use crate::connection::FRAME_OVERHEAD;
 
 struct Net {
     now: Moment,
@@ -16,10 +13,7 @@ struct Net {
 }
 
 fn holder(n: usize, incarnation: u64) -> Holder {
-    Holder {
-        pod: PodName(format!("core-{n}").into()),
-        incarnation,
-    }
+    format!("core-{n}#{incarnation}").parse().unwrap()
 }
 
 fn identity(holder: &Holder) -> Identity {
@@ -46,15 +40,19 @@ impl Net {
             }
         }
         net.run(ms(5_000));
-        for n in 0..count {
-            let others = (0..count).filter(|m| *m != n);
-            assert!(
-                others
-                    .into_iter()
-                    .all(|m| net.nodes[n].is_active(&holder(m, 1)))
-            );
-        }
+        assert!(net.is_converged());
         net
+    }
+
+    /// Returns whether each replica takes all others for active.
+    fn is_converged(&self) -> bool {
+        self.nodes.iter().enumerate().all(|(n, node)| {
+            let mut others = self
+                .holders
+                .iter()
+                .filter(|other| **other != self.holders[n]);
+            others.all(|other| node.is_active(other) && !node.is_silent(other))
+        })
     }
 
     fn deliver(&mut self) {
@@ -63,7 +61,7 @@ impl Net {
             for from in 0..self.nodes.len() {
                 while let Some((to, packet)) = self.nodes[from].poll_packet() {
                     any = true;
-                    self.bytes_sent[from] += packet.len() + FRAMING;
+                    self.bytes_sent[from] += packet.len() + FRAME_OVERHEAD;
                     let to = self.holders.iter().position(|of| of.pod == to).unwrap();
                     if !self.cut_paths.contains(&(from, to)) {
                         self.nodes[to].receive(self.now, &packet).unwrap();
@@ -96,8 +94,7 @@ impl Net {
     }
 
     fn isolate(&mut self, one: usize) {
-        let others: Vec<_> = (0..self.nodes.len()).filter(|n| *n != one).collect();
-        for n in others {
+        for n in (0..self.nodes.len()).filter(|n| *n != one) {
             self.cut_paths.extend([(one, n), (n, one)]);
         }
     }
@@ -126,19 +123,12 @@ fn a_partition_heals_both_ways() {
         net.cut_paths.clear();
         // `Peers` does this for each open connection.
         for n in 1..count {
-            let now = net.now;
-            net.nodes[0].announce(now, &holder(n, 1));
+            net.nodes[0].announce(net.now, &holder(n, 1));
         }
-        let healed = |net: &Net| {
-            let pairs = (0..count).flat_map(|n| (0..count).map(move |m| (n, m)));
-            pairs.filter(|(n, m)| n != m).all(|(n, m)| {
-                net.nodes[n].is_active(&holder(m, 1)) && !net.nodes[n].is_silent(&holder(m, 1))
-            })
-        };
-        net.until(ms(10_000), healed);
-        assert!(healed(&net), "{count}");
+        net.until(ms(10_000), Net::is_converged);
+        assert!(net.is_converged(), "{count}");
         net.run(ms(30_000));
-        assert!(healed(&net), "{count}: it lasts");
+        assert!(net.is_converged(), "{count}: it lasts");
     }
 }
 
@@ -155,12 +145,9 @@ fn new_incarnation_replaces_old() {
     let mut net = Net::converged(3);
     net.holders[0] = holder(0, 2);
     let id = identity(&net.holders[0]);
-    let now = net.now;
-    net.nodes[0].become_holder(now, id);
-    let known = |net: &Net| (1..3).all(|n| net.nodes[n].is_active(&holder(0, 2)));
-    net.until(ms(5_000), known);
-    assert!(known(&net));
-    assert!((1..3).all(|n| !net.nodes[n].is_silent(&holder(0, 2))));
+    net.nodes[0].become_holder(net.now, id);
+    net.until(ms(5_000), Net::is_converged);
+    assert!(net.is_converged());
 }
 
 #[test]
@@ -187,13 +174,10 @@ fn lone_member_sends_nothing() {
 #[test]
 fn garbage_changes_nothing() {
     let mut net = Net::converged(2);
-    for packet in [&b""[..], b"x", &[0xff; 64], &[0; 64]] {
-        let now = net.now;
-        assert!(net.nodes[0].receive(now, packet).is_err());
+    let too_long = [0; MAX_PACKET_BYTES + 1];
+    for packet in [&b""[..], b"x", &[0xff; 64], &[0; 64], &too_long] {
+        assert!(net.nodes[0].receive(net.now, packet).is_err());
     }
-    let long = vec![0; MAX_PACKET_BYTES + 1];
-    let now = net.now;
-    assert!(net.nodes[0].receive(now, &long).is_err());
     net.run(ms(10_000));
     assert!(net.nodes[0].is_active(&holder(1, 1)));
 }

@@ -20,10 +20,8 @@ fn releases_merge_into_one_message() {
     assert!(merge_released(&mut first, &released(&[2], 7)));
     assert!(merge_released(&mut first, &released(&[1], 7)));
     assert_eq!(first, released(&[1, 2], 7));
-    assert!(
-        !merge_released(&mut first, &released(&[3], 8)),
-        "of another map"
-    );
+    let of_another_map = released(&[3], 8);
+    assert!(!merge_released(&mut first, &of_another_map));
     let hint = Message {
         body: Body::Hint,
         ..released(&[], 7)
@@ -46,10 +44,8 @@ fn link_follows_latest_evidence() {
     };
     assert_eq!(peer.link(secs(99), false), (Link::Reached, None));
     // Gossip says that it is silent, and it was heard half a second ago.
-    assert_eq!(
-        peer.link(Moment(10_500_000), true),
-        (Link::Reached, Some(secs(11)))
-    );
+    let link = peer.link(Moment(10_500_000), true);
+    assert_eq!(link, (Link::Reached, Some(secs(11))));
     assert_eq!(peer.link(secs(11), true), (Link::Silent, None));
     peer.connection = None;
     assert_eq!(peer.link(secs(11), false), (Link::Reached, Some(secs(13))));
@@ -63,36 +59,23 @@ fn link_follows_latest_evidence() {
 
 #[test]
 fn link_is_reported_until_acknowledged() {
+    use Link::{Reached, Silent};
     let ms = |ms: u64| Moment(ms * 1000);
-    let holder = Holder {
-        pod: PodName("core-1".into()),
-        incarnation: 1,
-    };
-    let mut peer = Peer::default();
-    let next_report = |peer: &Peer, link, known| peer.next_report(ms(5_000), &holder, link, known);
-    assert_eq!(
-        next_report(&peer, Link::Reached, None),
-        Some(ms(5_000)),
-        "news"
-    );
-    peer.last_report = Some((holder.clone(), Link::Reached, ms(4_900)));
-    assert_eq!(
-        next_report(&peer, Link::Reached, None),
-        Some(ms(5_300)),
-        "it was not heeded"
-    );
-    assert_eq!(
-        next_report(&peer, Link::Reached, Some(&Link::Reached)),
-        None
-    );
-    assert_eq!(
-        next_report(&peer, Link::Silent, Some(&Link::Reached)),
-        Some(ms(5_000))
-    );
-    peer.last_report = Some((holder.clone(), Link::Silent, ms(4_900)));
-    assert_eq!(
-        next_report(&peer, Link::Silent, Some(&Link::Silent)),
-        Some(ms(5_300)),
-        "votes count for a second"
-    );
+    let holder: Holder = "core-1#1".parse().unwrap();
+    let (now, later) = (ms(5_000), ms(5_300));
+    for (reported, link, accepted, expected) in [
+        (None, Reached, None, Some(now)),
+        (Some(Reached), Reached, None, Some(later)),
+        (Some(Reached), Reached, Some(&Reached), None),
+        (Some(Reached), Silent, Some(&Reached), Some(now)),
+        // Votes count for only a second.
+        (Some(Silent), Silent, Some(&Silent), Some(later)),
+    ] {
+        let peer = Peer {
+            last_report: reported.map(|link| (holder.clone(), link, ms(4_900))),
+            ..Peer::default()
+        };
+        let report_at = peer.next_report(now, &holder, link, accepted);
+        assert_eq!(report_at, expected, "{reported:?} {link:?} {accepted:?}");
+    }
 }

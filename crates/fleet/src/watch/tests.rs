@@ -41,43 +41,33 @@ impl Script {
     }
 }
 
-fn place() -> FleetNames {
-    FleetNames {
-        namespace: "ns".into(),
-        release: "zen".into(),
-        owned: false,
-    }
-}
-
 fn lease(name: &str, version: &str) -> Value {
     json!({"metadata": {"name": name, "resourceVersion": version, "uid": "u"}, "spec": {}})
 }
 
 fn list(version: &str, next: &str, items: &[Value]) -> (u16, String) {
     let metadata = json!({"resourceVersion": version, "continue": next});
-    (
-        200,
-        json!({"metadata": metadata, "items": items}).to_string(),
-    )
+    let list = json!({"metadata": metadata, "items": items});
+    (200, list.to_string())
 }
 
 fn events(events: &[(&str, Value)]) -> (u16, String) {
-    let lines = events.iter().map(|(kind, object)| {
-        let mut line = json!({"type": kind, "object": object}).to_string();
-        line.push('\n');
-        line
-    });
-    (200, lines.collect())
+    let line =
+        |(kind, object): &(&str, Value)| json!({"type": kind, "object": object}).to_string() + "\n";
+    (200, events.iter().map(line).collect())
 }
 
-/// Runs a watch until the simulated API server has given all its answers, and returns what the watch reported, in a
-/// few words each.
-async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
+/// Runs a watch until the script has no more answers, and returns what the watch reported, separated by commas.
+async fn inputs(kind: Kind, script: &Script) -> String {
     let (inputs, mut received) = mpsc::channel(64);
     let watch = Watch {
         kind,
         client: script.client(),
-        names: place(),
+        names: FleetNames {
+            namespace: "ns".into(),
+            release: "zen".into(),
+            owned: false,
+        },
         inputs,
         metrics: Metrics::register(&Registry::new()).unwrap(),
     };
@@ -105,17 +95,14 @@ async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
             other => panic!("{other:?}"),
         });
     }
-    summaries
+    summaries.join(", ")
 }
 
 #[tokio::test(start_paused = true)]
 async fn lists_in_pages_and_resumes() {
+    let first_page = [lease("zen-leader", "1"), lease("other-leader", "2")];
     let script = Script::new([
-        list(
-            "10",
-            "a b",
-            &[lease("zen-leader", "1"), lease("other-leader", "2")],
-        ),
+        list("10", "a b", &first_page),
         list("10", "", &[lease("zen-member-core-0", "3")]),
         events(&[
             ("MODIFIED", lease("zen-leader", "11")),
@@ -127,13 +114,7 @@ async fn lists_in_pages_and_resumes() {
         events(&[("MODIFIED", lease("zen-leader", "30"))]),
     ]);
     let all = inputs(Kind::Leases, &script).await;
-    let expected = [
-        "Leader 1",
-        "Member(core-0) 3",
-        "Leader 11",
-        "Member(core-0) gone",
-        "Leader 30",
-    ];
+    let expected = "Leader 1, Member(core-0) 3, Leader 11, Member(core-0) gone, Leader 30";
     assert_eq!(all, expected);
     let asked = script.paths.lock().clone();
     assert!(asked[1].ends_with("&continue=a%20b"), "{}", asked[1]);
@@ -156,13 +137,7 @@ async fn expired_version_relists_and_reports_deletions() {
         list("95", "", &[lease("zen-leader", "80")]),
     ]);
     let all = inputs(Kind::Leases, &script).await;
-    let expected = [
-        "Leader 1",
-        "Member(core-0) 2",
-        "Leader 80",
-        "Member(core-0) gone",
-        "Leader 80",
-    ];
+    let expected = "Leader 1, Member(core-0) 2, Leader 80, Member(core-0) gone, Leader 80";
     assert_eq!(all, expected);
 }
 
@@ -185,7 +160,7 @@ async fn garbled_event_restarts_the_watch() {
             ("ADDED", lease("zen-leader", "12")),
         ]),
     ]);
-    assert_eq!(inputs(Kind::Leases, &script).await, ["Leader 12"]);
+    assert_eq!(inputs(Kind::Leases, &script).await, "Leader 12");
 }
 
 #[tokio::test(start_paused = true)]
@@ -199,9 +174,6 @@ async fn reports_missing_map_and_bookmarks() {
         ]),
     ]);
     let all = inputs(Kind::Map, &script).await;
-    assert_eq!(
-        all,
-        ["Map gone", "current", "Map 11", "current", "Map gone"]
-    );
+    assert_eq!(all, "Map gone, current, Map 11, current, Map gone");
     assert!(script.paths.lock()[0].contains("fieldSelector=metadata.name%3Dzen"));
 }
