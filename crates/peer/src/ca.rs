@@ -19,11 +19,10 @@ use base::{
     disk::{make_dir, write_private},
 };
 
-/// Validity, in days, of the certificate by which a core or gateway proves its identity to its peers. The
-/// certificate is renewed long before its end. A stolen one is useless after a week.
+/// Validity of a core's or gateway's certificate. It is renewed long before its end, and useless after a week if
+/// stolen.
 pub const LEAF_DAYS: i32 = 7;
 
-/// Validity, in days, of the certificate authority that signs the certificates of cores and gateways.
 const AUTHORITY_DAYS: i32 = 3_650;
 
 /// Reason why a certificate could not be created. Files that nothing refers to may be left behind.
@@ -63,16 +62,10 @@ pub struct Pair {
 
 impl Pair {
     /// Writes the certificate and key of a certificate authority into `dir`, where [`Authority::read`] finds them.
-    ///
-    /// # Errors
-    /// A file can't be written.
     pub fn keep(&self, dir: &Path) -> Result<(), Error> {
         make_dir(dir).map_err(write_error(dir))?;
-        for (name, text) in [("tls.key", &*self.key), ("tls.crt", &self.certificate)] {
-            let path = dir.join(name);
-            write_private(&path, text.as_bytes()).map_err(write_error(&path))?;
-        }
-        Ok(())
+        write_file(&dir.join("tls.key"), &self.key)?;
+        write_file(&dir.join("tls.crt"), &self.certificate)
     }
 }
 
@@ -118,9 +111,6 @@ fn authority_params() -> CertificateParams {
 impl Authority {
     /// Creates a new certificate authority, and also returns its certificate and key to be stored. If `now` is
     /// `None`, the authority never expires.
-    ///
-    /// # Errors
-    /// The certificate can't be made.
     pub fn create(now: Option<Millis>) -> Result<(Self, Pair), Error> {
         let mut params = authority_params();
         if let Some(now) = now {
@@ -138,12 +128,8 @@ impl Authority {
         Ok((authority, pair))
     }
 
-    /// Reads the certificate authority from `tls.crt` and `tls.key` in `dir`, the names in a mounted Kubernetes
-    /// Secret.
-    ///
-    /// # Errors
-    /// A file can't be read, certificate and key don't belong together, or they are not those of a certificate
-    /// authority.
+    /// Reads the certificate authority from `tls.crt` and `tls.key` in `dir`, the names in a mounted Secret. Fails as
+    /// [`Authority::of`] does, or if a file can't be read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         let read = |name: &str| {
             let path = dir.join(name);
@@ -171,25 +157,20 @@ impl Authority {
         if public_key.is_ok_and(|public_key| !expiry::has_key(certificate_pem, &public_key)) {
             return Err(Error::OtherKey { certificate, key });
         }
-        let made =
-            key_pair.and_then(|key_pair| Issuer::from_ca_cert_pem(certificate_pem, key_pair));
-        match made {
-            Ok(issuer) => Ok(Self {
-                certificate: certificate_pem.to_owned(),
-                issuer,
-            }),
-            Err(source) => Err(Error::NoAuthority {
-                certificate,
-                key,
-                source,
-            }),
-        }
+        let issuer = key_pair.and_then(|pair| Issuer::from_ca_cert_pem(certificate_pem, pair));
+        let issuer = issuer.map_err(|source| Error::NoAuthority {
+            certificate,
+            key,
+            source,
+        })?;
+        let certificate = certificate_pem.to_owned();
+        Ok(Self {
+            certificate,
+            issuer,
+        })
     }
 
     /// Signs a new certificate for the core or gateway with this identity. The certificate has a new private key.
-    ///
-    /// # Errors
-    /// The certificate can't be made.
     pub fn sign(&self, identity: &PeerIdentity, now: Millis) -> Result<Pair, Error> {
         let mut params = leaf_params(identity)?;
         set_expiry(&mut params, now, LEAF_DAYS);
@@ -206,9 +187,6 @@ impl Authority {
 
     /// Writes the three files that a core or gateway needs for connections to its peers into `dir`: trusted
     /// authority, certificate and key. The key is written before the certificate that needs it.
-    ///
-    /// # Errors
-    /// A file can't be written.
     pub fn write(&self, dir: &Path, pair: &Pair) -> Result<Files, Error> {
         make_dir(dir).map_err(write_error(dir))?;
         let files = Files {
@@ -216,13 +194,9 @@ impl Authority {
             certificate: dir.join("tls.crt"),
             key: dir.join("tls.key"),
         };
-        for (path, text) in [
-            (&files.ca, &*self.certificate),
-            (&files.key, &*pair.key),
-            (&files.certificate, &*pair.certificate),
-        ] {
-            write_private(path, text.as_bytes()).map_err(write_error(path))?;
-        }
+        write_file(&files.ca, &self.certificate)?;
+        write_file(&files.key, &pair.key)?;
+        write_file(&files.certificate, &pair.certificate)?;
         Ok(files)
     }
 }
@@ -255,9 +229,6 @@ pub struct Dev {
 
 impl Dev {
     /// Creates a new certificate authority, which writes the certificates that it issues into folders below `dir`.
-    ///
-    /// # Errors
-    /// The folder or the authority's certificate can't be created.
     pub fn create(dir: &Path) -> Result<Self, Error> {
         let (authority, _) = Authority::create(None)?;
         make_dir(dir).map_err(write_error(dir))?;
@@ -269,9 +240,6 @@ impl Dev {
 
     /// Returns the certificate authority that is stored in `dir`, and creates it at the first call. Processes that
     /// trust it then also do so after a restart.
-    ///
-    /// # Errors
-    /// A file can't be read or written, or the certificate can't be made.
     pub fn kept(dir: &Path) -> Result<Self, Error> {
         if !dir.join("tls.crt").exists() {
             let (_, pair) = Authority::create(None)?;
@@ -285,17 +253,11 @@ impl Dev {
 
     /// Issues a certificate for the core or gateway with this identity. An existing one is replaced, which is how a
     /// certificate is rotated.
-    ///
-    /// # Errors
-    /// The files can't be written, or the certificate can't be made.
     pub fn issue(&self, identity: &PeerIdentity) -> Result<Files, Error> {
         self.sign_and_write(identity, &leaf_params(identity)?)
     }
 
     /// Issues a certificate that has already expired, for tests.
-    ///
-    /// # Errors
-    /// The files can't be written, or the certificate can't be made.
     #[cfg(any(test, feature = "testing"))]
     pub fn issue_expired(&self, identity: &PeerIdentity) -> Result<Files, Error> {
         let mut params = leaf_params(identity)?;
@@ -317,6 +279,10 @@ impl Dev {
     }
 }
 
+fn write_file(path: &Path, text: &str) -> Result<(), Error> {
+    write_private(path, text.as_bytes()).map_err(write_error(path))
+}
+
 fn write_error(path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Write { path, source }
@@ -328,14 +294,11 @@ mod tests {
 
     #[test]
     fn date_after_crosses_months_and_years() {
-        let day_of = |text: &str| Millis(text.parse::<Timestamp>().unwrap().as_millisecond());
-        assert_eq!(
-            date_after(day_of("2026-12-28T23:59:59Z"), 8),
-            Some((2027, 1, 5))
-        );
-        assert_eq!(
-            date_after(day_of("2028-02-28T00:00:00Z"), 1),
-            Some((2028, 2, 29))
-        );
+        let after = |time: &str, days| {
+            let now = Millis(time.parse::<Timestamp>().unwrap().as_millisecond());
+            date_after(now, days).unwrap()
+        };
+        assert_eq!(after("2026-12-28T23:59:59Z", 8), (2027, 1, 5));
+        assert_eq!(after("2028-02-28T00:00:00Z", 1), (2028, 2, 29));
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{HeaderMap, HeaderName};
 use rustls::{
     DistinguishedName, Error,
@@ -54,15 +55,12 @@ pub fn forwarded(headers: &HeaderMap, name: &HeaderName) -> Option<Chain> {
     let (value, None) = (values.next()?, values.next()) else {
         return None;
     };
-    let text = value
-        .to_str()
-        .ok()
-        .filter(|text| text.len() <= MAX_HEADER)?;
-    if let Some(encoded) = text
-        .strip_prefix(':')
-        .and_then(|text| text.strip_suffix(':'))
-    {
-        use base64::{Engine as _, engine::general_purpose::STANDARD};
+    let text = value.to_str().ok()?;
+    if text.len() > MAX_HEADER {
+        return None;
+    }
+    let after_colon = text.strip_prefix(':');
+    if let Some(encoded) = after_colon.and_then(|text| text.strip_suffix(':')) {
         let der = STANDARD.decode(encoded).ok()?;
         return Some([CertificateDer::from(der)].into());
     }
@@ -93,17 +91,15 @@ fn percent_decode(text: &str) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use base64::{Engine as _, engine::general_purpose::STANDARD};
-    use http::HeaderValue;
 
     use super::*;
 
     const NAME: HeaderName = HeaderName::from_static("client-cert");
 
-    fn read(values: &[String]) -> Option<Chain> {
+    fn read(values: &[&str]) -> Option<Chain> {
         let mut headers = HeaderMap::new();
         for value in values {
-            headers.append(NAME, HeaderValue::from_str(value).unwrap());
+            headers.append(NAME, value.parse().unwrap());
         }
         forwarded(&headers, &NAME)
     }
@@ -123,21 +119,13 @@ mod tests {
         };
         let pem = made.cert.pem();
         for value in [encoded.clone(), escape(&pem, true), escape(&pem, false)] {
-            assert_eq!(
-                read(std::slice::from_ref(&value)).as_deref(),
-                Some(&[der.clone()][..]),
-                "{value}"
-            );
+            let chain = read(&[&value]).unwrap();
+            assert_eq!(&*chain, std::slice::from_ref(&der), "{value}");
         }
         let chain = escape(&format!("{pem}{pem}"), true);
-        assert_eq!(read(&[chain]).unwrap().len(), 2);
-        for values in [
-            vec![],
-            vec![encoded.clone(), encoded],
-            vec![String::new()],
-            vec!["%".into()],
-        ] {
-            assert!(read(&values).is_none(), "{values:?}");
+        assert_eq!(read(&[&chain]).unwrap().len(), 2);
+        for values in [&[][..], &[&*encoded, &encoded], &[""], &["%"]] {
+            assert!(read(values).is_none(), "{values:?}");
         }
     }
 }

@@ -25,7 +25,8 @@ use super::{identity::Expected, refusal::Reason, tls::Credentials};
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// First and longest wait between attempts to connect to another core or gateway.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(1));
+const MIN_BACKOFF: Duration = Duration::from_millis(25);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Interval at which a connection to another core or gateway is pinged, and the time for the response. A peer that
 /// vanishes without closing the connection is noticed within twice this time.
@@ -47,9 +48,6 @@ pub struct ConnectError {
 }
 
 /// Opens one TLS connection to the expected core or gateway, as a stream of bytes.
-///
-/// # Errors
-/// The connection can't be made, or the process at its other end isn't the expected one.
 pub async fn open(
     address: &str,
     credentials: &Credentials,
@@ -106,9 +104,6 @@ fn endpoint() -> Endpoint {
 
 /// Opens one connection to the expected core or gateway, for gRPC. When the connection ends, the channel can't be
 /// used any more.
-///
-/// # Errors
-/// The connection can't be made, or the process at its other end isn't the expected one.
 pub async fn dial(
     address: &str,
     credentials: &Credentials,
@@ -133,27 +128,26 @@ pub async fn dial(
 /// connection is lost.
 #[must_use]
 pub fn connect(address: &str, credentials: &Arc<Credentials>, expected: &Expected) -> Channel {
-    let to = Arc::new((
+    let target = Arc::new((
         Arc::<str>::from(address),
         Arc::clone(credentials),
         expected.clone(),
         AtomicU32::new(0),
     ));
     let connector = service_fn(move |_: Uri| {
-        let to = Arc::clone(&to);
+        let target = Arc::clone(&target);
         async move {
-            let (address, credentials, expected, failures) = &*to;
-            let before = failures.load(Ordering::Relaxed);
-            if before > 0 {
-                tokio::time::sleep(backoff(before)).await;
+            let (address, credentials, expected, failure_count) = &*target;
+            let failures = failure_count.load(Ordering::Relaxed);
+            if failures > 0 {
+                tokio::time::sleep(backoff(failures)).await;
             }
             let opened = open(address, credentials, expected).await;
-            let after = if opened.is_ok() {
-                0
-            } else {
-                before.saturating_add(1)
+            let failures = match opened {
+                Ok(_) => 0,
+                Err(_) => failures.saturating_add(1),
             };
-            failures.store(after, Ordering::Relaxed);
+            failure_count.store(failures, Ordering::Relaxed);
             opened.map(TokioIo::new)
         }
     });
@@ -164,7 +158,7 @@ pub fn connect(address: &str, credentials: &Arc<Credentials>, expected: &Expecte
 /// maximum, with a quarter of jitter, so that many processes don't come back at the same moment.
 fn backoff(failures: u32) -> Duration {
     let doubled = 2_u32.saturating_pow(failures.saturating_sub(1).min(16));
-    let wait = BACKOFF.0.saturating_mul(doubled).min(BACKOFF.1);
+    let wait = MIN_BACKOFF.saturating_mul(doubled).min(MAX_BACKOFF);
     wait.mul_f64(0.75 + 0.25 * rand::random::<f64>())
 }
 
@@ -174,10 +168,10 @@ mod tests {
 
     #[test]
     fn backoff_grows_to_one_second() {
-        assert!(backoff(1) <= BACKOFF.0);
-        assert!(backoff(4) > BACKOFF.0 * 4);
+        assert!(backoff(1) <= MIN_BACKOFF);
+        assert!(backoff(4) > MIN_BACKOFF * 4);
         for failures in [10, u32::MAX] {
-            assert!((Duration::from_millis(750)..=BACKOFF.1).contains(&backoff(failures)));
+            assert!((Duration::from_millis(750)..=MAX_BACKOFF).contains(&backoff(failures)));
         }
     }
 }

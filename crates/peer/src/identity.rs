@@ -40,7 +40,6 @@ pub struct NotAnIdentity(pub String);
 /// Rule for the peers (cores and gateways) that are accepted at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Expected {
-    /// Roles of the peers that are accepted.
     pub roles: Vec<Role>,
     /// Name of the only Pod that may be at the other end of the connection. `None`: it may be any Pod.
     pub pod: Option<Arc<str>>,
@@ -49,16 +48,14 @@ pub struct Expected {
     pub regions: Option<Arc<[Region]>>,
 }
 
-/// Reason why a core or gateway at the other end of a connection is refused although its certificate is valid: it
-/// isn't one that this process expects there.
+/// Reason why a peer is refused although its certificate is valid: it isn't the expected one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mismatch {
     /// The peer belongs to another fleet.
     Fleet,
-    /// The other process has a role that isn't expected: it is a gateway where only cores are accepted, or a core
-    /// where only gateways are.
+    /// The peer is a gateway where only cores are accepted, or the reverse.
     Role,
-    /// The other process's certificate belongs to another Pod than the one that is expected.
+    /// The peer's certificate belongs to another Pod.
     Pod,
 }
 
@@ -126,10 +123,8 @@ impl FromStr for PeerIdentity {
     fn from_str(text: &str) -> Result<Self, NotAnIdentity> {
         let invalid = || NotAnIdentity(shortened(text));
         let mut parts = text.strip_prefix(PREFIX).ok_or_else(invalid)?.split('/');
-        let fleet = parts
-            .next()
-            .filter(|part| is_plain_name(part))
-            .ok_or_else(invalid)?;
+        let fleet = parts.next().filter(|part| is_plain_name(part));
+        let fleet = fleet.ok_or_else(invalid)?;
         let role = match parts.next() {
             Some("core") => Role::Core,
             Some("gateway") => Role::Gateway,
@@ -148,8 +143,7 @@ impl FromStr for PeerIdentity {
     }
 }
 
-/// Returns whether a name can be a part of the URI that identifies a core or gateway, without being escaped.
-/// Kubernetes names can.
+/// Returns whether a name can be a part of an identity's URI without being escaped. Kubernetes names can.
 fn is_plain_name(part: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     (1..=MAX_NAME).contains(&part.len())
@@ -186,14 +180,12 @@ impl Expected {
     #[must_use]
     pub fn pod(role: Role, pod: &str) -> Self {
         Self {
-            roles: vec![role],
             pod: Some(Arc::from(pod)),
-            regions: None,
+            ..Self::role(role)
         }
     }
 
-    /// Compares this rule, which says who may connect, with the earlier rule `previous`. Returns false if `previous`
-    /// trusted a certificate authority of another region that this rule doesn't trust any more.
+    /// Returns whether this rule still trusts each region's certificate authority that the rule `previous` trusted.
     pub(super) fn trusts_all_of(&self, previous: &Self) -> bool {
         match (&previous.regions, &self.regions) {
             (Some(previous), Some(current)) => region::still_trusted(previous, current),
@@ -205,9 +197,6 @@ impl Expected {
     /// Checks whether `peer` is one of the peers that this process of `fleet` expects. If the peer's certificate
     /// names no Pod, only its fleet and role must be right. Its region isn't checked here, because the authority
     /// that issued the certificate has proved it before.
-    ///
-    /// # Errors
-    /// The peer has another fleet, role or Pod than the rule expects. The error says which of them.
     pub fn check(&self, fleet: &str, peer: &PeerIdentity) -> Result<(), Mismatch> {
         if self.regions.is_none() && *peer.fleet != *fleet {
             return Err(Mismatch::Fleet);

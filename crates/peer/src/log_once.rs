@@ -8,8 +8,7 @@ use parking_lot::Mutex;
 /// only the counters rise, so that a scan of the port from many addresses fills neither memory nor log.
 const MAX_LOGGED: usize = 1_024;
 
-/// Remembers for which reasons each peer was refused, as far as that was logged, so that the log has each reason
-/// only once per peer.
+/// The pairs of a peer and a reason that were logged.
 #[derive(Debug)]
 pub struct LogOnce<R>(Mutex<BTreeSet<(String, R)>>);
 

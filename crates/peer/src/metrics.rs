@@ -1,7 +1,5 @@
 //! Prometheus metrics of the connections between cores and gateways.
 
-use std::collections::BTreeMap;
-
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 use super::refusal::Reason;
@@ -13,17 +11,14 @@ pub struct Metrics {
     pub(super) connections: IntGauge,
     /// Expiry of the certificate that this process shows its peers, in seconds since the Unix epoch.
     pub(super) expires_at: IntGauge,
-    refused: BTreeMap<Reason, IntCounter>,
-    failed: BTreeMap<Reason, IntCounter>,
+    refused: IntCounterVec,
+    failed: IntCounterVec,
     pub(super) reloads: IntCounter,
     pub(super) reload_failures: IntCounter,
 }
 
 impl Metrics {
     /// Creates the metrics of connections between cores and gateways, and registers them.
-    ///
-    /// # Errors
-    /// The metrics are registered already.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counters = |name, help, label| {
             let counters = IntCounterVec::new(Opts::new(name, help), &[label])?;
@@ -54,30 +49,27 @@ impl Metrics {
             "When the certificate of this process for its peers ends, as a Unix time",
         )?;
         registry.register(Box::new(expires.clone()))?;
-        let by_reason = |of: &IntCounterVec| {
-            let handle = |why: Reason| (why, of.with_label_values(&[why.label()]));
-            Reason::ALL.into_iter().map(handle).collect()
-        };
+        // Each series exists from the start.
+        for reason in Reason::ALL {
+            refused.with_label_values(&[reason.label()]);
+            failed.with_label_values(&[reason.label()]);
+        }
         Ok(Self {
             accepted,
             connections: open,
             expires_at: expires,
-            refused: by_reason(&refused),
-            failed: by_reason(&failed),
+            refused,
+            failed,
             reloads: reloads.with_label_values(&["loaded"]),
             reload_failures: reloads.with_label_values(&["refused"]),
         })
     }
 
-    pub(super) fn count_refusal(&self, why: Reason) {
-        if let Some(counter) = self.refused.get(&why) {
-            counter.inc();
-        }
+    pub(super) fn count_refusal(&self, reason: Reason) {
+        self.refused.with_label_values(&[reason.label()]).inc();
     }
 
-    pub(super) fn count_failure(&self, why: Reason) {
-        if let Some(counter) = self.failed.get(&why) {
-            counter.inc();
-        }
+    pub(super) fn count_failure(&self, reason: Reason) {
+        self.failed.with_label_values(&[reason.label()]).inc();
     }
 }

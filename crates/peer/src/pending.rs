@@ -7,8 +7,7 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, VecDeque};
 
-/// TLS handshakes with peers that are in progress, in the order in which they began, each with the handle that ends
-/// it.
+/// TLS handshakes in progress, oldest first, each with the handle that ends it.
 #[derive(Debug)]
 pub(super) struct Pending<T> {
     handshakes: VecDeque<(IpAddr, T)>,
@@ -25,12 +24,11 @@ impl<T> Pending<T> {
         self.handshakes.len()
     }
 
-    /// Adds a TLS handshake with a peer at this address.
     pub(super) fn push(&mut self, address: IpAddr, handle: T) {
         self.handshakes.push_back((address, handle));
     }
 
-    /// Removes a TLS handshake that has ended. `matches` returns true for the handle of this handshake.
+    /// Removes the handshake whose handle `matches`, because it has ended.
     pub(super) fn remove(&mut self, matches: impl Fn(&T) -> bool) {
         self.handshakes.retain(|(_, handle)| !matches(handle));
     }
@@ -45,15 +43,9 @@ impl<T> Pending<T> {
         }
         // Only handshakes in `begun` can be chosen, so the newcomer itself never gives way to them.
         let count_of = |address: &IpAddr| counts.get(address).copied().unwrap_or_default();
-        let highest_count = self
-            .handshakes
-            .iter()
-            .map(|(address, _)| count_of(address))
-            .max()?;
-        let oldest = self
-            .handshakes
-            .iter()
-            .position(|(address, _)| count_of(address) == highest_count)?;
+        let counts_by_age = || self.handshakes.iter().map(|(address, _)| count_of(address));
+        let highest_count = counts_by_age().max()?;
+        let oldest = counts_by_age().position(|count| count == highest_count)?;
         self.handshakes.remove(oldest)
     }
 }

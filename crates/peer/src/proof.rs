@@ -31,5 +31,3 @@ macro_rules! checks_proof {
         }
     };
 }
-
-pub(crate) use checks_proof;

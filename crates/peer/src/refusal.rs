@@ -1,6 +1,11 @@
 //! Reasons why a connection between two processes of the project is refused. They are few, so that they can be
 //! labels of metrics.
 
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the library may add errors and alerts; all others are one"
+)]
+
 use rustls::{AlertDescription, CertificateError, Error};
 
 use super::identity::{Mismatch, NotAnIdentity};
@@ -18,9 +23,7 @@ with_names! {
         UnknownIssuer = "unknown_issuer",
         /// The peer's certificate has expired, or isn't valid yet.
         Expired = "expired",
-        /// The peer's certificate doesn't say who the peer is. It must contain exactly one
-        /// [`PeerIdentity`](super::PeerIdentity): the name of the fleet, the role (core or gateway), and perhaps
-        /// the Pod.
+        /// The peer's certificate doesn't contain exactly one [`PeerIdentity`](super::PeerIdentity).
         NotAnIdentity = "not_an_identity",
         /// The peer belongs to another fleet.
         Fleet = "fleet",
@@ -65,10 +68,6 @@ fn describe(mismatch: Mismatch) -> &'static str {
 impl Reason {
     /// Returns the reason for an error of a TLS handshake with a peer.
     #[must_use]
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the library may add errors; all others are one"
-    )]
     pub fn of(error: &Error) -> Self {
         match error {
             Error::NoCertificatesPresented => Self::NoCertificate,
@@ -78,18 +77,13 @@ impl Reason {
         }
     }
 
-    /// Returns why a connection to another core or gateway could not be made or was interrupted, from the error
-    /// that its socket reports. If that contains a TLS error, the reason is taken from there.
+    /// Returns the reason for an error of a socket, which may contain a TLS error.
     #[must_use]
     pub fn of_io(error: &std::io::Error) -> Self {
         let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
         tls.map_or(Self::Unreachable, Self::of)
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the library may add errors; all others are one"
-    )]
     fn of_certificate(error: &CertificateError) -> Self {
         match error {
             CertificateError::UnknownIssuer | CertificateError::BadSignature => Self::UnknownIssuer,
@@ -106,10 +100,6 @@ impl Reason {
         }
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the library may add alerts; all others are one"
-    )]
     fn of_alert(alert: AlertDescription) -> Self {
         match alert {
             AlertDescription::CertificateExpired => Self::Expired,

@@ -1,7 +1,7 @@
 //! Certificate authorities of other regions. Each region has its own, by which the region's gateways are
 //! recognised.
 
-use std::{fmt, fs, path::Path, sync::Arc};
+use std::{fmt, path::Path, sync::Arc};
 
 use rustls::{RootCertStore, pki_types::TrustAnchor};
 
@@ -22,22 +22,14 @@ impl fmt::Debug for Region {
 
 impl Region {
     /// Reads the certificate authorities of a region from a PEM file. There are several while one replaces another.
-    ///
-    /// # Errors
-    /// The file can't be read, or contains no certificate authority.
     pub fn read(name: &str, authorities: &Path) -> Result<Self, Error> {
-        let content = fs::read(authorities).map_err(|source| Error::Read {
-            path: authorities.to_owned(),
-            source,
-        })?;
+        let content = tls::read_file(authorities)?;
         Ok(Self {
             name: Arc::from(name),
             anchors: tls::roots(authorities, &content)?.roots.into(),
         })
     }
 
-    /// Creates a region with this name. Its gateways are those whose certificates were issued by one of these
-    /// certificate authorities.
     pub(super) fn with_roots(name: &str, authorities: &RootCertStore) -> Self {
         Self {
             name: Arc::from(name),
@@ -45,8 +37,7 @@ impl Region {
         }
     }
 
-    /// Returns true if `other` has the same name as this region, and this region has all certificate authorities
-    /// that `other` has.
+    /// Returns whether `other` has the name of this region, and none but its certificate authorities.
     fn has_all_of(&self, other: &Self) -> bool {
         let mut anchors = other.anchors.iter();
         self.name == other.name && anchors.all(|anchor| self.anchors.contains(anchor))

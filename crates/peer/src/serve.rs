@@ -35,7 +35,7 @@ use super::{
     tls::Credentials,
     verify,
 };
-use base::tasks::Tasks;
+use base::{tasks::Tasks, with_defaults};
 
 /// Wait before the next connection of a peer is accepted if the kernel has no file descriptors or memory for it.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -47,26 +47,18 @@ const GRACE: Duration = Duration::from_secs(1);
 /// closing the connection is noticed within twice this time.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-/// Limits of the resources that connecting cores and gateways may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
-    /// Maximum time for the TLS handshake with a peer, which takes some round trips and signatures.
-    pub handshake: Duration,
-    /// Maximum number of TLS handshakes at once. It limits what somebody without a certificate can cost. One more
-    /// replaces the oldest handshake of the address that has the most.
-    pub pending: usize,
-    /// Maximum number of connected peers: the cores and gateways of a fleet, with room for those that reconnect
-    /// before the loss of their old connections is noticed.
-    pub connections: usize,
-}
-
-impl Default for Bounds {
-    fn default() -> Self {
-        Self {
-            handshake: Duration::from_secs(5),
-            pending: 64,
-            connections: 1_024,
-        }
+with_defaults! {
+    /// Limits of the resources that connecting cores and gateways may use.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Bounds {
+        /// Maximum time for the TLS handshake with a peer, which takes some round trips and signatures.
+        pub handshake: Duration = Duration::from_secs(5),
+        /// Maximum number of TLS handshakes at once. It limits what somebody without a certificate can cost. One more
+        /// replaces the oldest handshake of the address that has the most.
+        pub pending: usize = 64,
+        /// Maximum number of connected peers: the cores and gateways of a fleet, with room for those that reconnect
+        /// before the loss of their old connections is noticed.
+        pub connections: usize = 1_024,
     }
 }
 
@@ -78,8 +70,7 @@ pub struct Allowed(Arc<ArcSwap<Admission>>);
 #[derive(Clone, Debug)]
 struct Admission {
     expected: Expected,
-    /// Token that is cancelled when this process stops trusting one of the certificate authorities. That ends all
-    /// connections which were accepted before, so that the peers must connect again, and prove anew who they are.
+    /// Cancelled when a certificate authority isn't trusted any more, so that all peers must prove anew who they are.
     revoked: CancellationToken,
 }
 
@@ -123,8 +114,7 @@ pub fn serve(
     serve_changing(listener, credentials, allowed, routes, tasks, bounds);
 }
 
-/// Serves gRPC `routes` until `tasks` stops, to peers that match the rule `allowed`. Unlike in [`serve`], the rule
-/// can be changed meanwhile.
+/// Does what [`serve`] does, with a rule `allowed` that can be changed meanwhile.
 pub fn serve_changing(
     listener: TcpListener,
     credentials: Arc<Credentials>,
@@ -135,7 +125,7 @@ pub fn serve_changing(
 ) {
     let stop = tasks.token();
     let abort = CancellationToken::new();
-    let (accepted, connections) = mpsc::channel(1);
+    let (accepted, mut connections) = mpsc::channel(1);
     let acceptor = Acceptor {
         credentials,
         allowed,
@@ -143,22 +133,16 @@ pub fn serve_changing(
         slots: Arc::new(Semaphore::new(bounds.connections)),
         abort: abort.clone(),
     };
-    tasks.spawn(
-        "peer acceptor",
-        acceptor.run(listener, accepted, stop.clone()),
-    );
-    let graceful = stop.clone();
+    let accepting = acceptor.run(listener, accepted, stop.clone());
+    tasks.spawn("peer acceptor", accepting);
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .add_routes(routes);
-    let incoming = stream::unfold(connections, |mut connections| async {
-        let next: Accepted = connections.recv().await?;
-        Some((Ok::<_, Infallible>(next), connections))
-    });
+    let incoming = stream::poll_fn(move |context| connections.poll_recv(context));
+    let incoming = incoming.map(Ok::<_, Infallible>);
     tasks.spawn("peer server", async move {
-        let serving =
-            server.serve_with_incoming_shutdown(incoming.boxed(), graceful.cancelled_owned());
+        let serving = server.serve_with_incoming_shutdown(incoming, stop.cancelled());
         let mut serving = pin!(serving);
         let result = tokio::select! {
             result = &mut serving => result,
@@ -171,10 +155,8 @@ pub fn serve_changing(
             }
         };
         if let Err(error) = result {
-            error!(
-                error = &error as &dyn std::error::Error,
-                "serving peers ended"
-            );
+            let error = &error as &dyn std::error::Error;
+            error!(error, "serving peers ended");
         }
     });
 }
@@ -197,13 +179,6 @@ struct Handshakes {
 }
 
 impl Handshakes {
-    fn new() -> Self {
-        Self {
-            tasks: JoinSet::new(),
-            pending: Pending::new(),
-        }
-    }
-
     fn reap(&mut self, outcome: Result<(Id, ()), JoinError>) {
         let id = match outcome {
             Ok((id, ())) => id,
@@ -226,7 +201,10 @@ impl Acceptor {
         accepted: mpsc::Sender<Accepted>,
         stop: CancellationToken,
     ) {
-        let mut handshakes = Handshakes::new();
+        let mut handshakes = Handshakes {
+            tasks: JoinSet::new(),
+            pending: Pending::new(),
+        };
         loop {
             tokio::select! {
                 biased;
@@ -249,11 +227,11 @@ impl Acceptor {
         accepted: &mpsc::Sender<Accepted>,
         handshakes: &mut Handshakes,
     ) {
+        let address = peer.ip().to_canonical();
         let Ok(permit) = Arc::clone(&self.slots).try_acquire_owned() else {
-            self.refuse(peer.ip().to_canonical(), Reason::Crowded, None);
+            self.refuse(address, Reason::Crowded, None);
             return;
         };
-        let address = peer.ip().to_canonical();
         if handshakes.pending.len() >= self.bounds.pending {
             let Some((evicted_address, task)) = handshakes.pending.evict_for(address) else {
                 self.refuse(address, Reason::Crowded, None);
@@ -284,14 +262,10 @@ impl Acceptor {
             debug!(%error, "TCP_NODELAY not set");
         }
         let admission = self.allowed.0.load_full();
-        let made = self.credentials.server_config(&admission.expected);
-        let (config, issuer) = match made {
-            Ok(made) => made,
-            Err(error) => {
-                self.refuse(peer, Reason::BadCertificate, Some(&error));
-                return None;
-            }
-        };
+        let tls = self.credentials.server_config(&admission.expected);
+        let (config, issuer) = tls
+            .inspect_err(|error| self.refuse(peer, Reason::BadCertificate, Some(error)))
+            .ok()?;
         let handshake = TlsAcceptor::from(config).accept(socket);
         let stream = match tokio::time::timeout(self.bounds.handshake, handshake).await {
             Ok(Ok(stream)) => stream,
@@ -305,14 +279,11 @@ impl Acceptor {
             }
         };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let Some(Ok(identity)) = chain.first().map(verify::identity) else {
+        let Some(Ok(mut identity)) = chain.first().map(verify::identity) else {
             self.refuse(peer, Reason::NotAnIdentity, None);
             return None;
         };
-        let identity = PeerIdentity {
-            region: issuer.get().cloned(),
-            ..identity
-        };
+        identity.region = issuer.get().cloned();
         let metrics = &self.credentials.metrics;
         metrics.accepted.inc();
         metrics.connections.inc();
@@ -377,9 +348,7 @@ impl Drop for ConnectionSlot {
 struct Accepted {
     stream: TlsStream<TcpStream>,
     identity: PeerIdentity,
-    /// Two signals that end the connection. The first comes when this process stops and the connection's streams
-    /// haven't ended by themselves in time. The second comes when this process stops trusting a certificate
-    /// authority, because it may be the one that issued the peer's certificate.
+    /// Signals that end the connection: the process stops and the grace is over, or an authority is revoked.
     abort_signals: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
     _slot: ConnectionSlot,
 }

@@ -13,7 +13,6 @@ pub type Digest = [u8; 32];
 enum RefusedFiles {
     #[default]
     Nothing,
-    /// The certificate files can't be read.
     Unreadable,
     Content(Digest),
 }
@@ -21,14 +20,13 @@ enum RefusedFiles {
 /// Decides whether changed certificate files are really unusable, or are only being replaced at the moment.
 #[derive(Debug, Default)]
 pub struct Settling {
-    /// Number of checks in a row that found unusable certificate files. After the third one, the files are refused.
+    /// Number of checks in a row that found unusable certificate files.
     failed_checks: u32,
     refused: RefusedFiles,
 }
 
 impl Settling {
-    /// Records that a check found nothing wrong with the certificate files: they haven't changed, or the new ones
-    /// can be used.
+    /// Records that a check found the certificate files unchanged, or the new ones usable.
     pub fn settled(&mut self) {
         *self = Self::default();
     }

@@ -46,7 +46,6 @@ pub struct Files {
     pub ca: PathBuf,
     /// File with this process's certificate, followed by the intermediate certificates up to its authority.
     pub certificate: PathBuf,
-    /// File with the private key of this process's certificate.
     pub key: PathBuf,
 }
 
@@ -67,14 +66,12 @@ pub enum Error {
         what: &'static str,
         problem: String,
     },
-    /// The certificate of this process doesn't identify a core or gateway.
     #[error("{} names no peer of a fleet: issue it with that URI as its only subject alternative name of this scheme", path.display())]
     Nobody {
         path: PathBuf,
         #[source]
         source: NotAnIdentity,
     },
-    /// The new certificate has another identity than this process.
     #[error("{} names {found}, and this process is {known}: restart it to change that", path.display())]
     Another {
         path: PathBuf,
@@ -135,46 +132,33 @@ impl Contents {
     }
 
     fn read_blocking(files: &Files) -> Result<Self, Error> {
-        let read = |path: &PathBuf| {
-            let failed = |source| Error::Read {
-                path: path.clone(),
-                source,
-            };
-            std::fs::read(path).map_err(failed)
-        };
         Ok(Self {
-            ca: read(&files.ca)?,
-            certificate: read(&files.certificate)?,
-            key: Zeroizing::new(read(&files.key)?),
+            ca: read_file(&files.ca)?,
+            certificate: read_file(&files.certificate)?,
+            key: Zeroizing::new(read_file(&files.key)?),
         })
     }
 
     /// Returns a digest that shows whether the certificate files have changed, whichever way they were replaced.
     /// Only this digest is kept for the comparison, and not the key.
     fn digest(&self) -> [u8; 32] {
-        [&self.ca, &self.certificate, &*self.key]
-            .into_iter()
-            .fold(Sha256::new(), |digest, content| {
-                digest
-                    .chain_update(content.len().to_be_bytes())
-                    .chain_update(content)
-            })
-            .finalize()
-            .into()
+        let mut digest = Sha256::new();
+        for content in [&self.ca, &self.certificate, &*self.key] {
+            digest.update(content.len().to_be_bytes());
+            digest.update(content);
+        }
+        digest.finalize().into()
     }
 
     fn parse(&self, files: &Files) -> Result<Material, Error> {
         let roots = roots(&files.ca, &self.ca)?;
         let chain = certificates(&files.certificate, &self.certificate, "certificate")?;
-        let nobody = |source| Error::Nobody {
+        let leaf = chain
+            .first()
+            .ok_or_else(|| empty_pem(&files.certificate, "certificate"))?;
+        let identity = verify::identity(leaf).map_err(|source| Error::Nobody {
             path: files.certificate.clone(),
             source,
-        };
-        let leaf = chain.first().map(verify::identity).transpose();
-        let identity = leaf.map_err(nobody)?;
-        let identity = identity.ok_or_else(|| {
-            let problem = "no certificate in it".to_owned();
-            pem_error(&files.certificate, "certificate", problem)
         })?;
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|error| pem_error(&files.key, "key", error.to_string()))?;
@@ -185,6 +169,13 @@ impl Contents {
             key,
         })
     }
+}
+
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
+    std::fs::read(path).map_err(|source| Error::Read {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// Returns the certificate authorities in a PEM file.
@@ -206,9 +197,13 @@ fn certificates(
     let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(content).collect();
     let parsed = parsed.map_err(|error| pem_error(path, what, error.to_string()))?;
     if parsed.is_empty() {
-        return Err(pem_error(path, what, "no certificate in it".to_owned()));
+        return Err(empty_pem(path, what));
     }
     Ok(parsed)
+}
+
+fn empty_pem(path: &Path, what: &'static str) -> Error {
+    pem_error(path, what, "no certificate in it".to_owned())
 }
 
 fn pem_error(path: &Path, what: &'static str, problem: String) -> Error {
@@ -222,9 +217,6 @@ fn pem_error(path: &Path, what: &'static str, problem: String) -> Error {
 impl Credentials {
     /// Reads the certificate files for connections to peers, and registers metrics of these connections in
     /// `registry`.
-    ///
-    /// # Errors
-    /// The files can't be used, or the metrics can't be registered.
     pub async fn load(files: Files, registry: &Registry) -> Result<Arc<Self>, Error> {
         let contents = Contents::read(&files).await?;
         let material = contents.parse(&files)?;
@@ -273,9 +265,8 @@ impl Credentials {
         });
     }
 
-    /// Checks whether the certificate files have changed, and uses them if they are valid. `digest` is the digest of
-    /// the files in use. `settling` counts failed checks, because files that are only being replaced are unusable
-    /// for a moment.
+    /// Reads the certificate files, and uses them if they have changed and are valid. `settling` counts failed checks,
+    /// because files that are only being replaced are unusable for a moment.
     async fn reload_if_changed(&self, active_digest: &mut [u8; 32], settling: &mut Settling) {
         let contents = match Contents::read(&self.files).await {
             Ok(contents) => contents,

@@ -15,8 +15,8 @@ use rustls::{
 };
 
 use super::{
+    checks_proof,
     identity::{Expected, NotAnIdentity, PeerIdentity},
-    proof::checks_proof,
     refusal::{Reason, UnexpectedPeer},
 };
 
