@@ -5,7 +5,7 @@ use std::{iter, sync::Arc};
 
 use bytes::Bytes;
 
-use super::pb;
+use super::pb::{self, hand_over_response::Outcome as WireOutcome};
 use ops::telemetry::context::parse_traceparent;
 
 /// Maximum size of one message between regions, in bytes. It has room for a piece of an event's body, and for 64
@@ -20,8 +20,7 @@ const PIECE_BYTES: usize = 256 * 1_024;
 /// journal takes, so that it is the receiving gateway's own limit that decides.
 pub(super) const MAX_BODY_BYTES: usize = 32 * 1_024 * 1_024;
 
-/// Maximum length, in characters, of the reason that another region gives for a refusal. Longer reasons are
-/// shortened.
+/// Maximum length, in characters, of the reason that another region gives for a refusal.
 const MAX_REASON: usize = 300;
 
 /// Event that a gateway hands over to another region. It lacks what only the gateway there can say: the UID and the
@@ -29,9 +28,8 @@ const MAX_REASON: usize = 300;
 /// accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Handed {
-    /// The Ingestor's namespace.
+    /// Namespace and name of the Ingestor.
     pub namespace: String,
-    /// The Ingestor's name.
     pub name: String,
     pub event_id: Arc<str>,
     /// True if two events of this Ingestor with the same id and different bodies count as two events.
@@ -67,9 +65,8 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into the messages that carry it to a gateway of another region. `receiver_uptime` is the uptime of that
-/// gateway, in milliseconds, when it last answered this one. When the event arrives, that gateway compares the
-/// number with its uptime then, and so recognizes an event that was on its way for too long.
+/// Splits an event into messages. `receiver_uptime` is the uptime in milliseconds that the receiving gateway last
+/// reported: by it that gateway recognizes an event that was on its way for too long.
 pub(super) fn split_event(
     event: &Handed,
     receiver_uptime: u64,
@@ -84,10 +81,7 @@ pub(super) fn split_event(
         event_id: event.event_id.as_ref().to_owned(),
         apart: event.apart,
         rewritten: event.rewritten,
-        traceparent: event
-            .traceparent
-            .as_ref()
-            .map(|text| text.as_ref().to_owned()),
+        traceparent: event.traceparent.as_deref().map(str::to_owned),
         headers: event.headers.iter().map(header).collect(),
         query: event.query.as_ref().to_owned(),
         body_length: u64::try_from(event.body.len()).unwrap_or(u64::MAX),
@@ -138,7 +132,6 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
 
 /// Decodes another region's answer to an event that was handed over.
 pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
-    use pb::hand_over_response::Outcome as WireOutcome;
     match response.outcome {
         Some(WireOutcome::Stored(stored))
             if stored.event_id.bytes().all(|byte| byte.is_ascii_graphic()) =>
@@ -157,7 +150,6 @@ pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, 
 
 #[must_use]
 pub(super) fn encode_outcome(outcome: Outcome) -> pb::HandOverResponse {
-    use pb::hand_over_response::Outcome as WireOutcome;
     let message = match outcome {
         Outcome::Stored { event_id, again } => WireOutcome::Stored(pb::Stored {
             event_id: event_id.as_ref().to_owned(),
@@ -279,19 +271,14 @@ mod tests {
             (Outcome::Refused("no".to_owned()), b"\x12\x02no"),
             (Outcome::Conflict, b"\x1a\x00"),
         ] {
-            assert_eq!(encode_outcome(outcome).encode_to_vec(), written);
+            let encoded = encode_outcome(outcome.clone());
+            assert_eq!(encoded.encode_to_vec(), written);
+            assert_eq!(decode_outcome(encoded), Ok(outcome));
         }
     }
 
     #[test]
-    fn outcome_round_trips() {
-        let stored = Outcome::Stored {
-            event_id: "github/1".into(),
-            again: true,
-        };
-        for message in [stored, Outcome::Refused("full".into()), Outcome::Conflict] {
-            assert_eq!(decode_outcome(encode_outcome(message.clone())), Ok(message));
-        }
+    fn refusal_is_put_on_one_line() {
         assert_eq!(printable("a\nb\u{1b}[1m"), "a b [1m");
     }
 }

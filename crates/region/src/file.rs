@@ -36,16 +36,13 @@ const fn default_weight() -> u32 {
     100
 }
 
-/// Parses the text of the regions file; `own_region` is the region of this process.
-///
-/// # Errors
-/// The regions file can't be used. The text says what is wrong, and what to do.
+/// Parses the text of the regions file. The error says what is wrong, and what to do.
 pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
     let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     if file.len() > REGIONS {
+        let count = file.len();
         return Err(format!(
-            "{} regions, and at most {REGIONS} are possible",
-            file.len()
+            "{count} regions, and at most {REGIONS} are possible"
         ));
     }
     if !file.contains_key(own_region) {
@@ -107,30 +104,25 @@ mod tests {
 
     #[test]
     fn mistakes_are_named() {
-        let line = |name: &str, rest: &str| format!("{TWO}{name}: {{ca: x.crt, {rest}}}\n");
-        for (text, own_region, expected) in [
-            (TWO.to_owned(), "local", "names eu, us"),
-            (
-                line("ap", "address: nowhere"),
-                "eu",
-                "`nowhere` is no HOST:PORT",
-            ),
-            (line("ap", "address: ':1'"), "eu", "`:1` is no HOST:PORT"),
-            (line("AP", "address: 'a:1'"), "eu", "region `AP`"),
-            (
-                line("ap", "address: 'a:1', weight: 0"),
-                "eu",
-                "from 1 to 10000",
-            ),
-            (line("ap", "address: 'a:1', wait: 1"), "eu", "wait"),
-            (line("ap", "weight: 1"), "eu", "address"),
-        ] {
-            let error = parse(&text, own_region).unwrap_err();
+        let refuses = |text: &str, own: &str, expected: &str| {
+            let error = parse(text, own).unwrap_err();
             assert!(error.contains(expected), "{text}\n{error}");
+        };
+        refuses(TWO, "local", "names eu, us");
+        for (name, fields, expected) in [
+            ("ap", "address: nowhere", "`nowhere` is no HOST:PORT"),
+            ("ap", "address: ':1'", "`:1` is no HOST:PORT"),
+            ("AP", "address: 'a:1'", "region `AP`"),
+            ("ap", "address: 'a:1', weight: 0", "from 1 to 10000"),
+            ("ap", "address: 'a:1', wait: 1", "wait"),
+            ("ap", "weight: 1", "address"),
+        ] {
+            let text = format!("{TWO}{name}: {{ca: x.crt, {fields}}}\n");
+            refuses(&text, "eu", expected);
         }
         let many: String = (0..17)
             .map(|n| format!("r{n}: {{ca: x, address: 'a:1'}}\n"))
             .collect();
-        assert!(parse(&many, "r0").unwrap_err().contains("at most 16"));
+        refuses(&many, "r0", "at most 16");
     }
 }

@@ -28,10 +28,8 @@ pub(super) fn hand_over_timeout(length: usize) -> Duration {
     ANSWER_TIMEOUT + Duration::from_secs(seconds)
 }
 
-/// Returns whether an event from another region has come so late that the gateway which sent it no longer waits for
-/// the answer, for example after an interrupted connection. The sender says which answer of this gateway was the
-/// last that it had got, and `answer_age` is the time since that answer. `length` is the size of the event's body in
-/// bytes.
+/// Returns whether an event with a body of `length` bytes comes so late that its sender no longer waits, as after an
+/// interrupted connection. `answer_age` is the age of this gateway's last answer that the sender had got.
 #[must_use]
 pub(super) fn is_given_up(answer_age: Duration, length: usize) -> bool {
     answer_age > PROBE_INTERVAL + hand_over_timeout(length)
@@ -50,8 +48,7 @@ pub(super) enum RegionHealth {
     Silent,
 }
 
-/// This gateway's knowledge of another region: whether the region takes events. This gateway asks it twice a
-/// second.
+/// Whether another region takes events, by its answers to the probes of this gateway.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HealthTracker {
     /// When the oldest question was sent that the region has not answered yet. `None`: it has answered all.
@@ -62,13 +59,11 @@ pub(super) struct HealthTracker {
     last_answer: Option<Result<(), String>>,
     /// Since when the region has refused events.
     refusing_since: Option<Instant>,
-    /// Why the region gave no answer when this gateway last asked whether it takes events. `None`: it has answered,
-    /// or the answer may still come.
+    /// Why the last probe got no answer. `None`: it got one, or may still get one.
     last_failure: Option<String>,
 }
 
 impl HealthTracker {
-    /// Records that the region was asked whether it takes events.
     pub(super) fn record_probe(&mut self, now: Instant) {
         self.unanswered_since.get_or_insert(now);
     }
@@ -89,7 +84,6 @@ impl HealthTracker {
         self.last_answer = Some(answer);
     }
 
-    /// Records why the region gave no answer.
     pub(super) fn record_failure(&mut self, reason: String) {
         self.last_failure = Some(reason);
     }
@@ -106,10 +100,8 @@ impl HealthTracker {
             Some(Err(_)) => return RegionHealth::Refuses,
             Some(Ok(())) => {}
         }
-        let since_return = self
-            .returned_at
-            .map(|since_return| now.saturating_duration_since(since_return));
-        if since_return.is_some_and(|since_return| since_return < RECOVERY_TIME) {
+        let is_recent = |time| now.saturating_duration_since(time) < RECOVERY_TIME;
+        if self.returned_at.is_some_and(is_recent) {
             RegionHealth::Returning
         } else {
             RegionHealth::Takes
@@ -119,21 +111,15 @@ impl HealthTracker {
     /// Returns for how long another region has refused events or not answered. `None`: it accepts events.
     #[must_use]
     pub(super) fn unavailable_for(&self, now: Instant) -> Option<Duration> {
-        if matches!(
-            self.health(now),
-            RegionHealth::Takes | RegionHealth::Returning
-        ) {
-            return None;
-        }
-        let since = self
-            .refusing_since
-            .filter(|_| !self.is_silent(now))
-            .or(self.unanswered_since);
+        let since = match self.health(now) {
+            RegionHealth::Takes | RegionHealth::Returning => return None,
+            RegionHealth::Refuses => self.refusing_since,
+            RegionHealth::Silent => self.unanswered_since,
+        };
         Some(since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since)))
     }
 
-    /// Returns why this gateway hands no events over to the region: the region doesn't answer, or has said why it
-    /// takes none. `None`: the region has said that it takes events.
+    /// Returns why the region gets no events: it doesn't answer, or has said why it takes none.
     #[must_use]
     pub(super) fn refusal_reason(&self, now: Instant) -> Option<String> {
         let with_cause = |what: &str| match &self.last_failure {
@@ -188,13 +174,10 @@ mod tests {
         let away = Duration::from_millis(1_501);
         assert_eq!(health.unavailable_for(at(61_501)), Some(away));
         for second in 62..72 {
-            health.record_probe(at(second * 1_000));
-            health.record_answer(at(second * 1_000), Ok(()));
-            assert_eq!(
-                health.health(at(second * 1_000)),
-                RegionHealth::Returning,
-                "{second}"
-            );
+            let now = at(second * 1_000);
+            health.record_probe(now);
+            health.record_answer(now, Ok(()));
+            assert_eq!(health.health(now), RegionHealth::Returning, "{second}");
         }
         assert_eq!(health.health(at(72_000)), RegionHealth::Takes);
 
@@ -203,10 +186,8 @@ mod tests {
         health.record_answer(at(73_500), Err("drained".to_owned()));
         assert_eq!(why(&health, 73_500), "drained");
         assert_eq!(health.health(at(73_500)), RegionHealth::Refuses);
-        assert_eq!(
-            health.unavailable_for(at(74_000)),
-            Some(Duration::from_secs(1))
-        );
+        let away = Duration::from_secs(1);
+        assert_eq!(health.unavailable_for(at(74_000)), Some(away));
         health.record_answer(at(74_000), Ok(()));
         assert_eq!(health.health(at(74_000)), RegionHealth::Takes);
     }

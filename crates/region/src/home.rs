@@ -49,9 +49,8 @@ pub(super) fn steps<'o>(
     steps
 }
 
-/// Returns for how long the wanted number of `copies` couldn't be stored, because too few regions take events.
-/// `None`: there are enough. `region_count` is the number of regions that may store the events, and `outages` has a duration
-/// for each of them that takes no events now: for how long it has taken none.
+/// Returns for how long too few regions have taken events to store the wanted `copies`. `None`: there are enough.
+/// `outages` says for each unavailable region how long it has been so.
 #[must_use]
 pub(super) fn too_few_regions_for(
     region_count: usize,

@@ -99,21 +99,18 @@ pub struct Availability {
 
 /// Takes the events that other regions hand over to this one.
 pub trait Taker: Send + Sync + fmt::Debug + 'static {
+    /// Returns whether this gateway takes events.
     fn standing(&self) -> Availability;
 
     /// Stores an event of another region, even if the future is dropped meanwhile.
     fn take(&self, event: Handed) -> BoxFuture<'_, Outcome>;
 }
 
-/// Parts of this process that the connections to other regions use: its certificate, its clock, and the group in
-/// which their background tasks run.
+/// Parts of this process that the connections to other regions use.
 #[derive(Clone, Debug)]
 pub struct Ports {
-    /// This process's certificate.
     pub credentials: Arc<Credentials>,
     pub clock: Arc<dyn Clock>,
-    /// Group in which the background tasks run that ask other regions whether they take events, and that answer the
-    /// same question of other regions.
     pub tasks: Tasks,
 }
 
@@ -185,9 +182,6 @@ fn error_chain(error: &dyn std::error::Error) -> String {
 impl Regions {
     /// Reads the regions file at `path`, and asks each region in it whether it takes events. So the first event
     /// already finds the right region. `own_region` is the region of this process.
-    ///
-    /// # Errors
-    /// The regions file can't be used.
     pub async fn open(
         own_region: &str,
         path: PathBuf,
@@ -219,7 +213,6 @@ impl Regions {
         Ok(regions)
     }
 
-    /// Returns the name of the region to which this process belongs.
     #[must_use]
     pub fn own(&self) -> &str {
         &self.own_region
@@ -326,7 +319,8 @@ impl Regions {
         for [first, second] in peer::alike(&regions) {
             warn!(one = %first, other = %second, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
         }
-        join_all(new_links.iter().map(|link| link.probe(true))).await;
+        let reconnect = true;
+        join_all(new_links.iter().map(|link| link.probe(reconnect))).await;
         let names = previous.config.authorities.keys();
         let names: Vec<_> = names.chain(config.authorities.keys()).cloned().collect();
         let topology = Arc::new(Topology {
@@ -351,44 +345,38 @@ impl Regions {
 
     /// Returns the connections to all other regions whose CAs are known, and those among them that are new.
     fn build_links(&self, config: &RegionsConfig, before: &Topology) -> (Links, Vec<Arc<Link>>) {
-        let (mut links, mut new) = (Links::new(), Vec::new());
+        let (mut links, mut new_links) = (Links::new(), Vec::new());
         for (name, authorities) in &config.authorities {
-            let topology = before.links.get(name);
+            let existing = before.links.get(name);
             if let Err(why) = authorities
                 && before.config.authorities.get(name) != Some(authorities)
             {
-                let then = if topology.is_some() {
+                let consequence = if existing.is_some() {
                     "the one of before stays in force"
                 } else {
                     "the region counts as away"
                 };
-                warn!(region = %name, why, "the authority of a region can't be read: {then}");
+                warn!(region = %name, why, "the authority of a region can't be read: {consequence}");
             }
             let region = authorities.as_ref().ok();
-            let region = region.or_else(|| topology.map(|link| &link.region));
+            let region = region.or_else(|| existing.map(|link| &link.region));
             let (Some(region), Some(listed)) = (region, config.file.get(name)) else {
                 continue;
             };
-            let same =
-                topology.filter(|link| link.region == *region && link.address == listed.address);
-            let link = same.map_or_else(
-                || {
-                    let with = &self.ports;
-                    let link = Arc::new(Link::new(
-                        region.clone(),
-                        listed.address.clone(),
-                        (Arc::clone(&with.credentials), Arc::clone(&with.clock)),
-                        self.metrics.clone(),
-                        with.tasks.token().child_token(),
-                    ));
-                    new.push(Arc::clone(&link));
+            let address = &listed.address;
+            let link = match existing {
+                Some(link) if link.region == *region && link.address == *address => {
+                    Arc::clone(link)
+                }
+                Some(_) | None => {
+                    let link = Arc::new(Link::new(region, address, &self.ports, &self.metrics));
+                    new_links.push(Arc::clone(&link));
                     link
-                },
-                Arc::clone,
-            );
+                }
+            };
             links.insert(Arc::clone(name), link);
         }
-        (links, new)
+        (links, new_links)
     }
 
     fn spawn_probes(self: &Arc<Self>, link: Arc<Link>) {
@@ -401,8 +389,7 @@ impl Regions {
         });
     }
 
-    /// Updates the metric that says whether a region takes events, if this gateway keeps no connection to the
-    /// region. Otherwise the code that keeps the connection updates the metric, and this function does nothing.
+    /// Updates the health metric of a region to which there is no link. A link does that itself.
     fn update_unlinked_metric(&self, name: &str) {
         let topology = self.topology.load();
         if topology.links.contains_key(name) {

@@ -14,13 +14,14 @@ use tonic::{Code, Status, transport::Channel};
 use tracing::{debug, info};
 
 use super::{
+    Ports,
     codec::{self, Handed, Outcome},
     health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RegionHealth, hand_over_timeout},
     metrics::Metrics,
     pb,
 };
 use base::time::Clock;
-use peer::{Credentials, Expected};
+use peer::{Credentials, Expected, Region};
 
 /// Maximum number of bytes of events that may wait for the answers of one other region. Further events are treated
 /// as if the region didn't answer.
@@ -39,7 +40,7 @@ const ATTEMPTS: usize = 2;
 
 #[derive(Debug)]
 pub(super) struct Link {
-    pub(super) region: peer::Region,
+    pub(super) region: Region,
     /// Address (`host:port`) at which the other region's gateways are.
     pub(super) address: String,
     credentials: Arc<Credentials>,
@@ -47,10 +48,9 @@ pub(super) struct Link {
     metrics: Metrics,
     health: Mutex<HealthTracker>,
     connection: watch::Sender<Option<Connection>>,
-    /// Notified when an event finds the connection to the other region lost.
     connection_lost: Notify,
     pending_bytes: Semaphore,
-    /// Ends the task [`Link::probe_regularly`], which asks the other region again and again whether it takes events.
+    /// Ends the task [`Link::probe_regularly`].
     pub(super) stop: CancellationToken,
 }
 
@@ -59,9 +59,8 @@ pub(super) struct Link {
 struct Connection {
     /// Random number that distinguishes this connection from earlier and later ones to the region.
     id: u64,
-    /// Uptime of the other region's gateway when it last answered, in milliseconds. Each event that is sent to that
-    /// gateway contains this number. That gateway compares it with its uptime when the event arrives, and so
-    /// notices an event that was held up in a broken connection and comes too late.
+    /// Uptime of the other gateway when it last answered. Each event carries it, so that the gateway notices an event
+    /// that was held up in a broken connection.
     uptime_millis: u64,
     client: pb::region_client::RegionClient<Channel>,
 }
@@ -80,24 +79,18 @@ pub(super) enum Answer {
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Link {
-    pub(super) fn new(
-        region: peer::Region,
-        address: String,
-        (credentials, clock): (Arc<Credentials>, Arc<dyn Clock>),
-        metrics: Metrics,
-        stop: CancellationToken,
-    ) -> Self {
+    pub(super) fn new(region: &Region, address: &str, ports: &Ports, metrics: &Metrics) -> Self {
         Self {
-            region,
-            address,
-            credentials,
-            clock,
-            metrics,
+            region: region.clone(),
+            address: address.to_owned(),
+            credentials: Arc::clone(&ports.credentials),
+            clock: Arc::clone(&ports.clock),
+            metrics: metrics.clone(),
             health: Mutex::default(),
             connection: watch::Sender::new(None),
             connection_lost: Notify::new(),
             pending_bytes: Semaphore::new(MAX_PENDING_BYTES),
-            stop,
+            stop: ports.tasks.token().child_token(),
         }
     }
 
@@ -152,12 +145,9 @@ impl Link {
         let result = tokio::time::timeout(PROBE_TIMEOUT, probing).await;
         let should_reconnect = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok((connection, response)) => {
-                let answer = response
-                    .refuses
-                    .map_or(Ok(()), |why| Err(codec::printable(&why)));
-                self.health
-                    .lock()
-                    .record_answer(self.clock.instant(), answer);
+                let refusal = response.refuses.as_deref().map(codec::printable);
+                let (now, answer) = (self.clock.instant(), refusal.map_or(Ok(()), Err));
+                self.health.lock().record_answer(now, answer);
                 self.connection.send_replace(Some(connection));
                 response.alone
             }
@@ -209,9 +199,9 @@ impl Link {
         let answer = match self.pending_bytes.try_acquire_many(permits) {
             Err(_full) => Answer::Silence,
             Ok(_permits) => {
-                let sending =
-                    tokio::time::timeout(hand_over_timeout(event.body.len()), self.send(event));
-                sending.await.unwrap_or(Answer::Silence)
+                let limit = hand_over_timeout(event.body.len());
+                let sent = tokio::time::timeout(limit, self.send(event)).await;
+                sent.unwrap_or(Answer::Silence)
             }
         };
         let outcome = match &answer {
@@ -262,9 +252,7 @@ impl Link {
         Answer::Failed(why)
     }
 
-    /// Returns the present connection to the region, or waits up to [`RECONNECT_WAIT`] for a new one if there is
-    /// none. The connection with the number `lost_id` doesn't count, because it was interrupted. `None`: no connection
-    /// was made in time.
+    /// Returns a connection to the region other than `lost_id`, and waits up to [`RECONNECT_WAIT`] for one.
     async fn wait_for_connection(&self, lost_id: Option<u64>) -> Option<Connection> {
         let mut connections = self.connection.subscribe();
         let next = connections.wait_for(|connection| {
@@ -277,13 +265,8 @@ impl Link {
 
     fn mark_lost(&self, id: u64) {
         self.connection.send_if_modified(|connection| {
-            let is_current = connection
-                .as_ref()
-                .is_some_and(|connection| connection.id == id);
-            if is_current {
-                *connection = None;
-            }
-            is_current
+            let lost = connection.take_if(|connection| connection.id == id);
+            lost.is_some()
         });
         self.connection_lost.notify_one();
     }

@@ -30,9 +30,7 @@ pub struct Own {
 }
 
 impl Own {
-    /// Returns whether this region takes events, and if not, why. `state` has what that depends on: whether the
-    /// region is drained, whether this gateway's journal has room and is read by cores, and whether the API server
-    /// answers.
+    /// Returns whether this region takes events in this `state`, and if not, why.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
         let cores_gone = is_away_too_long(&mut self.cores_away_since, now, state.cores);
         let api_gone = is_away_too_long(&mut self.api_away_since, now, state.api);
@@ -55,7 +53,7 @@ impl Own {
     }
 }
 
-/// Returns whether the cores or the API server have been away for too long. `away_since` keeps when that began.
+/// Returns whether the cores or the API server have been away for too long, and keeps `away_since` up to date.
 fn is_away_too_long(away_since: &mut Option<Instant>, now: Instant, is_present: bool) -> bool {
     if is_present {
         *away_since = None;
@@ -102,22 +100,17 @@ mod tests {
 
     #[test]
     fn full_journal_is_local_but_drain_is_not() {
-        let full = RegionState {
+        let mut state = RegionState {
             full: Some("it is full".to_owned()),
             ..WELL
         };
         let mut own = Own::default();
         let now = SystemClock.instant();
-        let availability = own.standing(now, full.clone());
+        let availability = own.standing(now, state.clone());
         assert_eq!(availability.refuses.as_deref(), Some("it is full"));
         assert!(availability.alone);
-        let drained = own.standing(
-            now,
-            RegionState {
-                drained: true,
-                ..full
-            },
-        );
+        state.drained = true;
+        let drained = own.standing(now, state);
         assert_eq!(drained.refuses.as_deref(), Some("it is drained"));
         assert!(!drained.alone);
     }

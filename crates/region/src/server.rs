@@ -76,11 +76,8 @@ impl RegionService {
         &self,
         mut pieces: Streaming<pb::Piece>,
     ) -> Result<ReceivedEvent, Status> {
-        let first = pieces.message().await?;
-        let (Some(head), body) = first
-            .map(|piece| (piece.head, piece.body))
-            .unwrap_or_default()
-        else {
+        let first = pieces.message().await?.unwrap_or_default();
+        let Some(head) = first.head else {
             return Err(malformed(Malformed("an event begins with its head")));
         };
         let length = codec::body_length(&head).map_err(malformed)?;
@@ -88,7 +85,7 @@ impl RegionService {
         let reservation = Arc::clone(&self.incoming_bytes).try_acquire_many_owned(permits);
         let reservation = reservation
             .map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
-        let body = receive_body(body, length, &mut pieces).await?;
+        let body = receive_body(first.body, length, &mut pieces).await?;
         let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
         Ok(ReceivedEvent {
             is_given_up: head
@@ -100,8 +97,7 @@ impl RegionService {
     }
 }
 
-/// Reads the rest of an event's body from another region, and returns the whole body. `first` is the part that has
-/// come already.
+/// Returns the whole body of an event, of which `first` has come already.
 async fn receive_body(
     first: Bytes,
     length: usize,
@@ -156,9 +152,8 @@ impl pb::region_server::Region for RegionService {
         request: Request<Streaming<pb::Piece>>,
     ) -> Result<Response<pb::HandOverResponse>, Status> {
         let region = self.caller(&request)?;
-        let reading =
-            tokio::time::timeout(RECEIVE_TIMEOUT, self.receive_event(request.into_inner()));
-        let result = reading.await;
+        let receiving = self.receive_event(request.into_inner());
+        let result = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await;
         let received =
             result.map_err(|_elapsed| Status::deadline_exceeded("the event came too slowly"))??;
         let outcome = if received.is_given_up {

@@ -13,110 +13,51 @@ use base::{
     time::{Clock as _, SystemClock},
 };
 
-/// Plan for one event: the regions that are asked to store it, one after the other, and whether this region stores
-/// it in the end.
-#[derive(Debug)]
-struct Plan {
-    ask: Vec<&'static str>,
-    keep: bool,
-}
-
-fn plan(order: &[&'static str], own: &str, health: impl Fn(&str) -> RegionHealth) -> Plan {
-    let steps = steps(order, own, health);
-    let before = steps.iter().take_while(|step| **step != Step::Keep);
-    let name = |step: &Step<'static>| match step {
-        Step::Ask(region) => *region,
-        Step::Keep => unreachable!(),
-    };
-    Plan {
-        ask: before.map(name).collect(),
-        keep: steps.contains(&Step::Keep),
-    }
-}
-
-fn choice(
-    order: &[&'static str],
-    own: &str,
-    states: &[(&str, RegionHealth)],
-) -> (Vec<&'static str>, bool) {
-    let known: BTreeMap<_, _> = states.iter().copied().collect();
-    let health = |region: &str| known.get(region).copied().unwrap_or(RegionHealth::Takes);
-    let Plan { ask, keep } = plan(order, own, health);
-    (ask, keep)
-}
-
 #[test]
-fn second_copy_goes_to_next_region() {
-    let takes = |_: &str| RegionHealth::Takes;
+fn regions_are_asked_by_health_then_order() {
+    use RegionHealth::{Refuses, Returning, Silent, Takes};
     let order = ["eu", "us", "ap"];
-    let all = steps(&order, "us", takes);
-    assert_eq!(all, [Step::Ask("eu"), Step::Keep, Step::Ask("ap")]);
-    let none = steps(&order, "us", |_| RegionHealth::Silent);
-    assert_eq!(none, [Step::Keep]);
-    let drained = steps(&order[..2], "us", |region| match region {
-        "eu" => RegionHealth::Refuses,
-        _ => RegionHealth::Takes,
-    });
-    assert_eq!(drained, [Step::Keep, Step::Ask("eu")]);
+    let cases: &[(&str, &[RegionHealth], &str)] = &[
+        // This region, the health of each listed region, and who stores the event.
+        ("eu", &[Takes, Takes, Takes], "keep us ap"),
+        ("us", &[Takes, Takes, Takes], "eu keep ap"),
+        ("ap", &[Takes, Takes, Takes], "eu us keep"),
+        ("us", &[Returning, Takes, Takes], "keep ap eu"),
+        // A region that refuses is the last resort.
+        ("ap", &[Refuses, Takes, Takes], "us keep eu"),
+        ("eu", &[Refuses, Takes, Takes], "us ap keep"),
+        ("us", &[Refuses, Takes], "keep eu"),
+        ("ap", &[Silent, Refuses], "us"),
+        ("ap", &[Refuses, Returning], "us eu"),
+        // A listed region keeps what nobody takes.
+        ("us", &[Refuses, Refuses], "keep eu"),
+        ("us", &[Silent, Silent, Silent], "keep"),
+        // A region that isn't listed stores nothing.
+        ("ap", &[Takes, Takes], "eu us"),
+        ("ap", &[Returning, Silent], "eu"),
+        ("ap", &[Silent, Silent], ""),
+    ];
+    for (own, states, expected) in cases {
+        let health: BTreeMap<_, _> = order.into_iter().zip(*states).collect();
+        let steps = steps(&order[..states.len()], own, |region| *health[region]);
+        let names = steps.iter().map(|step| match step {
+            Step::Ask(region) => *region,
+            Step::Keep => "keep",
+        });
+        let names = Vec::from_iter(names).join(" ");
+        assert_eq!(names, *expected, "{own} {states:?}");
+    }
 }
 
 #[test]
 fn shortage_begins_when_spares_run_out() {
-    let seconds = |all: &[u64]| all.iter().map(|one| Duration::from_secs(*one)).collect();
-    assert_eq!(too_few_regions_for(2, 2, seconds(&[])), None);
-    assert_eq!(
-        too_few_regions_for(2, 2, seconds(&[7])),
-        Some(Duration::from_secs(7))
-    );
-    assert_eq!(too_few_regions_for(3, 2, seconds(&[7])), None);
-    assert_eq!(
-        too_few_regions_for(3, 2, seconds(&[7, 99])),
-        Some(Duration::from_secs(7))
-    );
-    assert_eq!(too_few_regions_for(1, 2, seconds(&[])), Some(Duration::MAX));
-}
-
-#[test]
-fn first_accepting_region_is_home() {
-    use RegionHealth::{Refuses, Returning};
-    let order = ["eu", "us", "ap"];
-    assert_eq!(choice(&order, "eu", &[]), (vec![], true));
-    assert_eq!(choice(&order, "us", &[]), (vec!["eu"], true));
-    assert_eq!(choice(&order, "ap", &[]), (vec!["eu", "us"], true));
-    assert_eq!(choice(&order, "ap", &[("eu", Refuses)]), (vec!["us"], true));
-    assert_eq!(choice(&order, "us", &[("eu", Returning)]), (vec![], true));
-    assert_eq!(
-        choice(&order, "eu", &[("eu", Refuses)]),
-        (vec!["us", "ap"], true)
-    );
-}
-
-#[test]
-fn unlisted_region_stores_nothing() {
-    use RegionHealth::{Returning, Silent};
-    let order = ["eu", "us"];
-    assert_eq!(choice(&order, "ap", &[]), (vec!["eu", "us"], false));
-    let returning = [("eu", Returning), ("us", Silent)];
-    assert_eq!(choice(&order, "ap", &returning), (vec!["eu"], false));
-    let away = [("eu", Silent), ("us", Silent)];
-    assert_eq!(choice(&order, "ap", &away), (vec![], false));
-}
-
-#[test]
-fn refusing_region_is_last_resort() {
-    use RegionHealth::{Refuses, Returning, Silent};
-    let order = ["eu", "us"];
-    let drained = [("eu", Silent), ("us", Refuses)];
-    assert_eq!(choice(&order, "ap", &drained), (vec!["us"], false));
-    let another = [("eu", Refuses), ("us", Returning)];
-    assert_eq!(choice(&order, "ap", &another), (vec!["us", "eu"], false));
-}
-
-#[test]
-fn listed_region_keeps_event_that_all_refuse() {
-    let no = RegionHealth::Refuses;
-    let all = [("eu", no), ("us", no)];
-    assert_eq!(choice(&["eu", "us"], "us", &all), (vec![], true));
+    let seconds = Duration::from_secs;
+    let shortage = |regions, outages: &[Duration]| too_few_regions_for(regions, 2, outages.into());
+    assert_eq!(shortage(2, &[]), None);
+    assert_eq!(shortage(2, &[seconds(7)]), Some(seconds(7)));
+    assert_eq!(shortage(3, &[seconds(7)]), None);
+    assert_eq!(shortage(3, &[seconds(7), seconds(99)]), Some(seconds(7)));
+    assert_eq!(shortage(1, &[]), Some(Duration::MAX));
 }
 
 const REGIONS: [&str; 4] = ["a", "b", "c", "d"];
@@ -171,22 +112,20 @@ impl World {
                 }
                 if self.up[to] {
                     health.record_answer(at, Ok(()));
-                    let known = self
-                        .answers
-                        .entry((from, to))
-                        .or_insert((self.now, self.now));
+                    let answers = self.answers.entry((from, to));
+                    let (last, since) = answers.or_insert((self.now, self.now));
                     // The first question without an answer may come half a second after the last answer.
-                    if self.now - known.0 > millis(PROBE_TIMEOUT) + millis(PROBE_INTERVAL) + 100 {
-                        known.1 = self.now;
+                    if self.now - *last > millis(PROBE_TIMEOUT) + millis(PROBE_INTERVAL) + 100 {
+                        *since = self.now;
                     }
-                    known.0 = self.now;
+                    *last = self.now;
                 }
             }
         }
     }
 
-    fn plan(&self, from: usize, order: &[&'static str]) -> Plan {
-        plan(order, REGIONS[from], |region| {
+    fn steps(&self, from: usize, order: &[&'static str]) -> Vec<Step<'static>> {
+        steps(order, REGIONS[from], |region| {
             let to = index(region);
             if to == from {
                 return RegionHealth::Takes;
@@ -227,32 +166,25 @@ fn random_histories_agree_on_one_home() {
             let home = order.iter().copied().find(|region| world.up[index(region)]);
             for from in (0..REGIONS.len()).filter(|from| world.up[*from]) {
                 let own = REGIONS[from];
-                let plan = world.plan(from, &order);
-                let context = format!(
-                    "seed {seed}, {} ms, {own} of {order:?}: {plan:?}",
-                    world.now
-                );
-                assert_eq!(plan.keep, order.contains(&own), "{context}");
-                assert!(!plan.ask.contains(&own), "{context}");
-                for region in &plan.ask {
+                let steps = world.steps(from, &order);
+                let context = format!("seed {seed}, {} ms, {own}: {steps:?}", world.now);
+                let keeps = steps.contains(&Step::Keep);
+                assert_eq!(keeps, order.contains(&own), "{context}");
+                assert!(!steps.contains(&Step::Ask(own)), "{context}");
+                let mut first_steps = steps.iter();
+                while let Some(Step::Ask(region)) = first_steps.next() {
                     let (last, since) = world.answers[&(from, index(region))];
-                    assert!(
-                        world.now - last <= millis(PROBE_TIMEOUT) + slack,
-                        "{context}: silent"
-                    );
+                    let silence = world.now - last;
+                    assert!(silence <= millis(PROBE_TIMEOUT) + slack, "{context}");
                     let steady =
                         since < 1_000 || world.now - since + slack >= millis(RECOVERY_TIME);
-                    assert!(
-                        steady || !plan.keep,
-                        "{context}: {region} has only just come back"
-                    );
+                    assert!(steady || !keeps, "{context}: {region} is only just back");
                 }
                 if settled {
-                    let chosen = plan
-                        .ask
-                        .first()
-                        .copied()
-                        .or_else(|| plan.keep.then_some(own));
+                    let chosen = steps.first().map(|step| match step {
+                        Step::Ask(region) => *region,
+                        Step::Keep => own,
+                    });
                     assert_eq!(chosen, home, "{context}");
                     agreed += 1;
                 }
