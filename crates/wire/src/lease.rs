@@ -13,37 +13,34 @@ use coordination::{
 
 /// Keys of the annotations on Leases.
 mod key {
-    /// Annotation with the UID of the Pod that last wrote the Lease.
+    /// The UID of the Pod that last wrote the Lease.
     pub(super) const POD_UID: &str = "zen.io/pod-uid";
-    /// Annotation with the term. The leader Lease has the present term, if that is too large for the field
-    /// `leaseTransitions`. A member Lease has the highest term that the member has seen or heard of.
+    /// The term. The leader Lease has the present term, if that is too large for the field `leaseTransitions`. A member
+    /// Lease has the highest term that the member has seen or heard of.
     pub(super) const TERM: &str = "zen.io/term";
-    /// Annotation with the number of times that the Lease was renewed.
     pub(super) const RENEWALS: &str = "zen.io/renewals";
-    /// Annotation on a released leader Lease: the replica that should take it first.
+    /// On a released leader Lease: the replica that should take it first.
     pub(super) const HEIR: &str = "zen.io/heir";
-    /// Annotation with a random number that a process writes into its member Lease when it joins the fleet. By it
-    /// the process can tell the Lease from one that another process with the same Pod name has written.
+    /// A random number that a process writes into its member Lease when it joins the fleet. By it the process can tell
+    /// the Lease from one that another process with the same Pod name has written.
     pub(super) const CLAIM: &str = "zen.io/claim";
-    /// Annotation with the address at which other replicas reach the pod.
+    /// The address at which other replicas reach the pod.
     pub(super) const ADDRESS: &str = "zen.io/address";
     pub(super) const REGION: &str = "zen.io/region";
     pub(super) const ZONE: &str = "zen.io/zone";
     pub(super) const WEIGHT: &str = "zen.io/weight";
     pub(super) const BUILD: &str = "zen.io/build";
     pub(super) const PROTOCOL: &str = "zen.io/protocol";
-    /// Annotation that says whether the pod has read the Kubernetes objects that it needs, such as Ingestors, into
-    /// its caches. Only then may it own buckets or lead the fleet.
+    /// Whether the pod has filled its caches. Only then may it own buckets or lead the fleet.
     pub(super) const READY: &str = "zen.io/ready";
     pub(super) const DRAINING: &str = "zen.io/draining";
-    /// Annotation with the highest version of the ShardMap that the pod has seen or heard of.
+    /// The highest version of the ShardMap that the pod has seen or heard of.
     pub(super) const SEEN: &str = "zen.io/shardmap-version";
-    /// Annotation with the version of the ShardMap at which the pod has stopped work on all its buckets that are to
-    /// move.
+    /// The version of the ShardMap at which the pod has stopped work on all its buckets that are to move.
     pub(super) const RELEASED: &str = "zen.io/released";
-    /// Annotation with the state of the replica: Live, Marked (declared dead) or Gone (it has left).
+    /// The state of the replica: Live, Marked (declared dead) or Gone (it has left).
     pub(super) const LIFE: &str = "zen.io/life";
-    /// Annotation with the name of another replica that asks whether this one lives.
+    /// The name of another replica that asks whether this one lives.
     pub(super) const CHALLENGE: &str = "zen.io/challenged-by";
 }
 
@@ -152,7 +149,6 @@ fn micro_time(moment: Moment) -> String {
 
 // === reading ===
 
-/// Decodes the leader Lease.
 pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);

@@ -101,8 +101,7 @@ pub(super) fn decode_holder(holder: Option<proto::Holder>) -> Result<Holder, Mal
     })
 }
 
-/// Encodes a message to another replica. Fleet and protocol are left out, since the connection's [`Hello`] has
-/// them.
+/// Encodes a message to another replica, without fleet and protocol: the connection's [`Hello`] has them.
 #[must_use]
 pub fn encode(message: &Message) -> proto::Message {
     use proto::message::Body as Wire;
@@ -149,9 +148,6 @@ pub fn encode(message: &Message) -> proto::Message {
 }
 
 /// Decodes a message that came over a connection which began with `hello`.
-///
-/// # Errors
-/// The message lacks a value or has an impossible one. The error says what is wrong.
 pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malformed> {
     use proto::message::Body as Wire;
     let body = match message.body {
@@ -213,8 +209,7 @@ fn decode_bucket(bucket: u32) -> Result<Bucket, Malformed> {
         .ok_or(Malformed("a bucket doesn't exist"))
 }
 
-/// Joins two lists of a message into one list of pairs: the buckets, and a value for each of them, such as its
-/// epoch. Returns an error if the lists don't have the same length, or if a bucket doesn't exist.
+/// Pairs the buckets of a message with their values, such as epochs. Fails unless each bucket exists and has one.
 fn zip_buckets<T>(
     buckets: Vec<u32>,
     values: impl ExactSizeIterator<Item = Result<T, Malformed>>,

@@ -46,8 +46,7 @@ impl Identity {
         }
     }
 
-    /// Creates a gossip identity that only says to which replica a packet goes. Its other fields, such as the zone
-    /// and the number `life`, don't matter for that, and are empty or 0.
+    /// Creates a gossip identity that only says to which replica a packet goes.
     #[must_use]
     pub fn addressed(holder: &Holder) -> Self {
         Self::new(holder, "", "", "")
@@ -193,9 +192,6 @@ impl foca::Codec<Identity> for Codec {
 }
 
 /// Returns the name of the pod that sent a gossip packet, as the packet says.
-///
-/// # Errors
-/// The packet can't be decoded.
 pub fn sender(packet: &[u8]) -> Result<Arc<str>, Malformed> {
     let wire: proto::Header = read_part(packet)?;
     Ok(Identity::decode(wire.from.into())?.holder.pod.0)
@@ -296,10 +292,7 @@ mod tests {
     use super::*;
 
     fn identity(pod: &str, incarnation: u64) -> Identity {
-        let holder = Holder {
-            pod: PodName(pod.into()),
-            incarnation,
-        };
+        let holder = format!("{pod}#{incarnation}").parse().unwrap();
         Identity::new(&holder, "eu", "a", "10.0.0.1:7443")
     }
 
@@ -365,9 +358,8 @@ mod tests {
         later.extend([0x78, 0x2a]);
         let id = Identity::decode(later.clone().into()).unwrap();
         let mut bytes = Vec::new();
-        Codec
-            .encode_member(&Member::new(id, 3, State::Suspect), &mut bytes)
-            .unwrap();
+        let member = Member::new(id, 3, State::Suspect);
+        Codec.encode_member(&member, &mut bytes).unwrap();
         let read = Codec.decode_member(&*bytes).unwrap();
         assert_eq!(read.id().bytes, later);
     }

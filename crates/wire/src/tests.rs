@@ -25,8 +25,8 @@ fn holder(text: &str) -> Holder {
     text.parse().unwrap()
 }
 
-fn pod(name: &str) -> PodName {
-    PodName(name.into())
+fn core_0() -> Object {
+    Object::Member(PodName("core-0".into()))
 }
 
 fn leader() -> LeaderRecord {
@@ -73,11 +73,12 @@ fn stored(object: &Object, record: &Record) -> Value {
     value
 }
 
-fn there_and_back(object: &Object, record: &Record) {
-    let value = stored(object, record);
-    let found = decode(object, &value);
-    assert_eq!(found.record, *record, "{value:#}");
-    assert_eq!((&*found.resource_version, &*found.uid), ("42", "u"));
+#[track_caller]
+fn assert_round_trips(object: &Object, record: Record) {
+    let value = stored(object, &record);
+    let decoded = decode(object, &value);
+    assert_eq!(decoded.record, record, "{value:#}");
+    assert_eq!((&*decoded.resource_version, &*decoded.uid), ("42", "u"));
     if *object != Object::Map {
         // `kubectl` and other programs must be able to read it as a Lease.
         let lease: Lease = serde_json::from_value(value).unwrap();
@@ -85,32 +86,33 @@ fn there_and_back(object: &Object, record: &Record) {
     }
 }
 
+fn member_lease() -> Value {
+    stored(&core_0(), &Record::Member(member()))
+}
+
 #[test]
 fn leases_round_trip() {
-    there_and_back(&Object::Leader, &Record::Leader(leader()));
     let released = LeaderRecord {
         holder: None,
         heir: Some(holder("core-2#1")),
         ..leader()
     };
-    there_and_back(&Object::Leader, &Record::Leader(released));
-    let object = Object::Member(pod("core-0"));
-    for life in [Life::Live, Life::Marked, Life::Gone] {
-        there_and_back(&object, &Record::Member(MemberRecord { life, ..member() }));
+    assert_round_trips(&Object::Leader, Record::Leader(released));
+    for (life, released) in [(Life::Live, 129), (Life::Marked, 0), (Life::Gone, 0)] {
+        let record = MemberRecord {
+            life,
+            released,
+            ..member()
+        };
+        assert_round_trips(&core_0(), Record::Member(record));
     }
-    let released = 129;
-    let unheard = MemberRecord {
-        released,
-        ..member()
-    };
-    there_and_back(&object, &Record::Member(unheard));
 }
 
 #[test]
 fn a_term_above_32_bits_has_an_annotation() {
     for term in [0, 2_147_483_647, 2_147_483_648, MOST] {
         let record = Record::Leader(LeaderRecord { term, ..leader() });
-        there_and_back(&Object::Leader, &record);
+        assert_round_trips(&Object::Leader, record);
     }
     let small = stored(&Object::Leader, &Record::Leader(leader()));
     assert_eq!(small["spec"]["leaseTransitions"], 7);
@@ -119,14 +121,10 @@ fn a_term_above_32_bits_has_an_annotation() {
 
 #[test]
 fn member_lease_without_term_is_read() {
-    let (object, record) = (
-        Object::Member(member().holder.pod),
-        Record::Member(member()),
-    );
-    let mut lease = stored(&object, &record);
+    let mut lease = member_lease();
     let notes = lease.pointer_mut("/metadata/annotations").unwrap();
     notes.as_object_mut().unwrap().remove("zen.io/term");
-    let read = decode(&object, &lease).record;
+    let read = decode(&core_0(), &lease).record;
     let expected = MemberRecord {
         term: 0,
         ..member()
@@ -134,28 +132,21 @@ fn member_lease_without_term_is_read() {
     assert_eq!(read, Record::Member(expected));
 }
 
-/// If the UID of a dead replica's Pod isn't known, the replica's member Lease is written without an owner
-/// reference. The API server refuses an owner reference without a UID, so this write, which declares the replica
-/// dead, would always fail.
+/// The API server refuses an owner without a UID, so that a write which declares an unknown Pod dead would always fail.
 #[test]
-fn lease_of_unknown_pod_has_no_owner() {
-    let place = FleetNames {
-        owned: true,
-        ..place()
-    };
-    let object = Object::Member(pod("core-0"));
-    let owners = |pod_uid: &str| {
-        let record = MemberRecord {
+fn member_lease_is_owned_by_its_pod_if_that_is_known() {
+    let owner = |owned, pod_uid: &str| {
+        let record = Record::Member(MemberRecord {
             pod_uid: pod_uid.into(),
-            life: Life::Marked,
             ..member()
-        };
-        let lease = place.encode(&object, &Record::Member(record), LEASE);
-        let uid = "/metadata/ownerReferences/0/uid";
-        lease.unwrap().pointer(uid).cloned()
+        });
+        let lease = FleetNames { owned, ..place() }.encode(&core_0(), &record, LEASE);
+        lease.unwrap()["metadata"].get("ownerReferences").cloned()
     };
-    assert_eq!(owners("uid-0"), Some(json!("uid-0")));
-    assert_eq!(owners(""), None);
+    let pod = json!([{"apiVersion": "v1", "kind": "Pod", "name": "core-0", "uid": "uid-0"}]);
+    assert_eq!(owner(true, "uid-0"), Some(pod));
+    assert_eq!(owner(true, ""), None);
+    assert_eq!(owner(false, "uid-0"), None);
 }
 
 #[test]
@@ -169,30 +160,13 @@ fn map_round_trips() {
         grants: BTreeMap::new(),
         moves: BTreeMap::new(),
     };
-    there_and_back(&Object::Map, &Record::Map(map.into()));
-}
-
-#[test]
-fn member_leases_are_owned_by_pods() {
-    let object = Object::Member(pod("core-0"));
-    let owned = FleetNames {
-        owned: true,
-        ..place()
-    };
-    let value = owned.encode(&object, &Record::Member(member()), LEASE);
-    let owner = value.unwrap()["metadata"]["ownerReferences"][0].clone();
-    assert_eq!(
-        (&owner["name"], &owner["uid"]),
-        (&json!("core-0"), &json!("uid-0"))
-    );
-    let played = stored(&object, &Record::Member(member()));
-    assert_eq!(played["metadata"].get("ownerReferences"), None);
+    assert_round_trips(&Object::Map, Record::Map(map.into()));
 }
 
 #[test]
 fn names_tell_which_lease_is_which() {
     let place = place();
-    for object in [Object::Leader, Object::Member(pod("core-0"))] {
+    for object in [Object::Leader, core_0()] {
         assert_eq!(place.lease(&place.name(&object)), Some(object));
     }
     for foreign in [
@@ -205,54 +179,31 @@ fn names_tell_which_lease_is_which() {
     }
 }
 
-/// A Lease that was edited by hand can't be decoded, and the error names the wrong field.
 #[test]
 fn an_edited_lease_is_malformed_and_says_where() {
-    type Edit = fn(&mut Value);
-    let object = Object::Member(pod("core-0"));
-    let cases: [(Edit, &str); 8] = [
-        (
-            |v| v["spec"]["holderIdentity"] = json!("core-0"),
-            "spec.holderIdentity is `core-0`",
-        ),
-        (
-            |v| v["spec"]["holderIdentity"] = json!("core-1#3"),
-            "names another pod",
-        ),
-        (
-            |v| v["spec"]["holderIdentity"] = Value::Null,
-            "spec.holderIdentity is missing",
-        ),
-        (
-            |v| v["spec"]["renewTime"] = json!("noon"),
-            "spec.renewTime is `noon`",
-        ),
-        (
-            |v| v["metadata"]["annotations"]["zen.io/claim"] = json!("mine"),
-            "zen.io/claim",
-        ),
-        (
-            |v| v["metadata"]["annotations"]["zen.io/life"] = json!("Undead"),
-            "zen.io/life",
-        ),
-        (
-            |v| {
-                v["metadata"]["annotations"]["zen.io/shardmap-version"] =
-                    json!((MOST + 1).to_string());
-            },
-            "must be a number below 2^52",
-        ),
-        (|v| v["metadata"]["annotations"] = Value::Null, "is missing"),
-    ];
-    for (edit, expected) in cases {
-        let mut value = stored(&object, &Record::Member(member()));
-        edit(&mut value);
-        let found = decode(&object, &value);
-        let Record::Malformed(why) = &found.record else {
-            panic!("{expected}: {found:?}");
+    let refuses = |pointer: &str, value: Value, expected: &str| {
+        let mut lease = member_lease();
+        *lease.pointer_mut(pointer).unwrap() = value;
+        let decoded = decode(&core_0(), &lease);
+        let Record::Malformed(why) = &decoded.record else {
+            panic!("{expected}: {decoded:?}");
         };
         assert!(why.contains(expected), "{why}");
-        assert_eq!(&*found.resource_version, "42", "it can be replaced");
+        assert_eq!(&*decoded.resource_version, "42", "it can be replaced");
+    };
+    let holder = "/spec/holderIdentity";
+    refuses(holder, json!("core-0"), "spec.holderIdentity is `core-0`");
+    refuses(holder, json!("core-1#3"), "names another pod");
+    refuses(holder, Value::Null, "spec.holderIdentity is missing");
+    refuses("/spec/renewTime", json!("noon"), "spec.renewTime is `noon`");
+    refuses("/metadata/annotations", Value::Null, "is missing");
+    for (name, text, expected) in [
+        ("claim", "mine", "zen.io/claim"),
+        ("life", "Undead", "zen.io/life"),
+        ("shardmap-version", &(MOST + 1).to_string(), "below 2^52"),
+    ] {
+        let pointer = format!("/metadata/annotations/zen.io~1{name}");
+        refuses(&pointer, json!(text), expected);
     }
 }
 
@@ -260,12 +211,11 @@ proptest! {
     /// Whatever is stored in a Lease, it can be decoded as something, and nothing panics.
     #[test]
     fn anything_can_be_read(text in ".{0,600}", number in any::<i64>()) {
-        let object = Object::Member(pod("core-0"));
         for field in ["holderIdentity", "renewTime", "leaseTransitions"] {
             for found in [json!(text), json!(number), json!([text])] {
-                let mut value = stored(&object, &Record::Member(member()));
+                let mut value = member_lease();
                 value["spec"][field] = found;
-                prop_assert!(!matches!(decode(&object, &value).record, Record::Leader(_)));
+                prop_assert!(!matches!(decode(&core_0(), &value).record, Record::Leader(_)));
                 let _leader = decode(&Object::Leader, &value);
                 let _map = decode(&Object::Map, &value);
             }

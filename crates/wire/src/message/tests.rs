@@ -130,19 +130,21 @@ fn hello_round_trips() {
 fn impossible_values_are_refused() {
     use super::proto::message::Body as Wire;
     let read = |body| {
-        decode(
-            proto::Message {
-                version: 1,
-                body: Some(body),
-            },
-            &hello(),
-        )
+        let body = Some(body);
+        decode(proto::Message { version: 1, body }, &hello())
     };
     let released = |buckets: Vec<u32>, epochs: Vec<u64>, version| {
         Wire::Released(proto::Released {
             buckets,
             epochs,
             version,
+        })
+    };
+    let remember = |map| {
+        Wire::Remember(proto::Remember {
+            number: 1,
+            highest: 1,
+            map,
         })
     };
     let many = 2 * u32::from(BUCKETS);
@@ -162,16 +164,8 @@ fn impossible_values_are_refused() {
             epoch: 1,
             holder: None,
         }),
-        Wire::Remember(proto::Remember {
-            number: 1,
-            highest: 1,
-            map: vec![b' '; MAX_MAP_BYTES + 1],
-        }),
-        Wire::Remember(proto::Remember {
-            number: 1,
-            highest: 1,
-            map: b"{\"term\": 1}".to_vec(),
-        }),
+        remember(vec![b' '; MAX_MAP_BYTES + 1]),
+        remember(b"{\"term\": 1}".to_vec()),
     ];
     for (n, body) in wrong.into_iter().enumerate() {
         assert!(read(body).is_err(), "{n}");
@@ -179,29 +173,19 @@ fn impossible_values_are_refused() {
     assert!(decode(proto::Message::default(), &hello()).is_err());
 }
 
-/// The largest messages that replicas ever send each other take less than half of the 64 KiB that a message on
-/// their connection may have.
 #[test]
-fn the_largest_fit_into_a_frame() {
-    let buckets = (0..BUCKETS)
-        .map(|bucket| (Bucket(bucket), Epoch(MOST)))
-        .collect();
-    let released = message(
-        MOST,
-        Body::Released {
-            buckets,
-            version: MOST,
-        },
-    );
-    let remember = message(
-        MOST,
-        Body::Remember {
-            number: u64::MAX,
-            highest: MOST,
-            map: Some(Arc::new(map())),
-        },
-    );
-    for sent in [released, remember] {
-        assert!(encode(&sent).encoded_len() < MOST_FRAME / 2);
+fn largest_messages_fit_into_half_a_frame() {
+    let buckets = (0..BUCKETS).map(|bucket| (Bucket(bucket), Epoch(MOST)));
+    let released = Body::Released {
+        buckets: buckets.collect(),
+        version: MOST,
+    };
+    let remember = Body::Remember {
+        number: u64::MAX,
+        highest: MOST,
+        map: Some(Arc::new(map())),
+    };
+    for body in [released, remember] {
+        assert!(encode(&message(MOST, body)).encoded_len() < MOST_FRAME / 2);
     }
 }
