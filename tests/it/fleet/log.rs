@@ -21,10 +21,9 @@ use zen_fabric::{
 const FINISHING: Duration = Duration::from_millis(3);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Action {
+enum Action {
     Became,
     Own(Bucket, Epoch),
-    Release(Bucket),
     /// The replica has finished its work on the bucket, so that another one may start.
     Stopped(Bucket),
     Drop(Bucket),
@@ -33,9 +32,9 @@ pub(super) enum Action {
 
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
-    pub(super) at: Instant,
-    pub(super) by: Holder,
-    pub(super) action: Action,
+    at: Instant,
+    by: Holder,
+    action: Action,
 }
 
 /// Record of what the simulated workers of all replicas have done, in order.
@@ -43,29 +42,21 @@ pub(super) struct Entry {
 pub(super) struct Log(Arc<Mutex<Vec<Entry>>>);
 
 /// Simulated workers of one replica. They process no events and only record their actions.
-pub(super) struct Recorder {
+#[derive(Clone, Default)]
+pub(super) struct Workers {
     log: Log,
-    holder: Mutex<Option<Holder>>,
-    handle: OnceLock<Handle>,
-    remembers: Option<Epoch>,
+    holder: Arc<Mutex<Option<Holder>>>,
+    pub(super) handle: Arc<OnceLock<Handle>>,
+    /// The highest epoch that a survey of journals and statuses finds.
+    stored_epoch: Option<Epoch>,
 }
 
 impl Log {
-    fn add(&self, by: Holder, action: Action) {
-        let at = Instant::now();
-        self.0.lock().unwrap().push(Entry { at, by, action });
-    }
-
     pub(super) fn entries(&self) -> Vec<Entry> {
         self.0.lock().unwrap().clone()
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.0.lock().unwrap().len()
-    }
-
-    /// Returns the current owner of each bucket, as the record of the workers' actions shows it. The epoch is a
-    /// number that rises when another replica gets the bucket.
+    /// Returns the current owner of each bucket, with its epoch.
     pub(super) fn owners(&self) -> BTreeMap<Bucket, (Holder, Epoch)> {
         let mut owners: BTreeMap<Bucket, (Holder, Epoch)> = BTreeMap::new();
         for Entry { by, action, .. } in self.0.lock().unwrap().iter() {
@@ -81,7 +72,7 @@ impl Log {
                         owners.remove(bucket);
                     }
                 }
-                Action::Became | Action::Release(_) | Action::Stopped(_) | Action::Gate(_) => {}
+                Action::Became | Action::Stopped(_) | Action::Gate(_) => {}
             }
         }
         owners
@@ -99,10 +90,8 @@ impl Log {
     /// Returns whether every bucket has an owner, and all owners are among these Pods.
     pub(super) fn covered_by(&self, pods: &[&str]) -> bool {
         let owners = self.owners();
-        owners.len() == usize::from(BUCKETS)
-            && owners
-                .values()
-                .all(|(owner, _)| pods.contains(&&*owner.pod.0))
+        let mut holders = owners.values().map(|(holder, _)| holder);
+        owners.len() == usize::from(BUCKETS) && holders.all(|owner| pods.contains(&&*owner.pod.0))
     }
 
     /// Asserts that no two replicas ever owned a bucket with the same epoch, and that the epoch never fell when a
@@ -118,28 +107,23 @@ impl Log {
             let first = issued.entry((bucket, epoch)).or_insert_with(|| by.clone());
             assert_eq!(*first, by, "{bucket:?} at {epoch:?} has two owners");
             let newest = newest.entry(bucket).or_default();
-            if !cut_off.contains(&&*by.pod.0) {
-                assert!(
-                    epoch >= *newest,
-                    "{by} starts {bucket:?} at {epoch:?}, below {newest:?}"
-                );
-            }
+            let is_in_order = epoch >= *newest || cut_off.contains(&&*by.pod.0);
+            assert!(is_in_order, "{by}: {bucket:?} {epoch:?} < {newest:?}");
             *newest = epoch.max(*newest);
         }
     }
 
-    /// Checks all moves of buckets from one replica to another, from the entry number `since` of this log on: the
-    /// old owner must have stopped its work on the bucket before the new one started. Returns for each move how
-    /// long no replica worked on the bucket, the shortest time first.
+    /// Asserts for each move from the entry `since` on that the old owner stopped before the new one started. Returns
+    /// how long nobody worked on each bucket, the shortest time first.
     pub(super) fn gaps(&self, since: usize) -> Vec<Duration> {
-        let mut stopped: BTreeMap<Bucket, Option<Instant>> = BTreeMap::new();
+        let mut stopped: BTreeMap<Bucket, Instant> = BTreeMap::new();
         let mut owner: BTreeMap<Bucket, Holder> = BTreeMap::new();
         let mut gaps = Vec::new();
         for (n, Entry { at, by, action }) in self.entries().into_iter().enumerate() {
             match action {
                 Action::Own(bucket, _) => {
                     let before = owner.insert(bucket, by.clone());
-                    let stop = stopped.remove(&bucket).flatten();
+                    let stop = stopped.remove(&bucket);
                     if n < since || before.is_none_or(|before| before == by) {
                         continue;
                     }
@@ -148,81 +132,67 @@ impl Log {
                     gaps.push(at.duration_since(stop));
                 }
                 Action::Stopped(bucket) => {
-                    stopped.insert(bucket, Some(at));
+                    stopped.insert(bucket, at);
                 }
-                Action::Became | Action::Release(_) | Action::Drop(_) | Action::Gate(_) => {}
+                Action::Became | Action::Drop(_) | Action::Gate(_) => {}
             }
         }
         gaps.sort();
         gaps
     }
 
-    pub(super) fn lives(&self) -> BTreeSet<Holder> {
-        let became = self.entries().into_iter();
-        became
-            .filter(|entry| entry.action == Action::Became)
-            .map(|entry| entry.by)
-            .collect()
+    /// Returns all identities under which replicas have worked.
+    pub(super) fn holders(&self) -> BTreeSet<Holder> {
+        self.entries().into_iter().map(|entry| entry.by).collect()
     }
 
-    /// Returns the names of the Pods whose workers may currently start writes.
-    pub(super) fn open_gates(&self) -> BTreeSet<String> {
-        let mut open = BTreeSet::new();
+    /// Returns the number of Pods whose workers may currently start writes.
+    pub(super) fn open_gates(&self) -> usize {
+        let mut gates = BTreeMap::new();
         for Entry { by, action, .. } in self.entries() {
-            match action {
-                Action::Gate(true) => drop(open.insert(by.pod.to_string())),
-                Action::Gate(false) => drop(open.remove(&by.pod.to_string())),
-                _ => {}
+            if let Action::Gate(is_open) = action {
+                gates.insert(by.pod, is_open);
             }
         }
-        open
+        gates.values().filter(|is_open| **is_open).count()
     }
 }
 
-impl Recorder {
-    pub(super) fn new(log: &Log, remembers: Option<Epoch>) -> Arc<Self> {
-        Arc::new(Self {
+impl Workers {
+    pub(super) fn new(log: &Log, stored_epoch: Option<Epoch>) -> Self {
+        Self {
             log: log.clone(),
-            holder: Mutex::new(None),
-            handle: OnceLock::new(),
-            remembers,
-        })
+            stored_epoch,
+            ..Self::default()
+        }
     }
 
-    pub(super) fn begin(&self, handle: Handle) {
-        self.handle.set(handle).unwrap();
-    }
-
-    fn add(&self, action: Action) {
+    fn record(&self, action: Action) {
         let holder = self.holder.lock().unwrap().clone();
-        self.log.add(holder.expect("only holders work"), action);
+        let (at, by) = (Instant::now(), holder.expect("only holders work"));
+        self.log.0.lock().unwrap().push(Entry { at, by, action });
     }
 }
-
-/// The simulated workers of a replica. They implement the trait `Work`, through which the product's code for the
-/// coordination gives and takes buckets.
-pub(super) struct Workers(pub(super) Arc<Recorder>);
 
 impl Work for Workers {
     fn became(&self, holder: Holder) {
-        *self.0.holder.lock().unwrap() = Some(holder);
-        self.0.add(Action::Became);
+        *self.holder.lock().unwrap() = Some(holder);
+        self.record(Action::Became);
     }
 
     fn own(&self, buckets: &[(Bucket, Epoch)]) {
         for (bucket, epoch) in buckets {
-            self.0.add(Action::Own(*bucket, *epoch));
+            self.record(Action::Own(*bucket, *epoch));
         }
     }
 
     fn release(&self, buckets: &[(Bucket, Epoch)]) {
         for (bucket, epoch) in buckets.iter().copied() {
-            self.0.add(Action::Release(bucket));
-            let recorder = Arc::clone(&self.0);
+            let workers = self.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(FINISHING).await;
-                recorder.add(Action::Stopped(bucket));
-                let handle = recorder.handle.get().unwrap();
+                workers.record(Action::Stopped(bucket));
+                let handle = workers.handle.get().unwrap();
                 handle.input(Input::Released { bucket, epoch });
             });
         }
@@ -230,20 +200,20 @@ impl Work for Workers {
 
     fn drop_buckets(&self, buckets: &[Bucket]) {
         for bucket in buckets {
-            self.0.add(Action::Drop(*bucket));
+            self.record(Action::Drop(*bucket));
         }
     }
 
     fn gate(&self, open: bool) {
         // A gate shuts also after a life has ended.
-        if self.0.holder.lock().unwrap().is_some() {
-            self.0.add(Action::Gate(open));
+        if self.holder.lock().unwrap().is_some() {
+            self.record(Action::Gate(open));
         }
     }
 
     fn standby(&self, _buckets: Vec<Bucket>) {}
 
     fn survey(&self) -> BoxFuture<'_, Vec<Epoch>> {
-        Box::pin(async { self.0.remembers.into_iter().collect() })
+        Box::pin(async { self.stored_epoch.into_iter().collect() })
     }
 }

@@ -7,12 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use k8s_openapi::api::coordination::v1::Lease;
-use kube::Api;
 use prometheus::Registry;
 use tokio::{net::TcpListener, runtime::Runtime};
 use zen_fabric::{
-    api::ShardMap,
     coordination::{
         assign::assign,
         edge::{self, Handle, Options, Ports, snapshot::Snapshot},
@@ -25,12 +22,11 @@ use zen_fabric::{
     },
     embedded::{self, Server},
     journal::{BUCKETS, Epoch},
-    ops::{tasks::Tasks, time::SystemClock},
-    peer::{Credentials, Role},
+    ops::{tasks::Tasks, threads, time::SystemClock},
 };
 
 use super::{
-    log::{Log, Recorder, Workers},
+    log::{Log, Workers},
     proxy::Proxy,
 };
 use crate::common::{
@@ -40,64 +36,46 @@ use crate::common::{
 };
 
 /// Maximum time that a test waits for a step which normally takes a second, for busy machines.
-pub(super) const PATIENCE: Duration = Duration::from_secs(40);
+const PATIENCE: Duration = Duration::from_secs(40);
 
-/// An API server, and a certificate authority for the replicas of the tests.
-pub(super) struct World {
-    api: embedded::Handle,
+/// A group of replicas that share the buckets, with their API server and their certificate authority.
+pub(super) struct Fleet {
+    pub(super) api: embedded::Handle,
     pub(super) ca: PeerCa,
-}
-
-/// A group of replicas that share the buckets, on the API server of [`World`].
-pub(super) struct Fleet<'w> {
-    pub(super) world: &'w World,
     pub(super) name: &'static str,
     pub(super) log: Log,
     pub(super) replicas: BTreeMap<String, Replica>,
-    pub(super) remembers: Option<Epoch>,
+    /// The highest epoch that the replicas' workers find in a survey.
+    pub(super) stored_epoch: Option<Epoch>,
 }
 
 /// A replica with its own async runtime, which simulates a process of its own.
 pub(super) struct Replica {
     runtime: Option<Runtime>,
     pub(super) handle: Handle,
-    pub(super) registry: Registry,
+    registry: Registry,
     pub(super) address: SocketAddr,
     pub(super) api: Switch,
 }
 
-impl World {
-    pub(super) async fn new() -> Self {
-        let tasks = Tasks::new();
-        let api = Server::in_memory(Arc::new(SystemClock), &tasks);
+impl Fleet {
+    pub(super) async fn new(name: &'static str) -> Self {
+        let api = Server::in_memory(Arc::new(SystemClock), &Tasks::new());
         install(&api.client(), &[]).await;
-        let ca = PeerCa::new();
-        Self { api, ca }
-    }
-
-    pub(super) fn fleet(&self, name: &'static str) -> Fleet<'_> {
-        Fleet {
-            world: self,
+        Self {
+            api,
+            ca: PeerCa::new(),
             name,
             log: Log::default(),
             replicas: BTreeMap::new(),
-            remembers: None,
+            stored_epoch: None,
         }
     }
 
-    pub(super) fn maps(&self) -> Api<ShardMap> {
-        Api::namespaced(self.api.client(), "default")
-    }
-
-    pub(super) fn leases(&self) -> Api<Lease> {
-        Api::namespaced(self.api.client(), "default")
-    }
-}
-
-impl Fleet<'_> {
     /// Starts a replica as the Pod `pod`, and waits until it is ready.
     pub(super) async fn start(&mut self, pod: &str) {
-        self.begin(pod, None).await;
+        let (listener, address) = listen();
+        self.start_at(pod, listener, address).await;
     }
 
     /// Starts `count` replicas with the Pod names core-0, core-1, …, and waits until they share the buckets.
@@ -110,51 +88,61 @@ impl Fleet<'_> {
 
     /// Starts a replica that other replicas reach only through the returned proxy.
     pub(super) async fn start_behind_proxy(&mut self, pod: &str) -> Proxy {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let proxy = Proxy::to(listener.local_addr().unwrap()).await;
-        self.begin(pod, Some((listener, proxy.address))).await;
+        let (listener, address) = listen();
+        let proxy = Proxy::to(address).await;
+        self.start_at(pod, listener, proxy.address).await;
         proxy
     }
 
-    async fn begin(&mut self, pod: &str, at: Option<(std::net::TcpListener, SocketAddr)>) {
-        let (listener, address) = at.unwrap_or_else(|| {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let address = listener.local_addr().unwrap();
-            (listener, address)
+    /// Starts a replica that accepts connections on `listener`, and tells others to connect to `address`.
+    async fn start_at(&mut self, pod: &str, listener: std::net::TcpListener, address: SocketAddr) {
+        let me = Me {
+            fleet: self.name.into(),
+            pod: PodName(pod.into()),
+            pod_uid: format!("uid-of-{pod}").into(),
+            address: address.to_string().into(),
+            region: "r".into(),
+            zone: "z".into(),
+            weight: 100,
+            build: "1".into(),
+            protocol: PROTOCOL,
+            buckets: BUCKETS,
+        };
+        let place = FleetNames {
+            namespace: "default".into(),
+            release: self.name.into(),
+            owned: false,
+        };
+        let (admin_listener, admin_address) = listen();
+        let options = Options {
+            me,
+            admin: admin_address.to_string().into(),
+            place,
+            timing: Timing::default(),
+            assign,
+            seed: address.port().into(),
+        };
+        let credentials = self.ca.core(self.name, Some(pod)).await;
+        let workers = Workers::new(&self.log, self.stored_epoch);
+        let (registry, api) = (Registry::new(), Switch::default());
+        let runtime = threads::runtime(pod, Some(1)).unwrap();
+        // Sockets and tasks belong to the replica's runtime, and end with it.
+        let _entered = runtime.enter();
+        let admin_listener = TcpListener::from_std(admin_listener).unwrap();
+        tokio::spawn(async move {
+            loop {
+                drop(admin_listener.accept().await);
+            }
         });
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
-        let files = self.world.ca.issue(self.name, Role::Core, Some(pod));
-        let registry = Registry::new();
-        let recorder = Recorder::new(&self.log, self.remembers);
-        let api = Switch::default();
-        let starting = run(
-            Me {
-                fleet: self.name.into(),
-                pod: PodName(pod.into()),
-                pod_uid: format!("uid-of-{pod}").into(),
-                address: address.to_string().into(),
-                region: "r".into(),
-                zone: "z".into(),
-                weight: 100,
-                build: "1".into(),
-                protocol: PROTOCOL,
-                buckets: BUCKETS,
-            },
-            FleetNames {
-                namespace: "default".into(),
-                release: self.name.into(),
-                owned: false,
-            },
-            (self.world.api.clone(), api.clone()),
-            (files, registry.clone(), listener),
-            Arc::clone(&recorder),
-        );
-        let handle = runtime.spawn(starting).await.unwrap();
-        recorder.begin(handle.clone());
+        let ports = Ports {
+            client: switched(self.api.client(), &api, None),
+            credentials,
+            listener: TcpListener::from_std(listener).unwrap(),
+            work: Arc::new(workers.clone()),
+            clock: Arc::new(SystemClock),
+        };
+        let handle = edge::start(options, ports, &registry, &Tasks::new()).unwrap();
+        workers.handle.set(handle.clone()).unwrap();
         handle.input(Input::Ready);
         let replica = Replica {
             runtime: Some(runtime),
@@ -171,8 +159,8 @@ impl Fleet<'_> {
         drop(self.replicas.remove(pod).unwrap());
     }
 
-    pub(super) fn replica(&self, pod: &str) -> &Replica {
-        &self.replicas[pod]
+    pub(super) fn snapshot(&self, pod: &str) -> Snapshot {
+        self.replicas[pod].handle.snapshot()
     }
 
     pub(super) fn pods(&self) -> Vec<&str> {
@@ -181,13 +169,12 @@ impl Fleet<'_> {
 
     /// Waits until every replica works on its share of the buckets and no bucket moves.
     pub(super) async fn until_settled(&self) {
-        self.until("the fleet has settled", || self.is_settled())
-            .await;
+        self.until("it has settled", || self.is_settled()).await;
     }
 
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
         let replicas = self.replicas.values();
-        replicas.map(|it| it.handle.snapshot()).collect()
+        replicas.map(|replica| replica.handle.snapshot()).collect()
     }
 
     /// Waits until these Pods work on all buckets; returns how long that took.
@@ -201,6 +188,8 @@ impl Fleet<'_> {
         let shares = self.log.shares();
         let shots = self.snapshots();
         let leaders = shots.iter().filter(|shot| shot.leads).count();
+        // A Pod may own a tenth more than the mean, and one more.
+        let max_share = usize::from(BUCKETS).div_ceil(pods.len()) * 11 / 10 + 1;
         let linked = |shot: &Snapshot| {
             let reached = shot.members.iter().filter(|member| {
                 member.state.as_deref() == Some("Active")
@@ -216,7 +205,7 @@ impl Fleet<'_> {
             && shots.iter().all(linked)
             && self.log.covered_by(&pods)
             && shares.len() == pods.len()
-            && shares.values().all(|share| *share <= bound(pods.len()))
+            && shares.values().all(|share| *share <= max_share)
     }
 
     pub(super) async fn until(&self, what: &str, holds: impl Fn() -> bool) -> Duration {
@@ -235,18 +224,12 @@ impl Fleet<'_> {
         begun.elapsed()
     }
 
-    pub(super) fn leader(&self) -> Option<String> {
-        let leads = |replica: &&Replica| replica.handle.snapshot().leads;
-        let found = self.replicas.iter().find(|(_, replica)| leads(replica));
-        found.map(|(pod, _)| pod.clone())
+    pub(super) fn find_pod(&self, is_wanted: impl Fn(Snapshot) -> bool) -> String {
+        let mut pods = self.replicas.keys();
+        pods.find(|pod| is_wanted(self.snapshot(pod)))
+            .unwrap()
+            .clone()
     }
-}
-
-/// Returns the maximum number of buckets that a Pod may own if `pods` Pods share them: a tenth more than the mean,
-/// and one more.
-fn bound(pods: usize) -> usize {
-    let mean = usize::from(BUCKETS).div_ceil(pods);
-    (mean * 11 / 10 + 1).max(mean + 1)
 }
 
 impl Replica {
@@ -263,39 +246,9 @@ impl Drop for Replica {
     }
 }
 
-/// Runs a replica in the current async runtime.
-async fn run(
-    me: Me,
-    place: FleetNames,
-    (api, switch): (embedded::Handle, Switch),
-    (files, registry, listener): (peer::Files, Registry, std::net::TcpListener),
-    recorder: Arc<Recorder>,
-) -> Handle {
+fn listen() -> (std::net::TcpListener, SocketAddr) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
-    let listener = TcpListener::from_std(listener).unwrap();
-    let operators = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let admin = operators.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
-        loop {
-            drop(operators.accept().await);
-        }
-    });
-    let credentials = Credentials::load(files, &registry).await.unwrap();
-    let seed = u64::from(listener.local_addr().unwrap().port());
-    let options = Options {
-        me,
-        admin: admin.into(),
-        place,
-        timing: Timing::default(),
-        assign,
-        seed,
-    };
-    let ports = Ports {
-        client: switched(api.client(), &switch, None),
-        credentials,
-        listener,
-        work: Arc::new(Workers(recorder)),
-        clock: Arc::new(SystemClock),
-    };
-    edge::start(options, ports, &registry, &Tasks::new()).unwrap()
+    let address = listener.local_addr().unwrap();
+    (listener, address)
 }
