@@ -1,7 +1,7 @@
 //! Tests the admin port of a gateway: probes, metrics, and the dead letters (events that could not be processed)
 //! through the command line.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{body::Body, extract::ConnectInfo, http::Request};
 use http::StatusCode;
@@ -21,7 +21,7 @@ use zen_fabric::{
         admin::{
             self, Admin, Probes,
             events::{self, Events},
-            token::{Token, URL_FILE},
+            token::Token,
         },
         escaped::is_obeyed,
         metrics::{self, journal::JournalMetrics},
@@ -34,7 +34,7 @@ use zen_fabric::{
 use crate::{
     command::{Output, zen_fabric},
     common::{
-        assert_contains,
+        PATIENCE, assert_contains,
         journal::{FakeFacts, accepted, dead_letter, event, fetch_all, serving, subscribe_all},
         web::Sender,
     },
@@ -44,6 +44,10 @@ use crate::{
 /// of the text. The command line must not print them as they are.
 const SENT: &str = "normalize.severity stayed absent\u{1b}[31m \u{9b}31m \u{202e}gnp.exe";
 
+fn uid() -> IngestorUid {
+    IngestorUid("uid-of-github".into())
+}
+
 /// A simulated process with a journal, a gateway and an admin port.
 struct AdminPort {
     data: tempfile::TempDir,
@@ -51,6 +55,8 @@ struct AdminPort {
     facts: Arc<FakeFacts>,
     readiness: Readiness,
     tasks: Tasks,
+    address: SocketAddr,
+    token: Token,
 }
 
 impl AdminPort {
@@ -72,7 +78,8 @@ impl AdminPort {
         registry.register(Box::new(collector)).unwrap();
         let tasks = Tasks::new();
         let server = Admin::bind([127, 0, 0, 1].into(), 0).await.unwrap();
-        let token = Token::write(data.path(), server.address()).unwrap();
+        let address = server.address();
+        let token = Token::write(data.path(), address).unwrap();
         let probes = Probes {
             readiness: readiness.clone(),
             registry,
@@ -81,7 +88,7 @@ impl AdminPort {
             journal: journal.clone(),
             facts: facts.clone(),
         };
-        let router = admin::probes(probes).merge(events::routes(letters, token));
+        let router = admin::probes(probes).merge(events::routes(letters, token.clone()));
         server.serve(router, &tasks);
         Self {
             data,
@@ -89,24 +96,15 @@ impl AdminPort {
             facts,
             readiness,
             tasks,
+            address,
+            token,
         }
     }
 
-    fn dir(&self) -> &Path {
-        self.data.path()
-    }
-
-    /// Creates an Ingestor that the simulated gateway serves, and stores its current spec in the journal.
-    async fn ingestor(&self, name: &str) -> (IngestorUid, SpecDigest) {
-        let uid = IngestorUid(format!("uid-of-{name}").into());
-        let digest = self.put_spec(&uid, name, "low").await;
-        self.facts.set(&uid, Some(serving(1)));
-        (uid, digest)
-    }
-
-    async fn put_spec(&self, uid: &IngestorUid, name: &str, severity: &str) -> SpecDigest {
+    /// Stores a spec for the Ingestor `team-a/github`, and lets the gateway serve it.
+    async fn put_spec(&self, severity: &str) -> SpecDigest {
         let spec = serde_json::json!({
-            "ingestor": { "uid": uid.to_string(), "namespace": "team-a", "namespaceUid": "n", "name": name },
+            "ingestor": { "uid": uid().to_string(), "namespace": "team-a", "namespaceUid": "n", "name": "github" },
             "normalize": {
                 "category": { "value": "security" },
                 "eventType": { "value": "push" },
@@ -114,65 +112,44 @@ impl AdminPort {
             },
             "dedup": { "strategy": "event" },
         });
-        self.journal
-            .put_spec(uid, spec.to_string().into())
-            .await
-            .unwrap()
+        self.facts.set(&uid(), Some(serving(1)));
+        let text = spec.to_string().into();
+        self.journal.put_spec(&uid(), text).await.unwrap()
     }
 
-    async fn accept(
-        &self,
-        uid: &IngestorUid,
-        spec: SpecDigest,
-        event_id: &str,
-        body: &'static str,
-    ) -> RecordId {
+    async fn accept(&self, event_id: &str) -> RecordId {
         let event = Event {
             event_id: event_id.into(),
             payload: PayloadDigest([0xab; 32]),
             accepted_at: Millis(1_700_000_000_000),
             headers: vec![("x-github-event".into(), "push".into())],
             query: "a=b".into(),
-            ..event(uid, spec, body)
+            ..event(&uid(), self.put_spec("low").await, r#"{"n":1}"#)
         };
         accepted(self.journal.append(event).await)
     }
 
-    /// Moves an event in the journal to the dead letters, the events that could not be processed. Returns the
-    /// subscription of the core that did it.
-    async fn make_dead_letter(
-        &self,
-        uid: &IngestorUid,
-        record: RecordId,
-        reason: &str,
-    ) -> Arc<dyn Subscription> {
+    /// Accepts the event `delivery-1`, and ends it as a dead letter. Also returns the core that did that.
+    async fn add_dead_letter(&self, reason: &str) -> (RecordId, Arc<dyn Subscription>) {
+        let record = self.accept("delivery-1").await;
         let core = subscribe_all(&*self.journal).await;
         let ended = dead_letter(record, reason, SENT);
-        core.commit(uid, vec![ended]).await.unwrap();
-        core
+        core.commit(&uid(), vec![ended]).await.unwrap();
+        (record, core)
     }
 
     /// Runs `zen-fabric events …` on this process's data directory.
     async fn events(&self, line: &str) -> Output {
-        let dir = self.dir().display();
+        let dir = self.data.path().display();
         zen_fabric(&format!("events --data-dir {dir} {line}")).await
     }
 
-    fn url(&self) -> String {
-        std::fs::read_to_string(self.dir().join(URL_FILE)).unwrap()
-    }
-
     async fn connect(&self) -> TcpStream {
-        let address = self.url().replace("http://", "");
-        TcpStream::connect(address.trim()).await.unwrap()
-    }
-
-    async fn stop(self) {
-        self.tasks.stop(Duration::from_secs(10)).await.unwrap();
+        TcpStream::connect(self.address).await.unwrap()
     }
 
     async fn get(&self, path: &str, authorization: Option<&str>) -> (u16, String) {
-        let mut request = Request::get(format!("{}{path}", self.url()));
+        let mut request = Request::get(format!("http://{}{path}", self.address));
         if let Some(value) = authorization {
             request = request.header("authorization", value);
         }
@@ -192,16 +169,14 @@ async fn readiness_says_what_it_waits_for() {
     assert_eq!(text, "waiting for routes: starting\n");
     gate.open();
     assert_eq!(port.get("/readyz", None).await.0, StatusCode::OK);
-    port.stop().await;
+    port.tasks.stop(PATIENCE).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_and_tallies_add_up() {
     let port = AdminPort::start().await;
-    let (uid, spec) = port.ingestor("github").await;
-    let record = port.accept(&uid, spec, "one", "{}").await;
-    port.accept(&uid, spec, "two", "{}").await;
-    port.make_dead_letter(&uid, record, "FieldMissing").await;
+    port.add_dead_letter("FieldMissing").await;
+    port.accept("delivery-2").await;
     let (_, text) = port.get("/metrics", None).await;
     for line in [
         "zen_fabric_events_accepted{origin=\"request\"} 2",
@@ -211,30 +186,23 @@ async fn metrics_and_tallies_add_up() {
     ] {
         assert!(text.contains(line), "{line}\n{text}");
     }
-    let (token, _) = Token::read(port.dir()).unwrap();
-    let (status, text) = port.get("/tallies", Some(&token.bearer())).await;
+    let (status, text) = port.get("/tallies", Some(&port.token.bearer())).await;
     assert_eq!(status, StatusCode::OK);
     let tallies: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(tallies["total"]["requests"], 2);
     assert_eq!(tallies["items"][0]["ingestor"]["name"], "team-a/github");
-    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_letters_need_token_and_loopback() {
     let port = AdminPort::start().await;
-    let (token, _) = Token::read(port.dir()).unwrap();
-    let bearer = token.bearer();
-    for wrong in [
-        None,
-        Some("Bearer nonsense"),
-        Some("Bearer "),
-        Some(bearer.strip_prefix("Bearer ").unwrap()),
-    ] {
+    let bearer = port.token.bearer();
+    let secret = bearer.strip_prefix("Bearer ").unwrap();
+    for wrong in [None, Some("Bearer nonsense"), Some("Bearer "), Some(secret)] {
         for path in ["/events", "/tallies", "/events/00000001/1/0"] {
             let (status, text) = port.get(path, wrong).await;
             assert_eq!(status, StatusCode::UNAUTHORIZED, "{path} {wrong:?}");
-            assert!(!text.contains(bearer.strip_prefix("Bearer ").unwrap()));
+            assert!(!text.contains(secret));
         }
     }
     // From another machine the right token is of no use: it would have traveled in the open.
@@ -242,21 +210,20 @@ async fn dead_letters_need_token_and_loopback() {
         journal: port.journal.clone(),
         facts: port.facts.clone(),
     };
-    let router = events::routes(letters, token);
+    let router = events::routes(letters, port.token.clone());
     for (peer, want) in [
         ("192.0.2.7:4000", StatusCode::FORBIDDEN),
         ("[2001:db8::1]:4000", StatusCode::FORBIDDEN),
         ("127.0.0.1:4000", StatusCode::OK),
         ("[::ffff:127.0.0.1]:4000", StatusCode::OK),
     ] {
-        let peer: std::net::SocketAddr = peer.parse().unwrap();
+        let peer: SocketAddr = peer.parse().unwrap();
         let mut request = Request::get("/events").header("authorization", &bearer);
         request.extensions_mut().unwrap().insert(ConnectInfo(peer));
         let request = request.body(Body::empty()).unwrap();
         let answer = router.clone().oneshot(request).await.unwrap();
         assert_eq!(answer.status(), want, "{peer}");
     }
-    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -264,10 +231,8 @@ async fn dead_letter_is_replayed_once() {
     let port = AdminPort::start().await;
     assert_eq!(port.events("list").await.ok(), "No dead letters.\n");
 
-    let (uid, spec) = port.ingestor("github").await;
-    let record = port.accept(&uid, spec, "delivery-1", r#"{"n":1}"#).await;
-    let core = port.make_dead_letter(&uid, record, "FieldMissing").await;
-    let today = port.put_spec(&uid, "github", "high").await;
+    let (record, core) = port.add_dead_letter("FieldMissing").await;
+    let today = port.put_spec("high").await;
 
     let id = format!("{record}/0");
     let out = port.events("list").await.ok();
@@ -285,7 +250,7 @@ async fn dead_letter_is_replayed_once() {
 
     let replay = async |flags: &str| port.events(&format!("replay {flags} {id}")).await;
     replay("").await.prints(0, "with event id delivery-1");
-    let records = fetch_all(&core, &uid).await;
+    let records = fetch_all(&core, &uid()).await;
     assert_eq!(records.len(), 1);
     let event = &records[0].event;
     assert_eq!(event.spec, today);
@@ -296,43 +261,31 @@ async fn dead_letter_is_replayed_once() {
 
     replay("").await.complains(1, "replayed before");
     replay("--force").await.ok();
-    assert_eq!(port.journal.tally(&uid).replays, 2);
-    port.stop().await;
+    assert_eq!(port.journal.tally(&uid()).replays, 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reused_key_gets_new_id() {
     let port = AdminPort::start().await;
-    let (uid, spec) = port.ingestor("github").await;
-    let record = port.accept(&uid, spec, "delivery-1", "{}").await;
-    port.make_dead_letter(&uid, record, events::KEY_REUSED)
-        .await;
+    port.add_dead_letter(events::KEY_REUSED).await;
     let first = port.events("replay --all").await;
     first.prints(0, "with event id delivery-1~abababab");
     assert_eq!(port.events("replay --all").await.ok(), "");
-    port.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_replay_for_deleted_ingestor() {
     let port = AdminPort::start().await;
-    let (uid, spec) = port.ingestor("github").await;
-    let record = port.accept(&uid, spec, "delivery-1", "{}").await;
-    port.make_dead_letter(&uid, record, "FieldMissing").await;
-    port.facts.set(&uid, None);
+    let (record, _) = port.add_dead_letter("FieldMissing").await;
+    port.facts.set(&uid(), None);
     let replayed = port.events(&format!("replay {record}/0")).await;
     replayed.complains(1, "disabled, deleted");
     let shown = port.events(&format!("show {}/99/0", record.log)).await;
     shown.complains(1, "there is no dead letter");
-    assert_eq!(port.journal.tally(&uid).replays, 0);
-    port.stop().await;
+    assert_eq!(port.journal.tally(&uid()).replays, 0);
 }
 
 /// Sends an HTTP request on a connection that stays open, and returns the first line of the answer.
-async fn probe(stream: &mut TcpStream) -> String {
-    ask(stream, "/livez", "pod").await
-}
-
 async fn ask(stream: &mut TcpStream, path: &str, host: &str) -> String {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -345,12 +298,11 @@ async fn ask(stream: &mut TcpStream, path: &str, host: &str) -> String {
 #[tokio::test]
 async fn foreign_host_reads_no_metrics() {
     let port = AdminPort::start().await;
-    let url = port.url();
-    let address = url.trim().trim_start_matches("http://");
+    let address = port.address.to_string();
     for (path, host, answer) in [
         ("/metrics", "evil.example:8081", "421 Misdirected Request"),
         ("/metrics", "localhost:8081", "200 OK"),
-        ("/metrics", address, "200 OK"),
+        ("/metrics", &address, "200 OK"),
         ("/livez", "evil.example:8081", "200 OK"),
     ] {
         let mut stream = port.connect().await;
@@ -365,12 +317,12 @@ async fn probe_passes_idle_connections() {
     let mut kept = Vec::new();
     for _ in 0..300 {
         let mut stream = port.connect().await;
-        assert_eq!(probe(&mut stream).await, "HTTP/1.1 200 OK");
+        assert_eq!(ask(&mut stream, "/livez", "pod").await, "HTTP/1.1 200 OK");
         kept.push(stream);
     }
     // Those that had to make way are the oldest.
     let stays = kept.iter_mut().skip(100);
     for stream in stays {
-        assert_eq!(probe(stream).await, "HTTP/1.1 200 OK");
+        assert_eq!(ask(stream, "/livez", "pod").await, "HTTP/1.1 200 OK");
     }
 }

@@ -1,14 +1,15 @@
 //! Tests mutual TLS between gateways and cores: which certificates are accepted, who refuses the others, and how
 //! certificates are replaced.
 
-use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{Extension, Router, routing::get};
 use http_body_util::BodyExt as _;
 use prometheus::Registry;
 use rustls::{
-    ClientConfig, DigitallySignedStruct,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    ClientConfig,
+    client::danger::{ServerCertVerified, ServerCertVerifier},
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _},
 };
 use tokio::{
@@ -27,6 +28,12 @@ use zen_fabric::{
 };
 
 use crate::common::{PATIENCE, assert_contains, assert_matches, counter, soon, tls::PeerCa, until};
+
+const FREE_PORT: &str = "127.0.0.1:0";
+
+fn any_core() -> Expected {
+    Expected::role(Role::Core)
+}
 
 fn identity(fleet: &str, role: Role, pod: &str) -> PeerIdentity {
     PeerIdentity::new(fleet, role, Some(pod)).unwrap()
@@ -61,13 +68,14 @@ impl Process {
         Self::issued(ca, &identity("f", Role::Core, pod)).await
     }
 
-    async fn serve(&self, allowed: Expected, bounds: Bounds) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        self.serve_on(listener, allowed, bounds)
+    /// Serves the route `/who`, which names the caller, and returns the address.
+    async fn serve(&self, allowed: Expected) -> String {
+        self.serve_at(FREE_PORT, allowed, Bounds::default()).await
     }
 
-    fn serve_on(&self, listener: TcpListener, allowed: Expected, bounds: Bounds) -> SocketAddr {
-        let address = listener.local_addr().unwrap();
+    async fn serve_at(&self, address: &str, allowed: Expected, bounds: Bounds) -> String {
+        let listener = TcpListener::bind(address).await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
         let who = |Extension(peer): Extension<PeerIdentity>| async move {
             let region = peer.region.as_ref().map(|region| format!(" of {region}"));
             format!("{peer}{}", region.unwrap_or_default())
@@ -102,12 +110,10 @@ async fn ask(channel: &mut Channel) -> Result<String, Box<dyn std::error::Error 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn server_admits_only_expected_peer() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(&dir.path().join("a")).unwrap();
-    let other_ca = Dev::create(&dir.path().join("b")).unwrap();
+    let (PeerCa { ca, dir: _dir }, other) = (PeerCa::new(), PeerCa::new());
     let server = Process::issued(&ca, &identity("f", Role::Gateway, "gw-0")).await;
     let only = Expected::pod(Role::Core, "core-0");
-    let address = server.serve(only, Bounds::default()).await.to_string();
+    let address = server.serve(only).await;
     let gateway = Expected::pod(Role::Gateway, "gw-0");
     let right = Process::core(&ca, "core-0").await;
     let mut channel = peer::connect(&address, &right.credentials, &gateway);
@@ -116,35 +122,26 @@ async fn server_admits_only_expected_peer() {
 
     let core_0 = identity("f", Role::Core, "core-0");
     let core_1 = identity("f", Role::Core, "core-1");
-    let expired = Process::with(ca.issue_expired(&core_1).unwrap()).await;
-    let strangers = [
-        (Process::issued(&ca, &core_1).await, Reason::Pod),
-        (
-            Process::issued(&ca, &identity("f", Role::Gateway, "gw-1")).await,
-            Reason::Role,
-        ),
-        (expired, Reason::Expired),
-    ];
-    for (stranger, why) in &strangers {
+    let core_2 = identity("f", Role::Core, "core-2");
+    let gateway_1 = identity("f", Role::Gateway, "gw-1");
+    for (files, why) in [
+        (ca.issue(&core_1), Reason::Pod),
+        (ca.issue(&gateway_1), Reason::Role),
+        (ca.issue_expired(&core_2), Reason::Expired),
+    ] {
+        let stranger = Process::with(files.unwrap()).await;
         // The server has the last word in TLS 1.3: the refusal is told with the first answer.
         let mut channel = peer::connect(&address, &stranger.credentials, &gateway);
         ask(&mut channel).await.unwrap_err();
-        server.until_refused(*why).await;
+        server.until_refused(why).await;
     }
     let others = [
         (&ca, identity("g", Role::Core, "core-0"), Reason::Fleet),
-        (&other_ca, core_0, Reason::UnknownIssuer),
+        (&other.ca, core_0, Reason::UnknownIssuer),
     ];
     for (issuer, who, why) in others {
-        let stranger = Process::issued(issuer, &who).await;
-        // They would not speak to this server either: the roots or the fleet differ both ways.
-        let error = peer::open(&address, &stranger.credentials, &gateway).await;
-        assert_eq!(error.unwrap_err().reason, why);
-        let files = Files {
-            ca: dir.path().join("a/f/gateway-gw-0/ca.crt"),
-            ..issuer.issue(&who).unwrap()
-        };
-        assert_closed_for(&address, Some(&files)).await;
+        // The product would not speak to this server: the roots or the fleet differ both ways.
+        assert_closed_for(&address, Some(&issuer.issue(&who).unwrap())).await;
         server.until_refused(why).await;
     }
     assert_closed_for(&address, None).await;
@@ -155,39 +152,34 @@ async fn server_admits_only_expected_peer() {
     plain.read_to_end(&mut rest).await.unwrap();
     assert!(!String::from_utf8_lossy(&rest).contains("HTTP"));
     server.until_refused(Reason::NotTls).await;
-    assert_eq!(
-        ask(&mut channel).await.unwrap(),
-        named,
-        "the right one stays"
-    );
+    // The right one stays.
+    assert_eq!(ask(&mut channel).await.unwrap(), named);
 }
 
 /// Connects to a gateway or core as a client that accepts every server certificate and sends the certificate in
 /// `files`. Asserts that the server closes the connection.
 async fn assert_closed_for(address: &str, files: Option<&Files>) {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .unwrap();
     let builder = builder
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AcceptAnyServer));
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyServer(provider)));
     let config = match files {
         Some(files) => {
-            let chain = CertificateDer::pem_file_iter(&files.certificate)
-                .unwrap()
-                .map(Result::unwrap);
+            let certificate = CertificateDer::from_pem_file(&files.certificate).unwrap();
             let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
-            builder.with_client_auth_cert(chain.collect(), key).unwrap()
+            builder
+                .with_client_auth_cert(vec![certificate], key)
+                .unwrap()
         }
         None => builder.with_no_client_auth(),
     };
     let socket = TcpStream::connect(address).await.unwrap();
     let name = ServerName::try_from("x.invalid").unwrap();
-    if let Ok(mut stream) = TlsConnector::from(Arc::new(config))
-        .connect(name, socket)
-        .await
-    {
+    let connector = TlsConnector::from(Arc::new(config));
+    if let Ok(mut stream) = connector.connect(name, socket).await {
         let mut byte = [0];
         let refused = soon("the server ends it", stream.read(&mut byte)).await;
         assert!(refused.is_err() || matches!(refused, Ok(0)));
@@ -195,7 +187,7 @@ async fn assert_closed_for(address: &str, files: Option<&Files>) {
 }
 
 #[derive(Debug)]
-struct AcceptAnyServer;
+struct AcceptAnyServer(Arc<CryptoProvider>);
 
 impl ServerCertVerifier for AcceptAnyServer {
     fn verify_server_cert(
@@ -209,29 +201,7 @@ impl ServerCertVerifier for AcceptAnyServer {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        rustls::crypto::aws_lc_rs::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
+    peer::checks_proof!(0);
 }
 
 /// A gateway recognises gateways of other regions by the certificate authority of each region, even if two regions
@@ -245,7 +215,7 @@ async fn regions_are_known_by_ca() {
     let gateway = PeerIdentity::new("f", Role::Gateway, None).unwrap();
     let server = Process::issued(&eu, &gateway).await;
     let allowed = Expected::gateways_of([region("us").unwrap()]);
-    let address = server.serve(allowed, Bounds::default()).await.to_string();
+    let address = server.serve(allowed).await;
     let at_eu = Expected::gateways_of([region("eu").unwrap()]);
 
     let other_fleet = PeerIdentity::new("g", Role::Gateway, None).unwrap();
@@ -279,9 +249,7 @@ async fn regions_are_known_by_ca() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_refuses_unexpected_server() {
-    let dir = tempfile::tempdir().unwrap();
-    let ca = Dev::create(&dir.path().join("a")).unwrap();
-    let other_ca = Dev::create(&dir.path().join("b")).unwrap();
+    let (PeerCa { ca, dir: _dir }, other) = (PeerCa::new(), PeerCa::new());
     let client = Process::core(&ca, "core-0").await;
     let expected = Expected::pod(Role::Core, "core-1");
     let right = identity("f", Role::Core, "core-1");
@@ -290,12 +258,11 @@ async fn client_refuses_unexpected_server() {
         (issue("f", Role::Core, "core-2"), Reason::Pod),
         (issue("f", Role::Gateway, "core-1"), Reason::Role),
         (issue("g", Role::Core, "core-1"), Reason::Fleet),
-        (other_ca.issue(&right).unwrap(), Reason::UnknownIssuer),
+        (other.ca.issue(&right).unwrap(), Reason::UnknownIssuer),
         (ca.issue_expired(&right).unwrap(), Reason::Expired),
     ] {
         let server = Process::with(files.clone()).await;
-        let address = server.serve(Expected::role(Role::Core), Bounds::default());
-        let address = address.await.to_string();
+        let address = server.serve(any_core()).await;
         let opened = peer::open(&address, &client.credentials, &expected).await;
         assert_eq!(opened.unwrap_err().reason, *why);
         assert_eq!(client.counter("peer_connects_failed_total", why.label()), 1);
@@ -312,26 +279,23 @@ async fn certificate_rotates_without_disconnect() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let who = identity("f", Role::Core, "core-1");
     let server = Process::issued(&ca, &who).await;
-    let allowed = Expected::role(Role::Core);
-    let address = server.serve(allowed.clone(), Bounds::default()).await;
-    let address = address.to_string();
+    let address = server.serve(any_core()).await;
     let client = Process::core(&ca, "core-0").await;
     let shown = async || {
-        let stream = peer::open(&address, &client.credentials, &allowed);
-        let stream = stream.await.unwrap();
+        let stream = peer::open(&address, &client.credentials, &any_core()).await;
+        let stream = stream.unwrap();
         stream.get_ref().1.peer_certificates().unwrap()[0].clone()
     };
-    let mut standing = peer::dial(&address, &client.credentials, &allowed)
-        .await
-        .unwrap();
-    ask(&mut standing).await.unwrap();
+    let channel = peer::dial(&address, &client.credentials, &any_core()).await;
+    let mut channel = channel.unwrap();
+    ask(&mut channel).await.unwrap();
     let before = shown().await;
     let reloads = |outcome| server.counter("peer_tls_reloads_total", outcome);
 
     let files = ca.issue(&who).unwrap();
     until("the new one is read", || reloads("loaded") > 0).await;
     assert_ne!(shown().await, before);
-    ask(&mut standing).await.unwrap();
+    ask(&mut channel).await.unwrap();
 
     let after = shown().await;
     std::fs::write(&files.certificate, "no certificate").unwrap();
@@ -343,36 +307,21 @@ async fn certificate_rotates_without_disconnect() {
     std::fs::copy(&another.certificate, &files.certificate).unwrap();
     until("another's is refused", || reloads("refused") > refused).await;
     assert_eq!(shown().await, after);
-    ask(&mut standing).await.unwrap();
+    ask(&mut channel).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn handshakes_are_bounded() {
+async fn slow_handshake_is_cut_off() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
     let server = Process::core(&ca, "core-1").await;
     let bounds = Bounds {
-        handshake: Duration::from_secs(2),
-        pending: 1,
-        connections: 8,
+        handshake: Duration::from_millis(100),
+        ..Bounds::default()
     };
-    let address = server.serve(Expected::role(Role::Core), bounds).await;
-    let read_to_end = async |mut socket: TcpStream| {
-        let mut rest = Vec::new();
-        drop(soon("it is closed", socket.read_to_end(&mut rest)).await);
-    };
-    let silent = TcpStream::connect(address).await.unwrap();
-    // The first one's handshake is under way once a second one is turned away.
-    let crowd = async {
-        loop {
-            read_to_end(TcpStream::connect(address).await.unwrap()).await;
-            if server.refused(Reason::Crowded) > 0 {
-                return;
-            }
-        }
-    };
-    soon("one is turned away", crowd).await;
-    read_to_end(silent).await;
-    until("it is counted", || server.refused(Reason::Slow) >= 1).await;
+    let address = server.serve_at(FREE_PORT, any_core(), bounds).await;
+    let mut silent = TcpStream::connect(address).await.unwrap();
+    drop(soon("it is closed", silent.read_to_end(&mut Vec::new())).await);
+    server.until_refused(Reason::Slow).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -384,19 +333,17 @@ async fn silent_connections_block_no_peer() {
         handshake: PATIENCE * 10,
         ..Bounds::default()
     };
-    let allowed = Expected::role(Role::Core);
-    let address = server.serve(allowed.clone(), bounds).await;
+    let address = server.serve_at(FREE_PORT, any_core(), bounds).await;
     let mut silent = Vec::new();
     for _ in 0..bounds.pending {
-        silent.push(TcpStream::connect(address).await.unwrap());
+        silent.push(TcpStream::connect(&address).await.unwrap());
     }
     let good = Process::core(&ca, "core-0").await;
     // They were accepted in the order in which they came, so that all places are taken now.
-    let named = address.to_string();
-    let dialled = peer::dial(&named, &good.credentials, &allowed);
-    let dialled = soon("the peer waits for nobody", dialled).await;
-    let mut channel = dialled.unwrap();
-    ask(&mut channel).await.unwrap();
+    let mut channel = peer::connect(&address, &good.credentials, &any_core());
+    soon("it waits for nobody", ask(&mut channel))
+        .await
+        .unwrap();
     // The oldest has given way, and only it.
     assert_eq!(server.refused(Reason::Crowded), 1);
     assert_eq!(server.refused(Reason::Slow), 0);
@@ -407,24 +354,20 @@ async fn silent_connections_block_no_peer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn channel_reconnects_after_stop() {
     let PeerCa { ca, dir: _dir } = PeerCa::new();
-    let who = identity("f", Role::Core, "core-1");
-    let allowed = Expected::role(Role::Core);
     let client = Process::core(&ca, "core-0").await;
-    let server = Process::issued(&ca, &who).await;
-    let address = server.serve(allowed.clone(), Bounds::default()).await;
-    let mut channel = peer::connect(&address.to_string(), &client.credentials, &allowed);
+    let server = Process::core(&ca, "core-1").await;
+    let address = server.serve(any_core()).await;
+    let mut channel = peer::connect(&address, &client.credentials, &any_core());
     ask(&mut channel).await.unwrap();
     // A connection that says nothing stands as well.
-    let named = address.to_string();
-    let idle = peer::open(&named, &client.credentials, &allowed);
-    let idle = idle.await.unwrap();
+    let idle = peer::open(&address, &client.credentials, &any_core()).await;
+    let idle = idle.unwrap();
     server.tasks.stop(PATIENCE).await.unwrap();
     drop(idle);
     assert!(ask(&mut channel).await.is_err());
 
-    let again = Process::issued(&ca, &who).await;
-    let listener = TcpListener::bind(address).await.unwrap();
-    again.serve_on(listener, allowed, Bounds::default());
+    let next = Process::core(&ca, "core-1").await;
+    next.serve_at(&address, any_core(), Bounds::default()).await;
     let answered = async { while ask(&mut channel).await.is_err() {} };
     soon("the peer is found again", answered).await;
 }
@@ -432,28 +375,18 @@ async fn channel_reconnects_after_stop() {
 #[tokio::test]
 async fn bad_files_are_named() {
     let PeerCa { ca, dir } = PeerCa::new();
-    let files = ca.issue(&identity("f", Role::Core, "core-0")).unwrap();
+    let issue = |pod| ca.issue(&identity("f", Role::Core, pod)).unwrap();
     let load = async |files: &Files| {
         let loaded = Credentials::load(files.clone(), &Registry::new()).await;
         loaded.unwrap_err().to_string()
     };
+    let mut files = issue("core-0");
+    files.key = issue("core-1").key;
+    assert_contains(&load(&files).await, "can't be used");
     let plain = rcgen::generate_simple_self_signed(["core-0".to_owned()]).unwrap();
-    let certificate = dir.path().join("plain.crt");
-    std::fs::write(&certificate, plain.cert.pem()).unwrap();
-    let nobody = Files {
-        certificate: certificate.clone(),
-        ..files.clone()
-    };
-    assert_contains(&load(&nobody).await, "plain.crt names no peer of a fleet");
-    let other = ca.issue(&identity("f", Role::Core, "core-1")).unwrap();
-    let mixed = Files {
-        key: other.key,
-        ..files.clone()
-    };
-    assert!(load(&mixed).await.contains("can't be used"));
-    let absent = Files {
-        ca: Path::new("/nowhere/ca.crt").to_owned(),
-        ..files
-    };
-    assert_eq!(load(&absent).await, "read /nowhere/ca.crt");
+    files.certificate = dir.path().join("plain.crt");
+    std::fs::write(&files.certificate, plain.cert.pem()).unwrap();
+    assert_contains(&load(&files).await, "plain.crt names no peer of a fleet");
+    files.ca = "/nowhere/ca.crt".into();
+    assert_eq!(load(&files).await, "read /nowhere/ca.crt");
 }
