@@ -27,7 +27,7 @@ impl Flags {
         self
     }
 
-    fn take(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
+    fn read_matches(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
         let flags = SETTINGS.iter().filter(|setting| setting.flag);
         for setting in flags.filter(|setting| is_wanted(setting)) {
             if let Some(value) = matches.get_one::<String>(setting.name) {
@@ -46,7 +46,7 @@ pub use RoleFlags as Of;
 
 impl<const ROLE: u8> Args for RoleFlags<ROLE> {
     fn augment_args(command: Command) -> Command {
-        augment(command, |setting| setting.roles.any(Roles::new(ROLE)))
+        add_arguments(command, |setting| setting.roles.any(Roles::new(ROLE)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -63,31 +63,25 @@ impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         self.0
-            .take(matches, |setting| setting.roles.any(Roles::new(ROLE)));
+            .read_matches(matches, |setting| setting.roles.any(Roles::new(ROLE)));
         Ok(())
     }
 }
 
-fn augment(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
-    let mut config = Config::default();
-    SETTINGS
-        .iter()
-        .filter(|setting| setting.flag && is_wanted(setting))
-        .fold(command, |command, setting| {
-            command.arg(argument(setting, &mut config))
-        })
+fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
+    let mut defaults = Config::default();
+    let flags = SETTINGS.iter().filter(|setting| setting.flag);
+    let wanted = flags.filter(|setting| is_wanted(setting));
+    command.args(wanted.map(|setting| argument(setting, &mut defaults)))
 }
 
-fn argument(setting: &Setting, config: &mut Config) -> Arg {
-    let default = (setting.place)(config).show();
+fn argument(setting: &Setting, defaults: &mut Config) -> Arg {
+    let default = (setting.place)(defaults).show();
+    let (help, variable) = (setting.help, setting.variable());
     let help = if default.is_empty() {
-        format!("{} [env: {}]", setting.help, setting.variable())
+        format!("{help} [env: {variable}]")
     } else {
-        format!(
-            "{} [default: {default}] [env: {}]",
-            setting.help,
-            setting.variable()
-        )
+        format!("{help} [default: {default}] [env: {variable}]")
     };
     let argument = Arg::new(setting.name)
         .long(setting.name)
@@ -106,7 +100,7 @@ fn argument(setting: &Setting, config: &mut Config) -> Arg {
 
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        augment(command, |_| true)
+        add_arguments(command, |_| true)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -122,7 +116,7 @@ impl FromArgMatches for Flags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.take(matches, |_| true);
+        self.read_matches(matches, |_| true);
         Ok(())
     }
 }

@@ -42,19 +42,12 @@ with_defaults! {
         pub data_dir: PathBuf = PathBuf::from(".zen-fabric/dev"),
         /// File that the process writes when it is ready for its work. It has the process's addresses as JSON.
         pub ready_file: Option<PathBuf> = None,
-        /// Settings of the gateway's HTTP server, which receives events.
         pub gateway: Gateway = Gateway::default(),
-        /// Settings of the admin port, which serves probes, metrics and dead letters.
         pub admin: Admin = Admin::default(),
-        /// Settings of the Kubernetes API that this process uses.
         pub api: ApiServer = ApiServer::default(),
-        /// Settings of the journal, which makes accepted events durable.
         pub journal: Journal = Journal::default(),
-        /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.
         pub fleet: Fleet = Fleet::default(),
-        /// Settings of the engine, which makes Observations of accepted events.
         pub engine: Engine = Engine::default(),
-        /// Settings of logs and traces.
         pub telemetry: Telemetry = Telemetry::default(),
         /// True if the kernel may write core dumps of this process, and debuggers may attach to it. Both see secrets.
         pub core_dumps: bool = false,
@@ -76,8 +69,8 @@ impl Gateway {
     /// to send its body.
     #[must_use]
     pub fn notice(&self) -> Duration {
-        let rest = self.drain_timeout.saturating_sub(self.body_timeout);
-        self.shutdown_delay.min(rest)
+        let latest_start = self.drain_timeout.saturating_sub(self.body_timeout);
+        self.shutdown_delay.min(latest_start)
     }
 
     /// Returns the longest time that a request may take from the end of its header to its answer.
@@ -104,9 +97,9 @@ impl Config {
         // event's id, too.
         let headers = gateway.max_header_bytes.0.saturating_mul(4);
         // The request target of 8 KiB at most, and digests, times and lengths.
-        let others = Bytes::kib(16).0;
+        let overhead = Bytes::kib(16).0;
         let body = gateway.max_body_bytes.0;
-        Bytes(body.saturating_add(headers).saturating_add(others))
+        Bytes(body.saturating_add(headers).saturating_add(overhead))
     }
 
     /// Returns the maximum size of one Ingestor's unprocessed events in the journal.

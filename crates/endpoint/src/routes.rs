@@ -32,23 +32,20 @@ use base::{IngestorUid, SpecDigest};
 use decide::names;
 use verify::{Descriptor, Verifier};
 
-/// Number of parts into which the gateway's routing table is divided, as many as a byte has values. A change copies
-/// one part and shares the others. With 10,000 routes, that is 40 routes and 255 pointers, and takes some
-/// microseconds.
-const PARTS: usize = 256;
+/// Number of shards of the routing table, as many as a byte has values. A change copies one shard and shares the
+/// others. With 10,000 routes, that is 40 routes and 255 pointers, and takes some microseconds.
+const SHARDS: usize = 256;
 
 type RouteShard = HashMap<Arc<str>, Arc<Route>>;
 
 /// The gateway's routing table, which finds the endpoint for the path of a request.
 #[derive(Clone, Debug)]
 pub struct Table {
-    parts: Vec<Arc<RouteShard>>,
-    /// Hashes a path to find its part of the routing table.
+    shards: Vec<Arc<RouteShard>>,
     hasher: RandomState,
     len: usize,
-    /// Number of routes to endpoints that need a client certificate.
-    mutual: usize,
-    synced: bool,
+    mtls_routes: usize,
+    is_synced: bool,
 }
 
 #[derive(Debug)]
@@ -89,28 +86,25 @@ pub enum State {
 pub struct Absent {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
     headers: Vec<HeaderName>,
-    /// True if an entry of `auth` that needs a client certificate has no usable keys at present.
-    mutual: bool,
+    has_mtls: bool,
 }
 
 impl Absent {
     /// Adds an entry of `auth` whose keys can't be used now, to recognize requests that only it could verify.
     pub fn add(&mut self, auth: &Auth) {
-        let headers = Descriptor::find(auth).map(|scheme| scheme.headers(auth));
-        let secret = headers
-            .into_iter()
-            .flatten()
-            .filter(|header| !header.stored);
-        self.headers
-            .extend(secret.filter_map(|header| header.to_name()));
-        self.mutual |= auth.mtls.is_some();
+        if let Some(scheme) = Descriptor::find(auth) {
+            let credentials = scheme.headers(auth).filter(|header| !header.stored);
+            let names = credentials.filter_map(|header| header.to_name());
+            self.headers.extend(names);
+        }
+        self.has_mtls |= auth.mtls.is_some();
     }
 
     /// Returns whether the request has what an entry of `auth` without usable keys needs, such as a signature.
     #[must_use]
     pub fn may_verify(&self, headers: &HeaderMap, has_certificate: bool) -> bool {
         let mut names = self.headers.iter();
-        (self.mutual && has_certificate) || names.any(|name| headers.contains_key(name))
+        (self.has_mtls && has_certificate) || names.any(|name| headers.contains_key(name))
     }
 }
 
@@ -129,11 +123,11 @@ pub struct Spec {
 impl Default for Table {
     fn default() -> Self {
         Self {
-            parts: vec![Arc::default(); PARTS],
+            shards: vec![Arc::default(); SHARDS],
             hasher: RandomState::new(),
             len: 0,
-            mutual: 0,
-            synced: false,
+            mtls_routes: 0,
+            is_synced: false,
         }
     }
 }
@@ -143,10 +137,7 @@ impl Table {
     /// has not been read yet.
     #[must_use]
     pub fn new(routes: impl IntoIterator<Item = (Arc<str>, Arc<Route>)>, synced: bool) -> Self {
-        let mut table = Self {
-            synced,
-            ..Self::default()
-        };
+        let mut table = Self::default().synced(synced);
         for (path, route) in routes {
             table.put(path, route);
         }
@@ -156,15 +147,14 @@ impl Table {
     /// Returns whether the routing table has the endpoints of all Ingestors. It doesn't while the gateway starts.
     #[must_use]
     pub const fn is_synced(&self) -> bool {
-        self.synced
+        self.is_synced
     }
 
-    /// Returns a routing table with the same routes. `synced` says whether the table has the endpoints of all
-    /// Ingestors.
+    /// Returns a copy of the table whose [`Table::is_synced`] is `synced`.
     #[must_use]
     pub fn synced(&self, synced: bool) -> Self {
         Self {
-            synced,
+            is_synced: synced,
             ..self.clone()
         }
     }
@@ -176,71 +166,65 @@ impl Table {
 
     fn shard_mut(&mut self, path: &str) -> Option<&mut RouteShard> {
         let index = self.shard_index(path);
-        self.parts.get_mut(index).map(Arc::make_mut)
+        self.shards.get_mut(index).map(Arc::make_mut)
     }
 
-    /// Adds the route to an endpoint to the routing table. It replaces any other route of the same path.
+    /// Adds a route, or replaces the one at the same path. With `spec.placement`, the route gets a second entry
+    /// under its Ingestor's name, by which events from other regions find it.
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
-        self.mutual += usize::from(route.endpoint.mutual);
-        let placed = Arc::clone(&route);
-        let before = self
+        self.mtls_routes += usize::from(route.endpoint.mutual);
+        let by_name = Arc::clone(&route);
+        let replaced = self
             .shard_mut(&path)
-            .and_then(|part| part.insert(path, route));
-        self.len += usize::from(before.is_none());
-        if let Some(before) = before {
-            self.mutual -= usize::from(before.endpoint.mutual);
-            self.remove_name_entry(&before);
+            .and_then(|shard| shard.insert(path, route));
+        self.len += usize::from(replaced.is_none());
+        if let Some(replaced) = replaced {
+            self.mtls_routes -= usize::from(replaced.endpoint.mutual);
+            self.remove_name_entry(&replaced);
         }
-        if placed.endpoint.placement.is_some() {
-            let name = name_key(&placed.endpoint.namespace, &placed.endpoint.name);
-            if let Some(part) = self.shard_mut(&name) {
-                part.insert(name, placed);
+        if by_name.endpoint.placement.is_some() {
+            let name = name_key(&by_name.endpoint.namespace, &by_name.endpoint.name);
+            if let Some(shard) = self.shard_mut(&name) {
+                shard.insert(name, by_name);
             }
         }
     }
 
-    /// Removes the second entry of a route, by which events from other regions find the endpoint, if it is still in
-    /// the routing table.
+    /// Removes the entry under the name of a route's Ingestor, unless another Ingestor has taken it.
     fn remove_name_entry(&mut self, route: &Route) {
         let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
-        let found = self.get(&name);
-        if found.is_some_and(|found| found.ingestor == route.ingestor)
-            && let Some(part) = self.shard_mut(&name)
+        let entry = self.get(&name);
+        if entry.is_some_and(|entry| entry.ingestor == route.ingestor)
+            && let Some(shard) = self.shard_mut(&name)
         {
-            part.remove(&name);
+            shard.remove(&name);
         }
     }
 
     /// Removes the route of a path from the routing table if it still belongs to this Ingestor.
     pub fn remove(&mut self, path: &str, ingestor: &IngestorUid) {
-        if self
-            .get(path)
-            .is_none_or(|route| route.ingestor != *ingestor)
+        let route = self.get(path);
+        if route.is_some_and(|route| route.ingestor == *ingestor)
+            && let Some(route) = self.shard_mut(path).and_then(|shard| shard.remove(path))
         {
-            return;
-        }
-        if let Some(route) = self.shard_mut(path).and_then(|part| part.remove(path)) {
             self.len -= 1;
-            self.mutual -= usize::from(route.endpoint.mutual);
+            self.mtls_routes -= usize::from(route.endpoint.mutual);
             self.remove_name_entry(&route);
         }
     }
 
     fn get(&self, path: &str) -> Option<&Arc<Route>> {
-        self.parts.get(self.shard_index(path))?.get(path)
+        self.shards.get(self.shard_index(path))?.get(path)
     }
 
-    /// Returns the route to the endpoint at this path, or the reason why a request to it is refused.
-    ///
-    /// # Errors
-    /// The routing table has no endpoint at this path: [`Kind::NotFound`], or [`Kind::NotInSync`] while the
-    /// Ingestors have not all been read.
+    /// Returns the route at this path. Without one, the error is [`Kind::NotFound`], or [`Kind::NotInSync`] while
+    /// the Ingestors have not all been read.
     pub fn find(&self, path: &str) -> Result<&Arc<Route>, Kind> {
-        self.get(path).ok_or(if self.synced {
-            Kind::NotFound
-        } else {
-            Kind::NotInSync
-        })
+        match self.get(path) {
+            Some(route) => Ok(route),
+            None if self.is_synced => Err(Kind::NotFound),
+            None => Err(Kind::NotInSync),
+        }
     }
 
     /// Returns the route of an Ingestor with `spec.placement`, to which other regions may hand over events.
@@ -253,7 +237,7 @@ impl Table {
     /// only if an endpoint needs it.
     #[must_use]
     pub const fn asks_clients(&self) -> bool {
-        self.mutual > 0
+        self.mtls_routes > 0
     }
 
     #[must_use]
@@ -278,30 +262,26 @@ impl Route {
     /// Returns whether an entry of `auth` may accept the request, as far as its headers tell.
     #[must_use]
     pub fn may_verify(&self, headers: &HeaderMap) -> bool {
-        let State::Open { verifiers, .. } = &self.state else {
-            return false;
-        };
-        verifiers.iter().any(|entry| entry.may_accept(headers))
+        matches!(&self.state, State::Open { verifiers, .. }
+            if verifiers.iter().any(|verifier| verifier.may_accept(headers)))
     }
 
     /// Returns whether a text from a sender contains a secret of the endpoint.
     #[must_use]
     pub fn repeats_secret(&self, text: &[u8]) -> bool {
-        let State::Open { verifiers, .. } = &self.state else {
-            return false;
-        };
-        verifiers.iter().any(|entry| entry.repeats(text))
+        matches!(&self.state, State::Open { verifiers, .. }
+            if verifiers.iter().any(|verifier| verifier.repeats(text)))
     }
 
     /// Returns how long a delivery is remembered, so that a repeated one is recognized: as long as the Ingestor
     /// says, and at least as long as the operator has set for its namespace.
     #[must_use]
     pub fn window(&self) -> Duration {
-        let least = match &self.state {
+        let tenant_window = match &self.state {
             State::Open { tenant, .. } => tenant.allowance().window,
             State::Closed(_) => Duration::ZERO,
         };
-        self.endpoint.replay.window.max(least)
+        self.endpoint.replay.window.max(tenant_window)
     }
 }
 
@@ -325,15 +305,14 @@ impl Spec {
     #[must_use]
     pub fn observation(&self, event_id: &str) -> Option<String> {
         let identity = self.identity.as_ref()?;
-        Some(location(
-            &identity.namespace,
-            &names::event(identity, event_id, 0),
-        ))
+        let name = names::event(identity, event_id, 0);
+        Some(location(&identity.namespace, &name))
     }
 }
 
 /// Prefix of the URL path of every endpoint. The namespace follows it.
 const HOOKS: &str = "/hooks/";
+
 /// Returns the key by which events from other regions find an endpoint in the routing table. It contains a space,
 /// so it never equals a path.
 fn name_key(namespace: &str, name: &str) -> Arc<str> {

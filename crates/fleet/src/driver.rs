@@ -20,7 +20,7 @@ use tracing::{debug, info, warn};
 use super::{
     Work, connection,
     inbox::Inbox,
-    metrics::{Metrics, Why},
+    metrics::{Metrics, Why, gauge_value},
     namesake::NameGuard,
     objects::Objects,
     peers::Peers,
@@ -29,6 +29,7 @@ use base::{Bucket, Epoch, time::Clock};
 use coordination::{
     event::{Death, Event, MessageRejection},
     port::{Action, Answer, Input, Moment, Object, Record, RequestId, ResourceVersion, Stored},
+    records::Life,
     replica::Replica,
 };
 use ops::kube::trouble::Trouble;
@@ -38,8 +39,8 @@ use ops::kube::trouble::Trouble;
 #[derive(Clone, Debug)]
 pub(super) struct Monotonic {
     clock: Arc<dyn Clock>,
-    began: Instant,
-    at: Moment,
+    start_instant: Instant,
+    start_moment: Moment,
 }
 
 pub(super) struct Driver {
@@ -48,7 +49,7 @@ pub(super) struct Driver {
     pub(super) ended: CancellationToken,
     pub(super) peers: Peers,
     pub(super) objects: Objects,
-    pub(super) name: NameGuard,
+    pub(super) name_guard: NameGuard,
     pub(super) work: Arc<dyn Work>,
     pub(super) clock: Monotonic,
     pub(super) metrics: Metrics,
@@ -58,20 +59,19 @@ pub(super) struct Driver {
 /// State that this replica has already shown in its metrics and logs, so that only changes are shown again.
 #[derive(Debug, Default)]
 pub(super) struct ReportedState {
-    ignored: BTreeMap<Why, u64>,
+    refused_messages: BTreeMap<Why, u64>,
     /// Last version of each Lease or ShardMap that could not be read: each version is reported once.
-    unread: BTreeMap<Object, ResourceVersion>,
-    owned: BTreeSet<Bucket>,
-    version: u64,
+    malformed_versions: BTreeMap<Object, ResourceVersion>,
+    owned_buckets: BTreeSet<Bucket>,
+    map_version: u64,
     /// Reasons for which the API server refused writes. A reason that lasts isn't logged each time.
-    refused: Trouble<Arc<str>>,
+    write_refusals: Trouble<Arc<str>>,
 }
 
-/// Requests of this replica that have no answer yet. `requests` go to the API server, and concern Leases and the
-/// ShardMap. `surveys` ask gateways' journals and Ingestors' statuses for the highest epoch of their stored writes,
-/// which is needed to recreate a lost ShardMap.
+/// Requests that have no answer yet. `requests` go to the API server. `surveys` ask journals and statuses for their
+/// highest epoch, which is needed to recreate a lost ShardMap.
 #[derive(Default)]
-struct Awaited {
+struct InFlight {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,
     surveys: FuturesUnordered<BoxFuture<'static, Vec<Epoch>>>,
 }
@@ -86,8 +86,7 @@ struct Orders {
 }
 
 impl Orders {
-    /// Adds an action to the orders that wait to be given to this pod's workers, if it tells them to start, stop or
-    /// drop work on a bucket. Other actions are ignored.
+    /// Gathers an action if it is an order to the workers.
     fn add(&mut self, action: &Action) {
         match *action {
             Action::Own { bucket, epoch } => self.own.push((bucket, epoch)),
@@ -104,9 +103,8 @@ impl Orders {
         }
     }
 
-    /// Gives the gathered orders to this pod's workers: on which buckets to start, stop or drop work. One call has
-    /// all orders of the same kind, so they aren't given yet if `next`, the action that follows, is another order
-    /// of that kind. Orders of different kinds stay in the right sequence.
+    /// Gives the gathered orders to the workers, unless `next`, the action that follows, is another order of their
+    /// kind. So orders of different kinds stay in sequence.
     fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
         if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
             work.own(&std::mem::take(&mut self.own));
@@ -124,15 +122,16 @@ impl Monotonic {
     pub(super) fn start(clock: Arc<dyn Clock>) -> Self {
         let millis = u64::try_from(clock.now().0).unwrap_or_default();
         Self {
-            began: clock.instant(),
-            at: Moment(millis.saturating_mul(1_000)),
+            start_instant: clock.instant(),
+            start_moment: Moment(millis.saturating_mul(1_000)),
             clock,
         }
     }
 
     pub(super) fn now(&self) -> Moment {
-        let gone = self.clock.instant().saturating_duration_since(self.began);
-        self.at.after(gone)
+        let now = self.clock.instant();
+        let elapsed = now.saturating_duration_since(self.start_instant);
+        self.start_moment.after(elapsed)
     }
 }
 
@@ -141,62 +140,62 @@ impl Driver {
     /// result is as unknown as after a crash.
     pub(super) async fn run(
         mut self,
-        mut seen: mpsc::Receiver<Input>,
+        mut watch_events: mpsc::Receiver<Input>,
         mut connection_events: mpsc::Receiver<connection::ConnectionEvent>,
         stop: CancellationToken,
     ) {
-        let mut awaited = Awaited::default();
-        let mut due = self.run_due_work(&mut awaited);
+        let mut in_flight = InFlight::default();
+        let mut wake_at = self.run_due_work(&mut in_flight);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                Some((request, answer)) = awaited.requests.next(), if !awaited.requests.is_empty() => {
-                    self.handle_input(Input::Answer { request, answer }, &mut awaited);
+                Some((request, answer)) = in_flight.requests.next(), if !in_flight.requests.is_empty() => {
+                    self.handle_input(Input::Answer { request, answer }, &mut in_flight);
                 }
                 () = self.inbox.notified() => {
                     for input in self.inbox.take() {
-                        self.handle_input(input, &mut awaited);
+                        self.handle_input(input, &mut in_flight);
                     }
                 }
-                Some(input) = seen.recv() => self.handle_input(input, &mut awaited),
+                Some(input) = watch_events.recv() => self.handle_input(input, &mut in_flight),
                 Some(event) = connection_events.recv() => {
                     let now = self.clock.now();
                     if let Some(input) = self.peers.handle_event(now, event) {
-                        self.handle_input(input, &mut awaited);
+                        self.handle_input(input, &mut in_flight);
                     }
                 }
-                Some(epochs) = awaited.surveys.next(), if !awaited.surveys.is_empty() => {
+                Some(epochs) = in_flight.surveys.next(), if !in_flight.surveys.is_empty() => {
                     for epoch in epochs {
-                        self.handle_input(Input::Surveyed(epoch), &mut awaited);
+                        self.handle_input(Input::Surveyed(epoch), &mut in_flight);
                     }
                 }
-                () = self.sleep_until(due) => {}
+                () = self.sleep_until(wake_at) => {}
             }
-            due = self.run_due_work(&mut awaited);
+            wake_at = self.run_due_work(&mut in_flight);
         }
     }
 
-    async fn sleep_until(&self, due: Option<Moment>) {
-        match due {
-            Some(due) => tokio::time::sleep(due.since(self.clock.now())).await,
+    async fn sleep_until(&self, wake_at: Option<Moment>) {
+        match wake_at {
+            Some(wake_at) => tokio::time::sleep(wake_at.since(self.clock.now())).await,
             None => pending().await,
         }
     }
 
-    /// Does everything that is due now: sends gossip, checks which other replicas can be reached, and lets the
-    /// coordination code take its next steps. Returns when to call this again. `None`: nothing is planned.
-    fn run_due_work(&mut self, awaited: &mut Awaited) -> Option<Moment> {
-        self.peers.gossip.timeout(self.clock.now());
-        let (news, links) = {
+    /// Does everything that is due now: gossip, reports on links, and the replica's timers. Returns when to call this
+    /// again.
+    fn run_due_work(&mut self, in_flight: &mut InFlight) -> Option<Moment> {
+        self.peers.gossip.handle_timeout(self.clock.now());
+        let (link_reports, links_due) = {
             let replica = self.replica.lock();
-            self.peers.links(self.clock.now(), replica.links())
+            self.peers.link_reports(self.clock.now(), replica.links())
         };
-        for input in news {
-            self.handle_input(input, awaited);
+        for input in link_reports {
+            self.handle_input(input, in_flight);
         }
         let now = self.clock.now();
-        let (core, actions) = {
+        let (replica_due, actions) = {
             let mut replica = self.replica.lock();
             if replica.poll_timeout().is_none_or(|due| due <= now) {
                 replica.handle_timeout(now);
@@ -204,42 +203,37 @@ impl Driver {
             let actions: Vec<_> = std::iter::from_fn(|| replica.poll_action()).collect();
             (replica.poll_timeout(), actions)
         };
-        self.carry_out(actions, awaited);
+        self.carry_out(actions, in_flight);
         self.peers.flush();
         self.update_metrics();
-        [core, links, self.peers.gossip.next()]
-            .into_iter()
-            .flatten()
-            .min()
+        let deadlines = [replica_due, links_due, self.peers.gossip.next_timeout()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Counts and logs a Lease or ShardMap that can't be decoded, once for each of its versions. This replica
     /// ignores the content, and uses only the `resourceVersion`, which it needs to overwrite the object.
     fn report_malformed(&mut self, object: &Object, stored: Option<&Stored>) {
-        let Some(Stored {
-            record: Record::Malformed(why),
-            resource_version,
-            ..
-        }) = stored
-        else {
-            self.reported.unread.remove(object);
+        let record = stored.map(|stored| (&stored.record, &stored.resource_version));
+        let Some((Record::Malformed(why), resource_version)) = record else {
+            self.reported.malformed_versions.remove(object);
             return;
         };
         let version = Arc::clone(resource_version);
-        let before = self.reported.unread.insert(object.clone(), version);
-        if before.as_ref() != Some(resource_version) {
+        let versions = &mut self.reported.malformed_versions;
+        let last_reported = versions.insert(object.clone(), version);
+        if last_reported.as_ref() != Some(resource_version) {
             self.metrics.count_malformed(object);
             warn!(?object, %why, "an object of the fleet can't be read; it changes nothing");
         }
     }
 
     /// Gives one input to the replica, and carries out the actions that result.
-    fn handle_input(&mut self, input: Input, awaited: &mut Awaited) {
+    fn handle_input(&mut self, input: Input, in_flight: &mut InFlight) {
         let now = self.clock.now();
         if let Input::Seen { object, stored } = &input {
             self.report_malformed(object, stored.as_ref());
         }
-        let members = matches!(
+        let may_change_members = matches!(
             input,
             Input::Answer { .. }
                 | Input::Seen {
@@ -250,55 +244,54 @@ impl Driver {
         let actions: Vec<_> = {
             let mut replica = self.replica.lock();
             replica.handle(now, input);
-            if members {
+            if may_change_members {
                 let records = || replica.members().map(|(record, _)| record);
-                self.peers.retarget(now, records());
-                self.name.observe_leases(records());
+                self.peers.sync_with_leases(now, records());
+                self.name_guard.observe_leases(records());
             }
             std::iter::from_fn(|| replica.poll_action()).collect()
         };
-        self.carry_out(actions, awaited);
+        self.carry_out(actions, in_flight);
     }
 
-    fn carry_out(&mut self, actions: Vec<Action>, awaited: &mut Awaited) {
+    fn carry_out(&mut self, actions: Vec<Action>, in_flight: &mut InFlight) {
         let mut orders = Orders::default();
         for action in actions {
             orders.flush(&*self.work, Some(&action));
             orders.add(&action);
             match action {
                 Action::Request { id, object, op } => {
-                    let answer = self.name.request(self.objects.clone(), object, op);
+                    let answer = self.name_guard.request(self.objects.clone(), object, op);
                     let request = async move { (id, answer.await) };
-                    awaited.requests.push(Box::pin(request));
+                    in_flight.requests.push(Box::pin(request));
                 }
                 Action::Survey => {
                     let work = Arc::clone(&self.work);
-                    awaited
-                        .surveys
-                        .push(Box::pin(async move { work.survey().await }));
+                    let survey = async move { work.survey().await };
+                    in_flight.surveys.push(Box::pin(survey));
                 }
                 Action::Send { to, message } => self.peers.send(to, message),
                 Action::Own { bucket, .. } => {
-                    self.reported.owned.insert(bucket);
+                    self.reported.owned_buckets.insert(bucket);
                 }
                 Action::Release { .. } => {}
                 Action::Drop { bucket } => {
-                    self.reported.owned.remove(&bucket);
+                    self.reported.owned_buckets.remove(&bucket);
                 }
                 Action::Gate { open } => {
-                    self.metrics.gate.set(open.into());
+                    self.metrics.gate_open.set(open.into());
                     self.work.gate(open);
                 }
                 Action::Standby(buckets) => self.work.standby(buckets),
                 Action::Became(holder) => {
-                    self.name.mark_joined();
-                    self.peers.became(self.clock.now(), &holder);
+                    self.name_guard.mark_joined();
+                    self.peers.set_identity(self.clock.now(), &holder);
                     self.work.became(holder);
                 }
                 Action::Ended => self.ended.cancel(),
                 Action::Tell(event) => {
                     if event == Event::Died(Death::Superseded) {
-                        self.name.mark_displaced();
+                        self.name_guard.mark_displaced();
                     }
                     self.log_event(event);
                 }
@@ -307,44 +300,35 @@ impl Driver {
         orders.flush(&*self.work, None);
     }
 
-    /// Updates the metrics from the replica's present state.
     fn update_metrics(&mut self) {
+        let (metrics, reported) = (&self.metrics, &mut self.reported);
+        let is_name_taken = self.name_guard.is_in_use_elsewhere();
         let replica = self.replica.lock();
         let status = replica.standing();
-        self.metrics.leads.set(status.term.is_some().into());
-        self.metrics
-            .name
-            .set(self.name.is_in_use_elsewhere().into());
-        self.metrics
-            .term
-            .set(gauge(status.term.unwrap_or_default()));
-        if self.reported.version != status.version {
-            self.reported.version = status.version;
-            self.metrics.version.set(gauge(status.version));
+        metrics.is_leader.set(status.term.is_some().into());
+        metrics.name_taken.set(is_name_taken.into());
+        metrics.term.set(status.term.map_or(0, gauge_value));
+        if reported.map_version != status.version {
+            reported.map_version = status.version;
+            metrics.map_version.set(gauge_value(status.version));
             let moves = replica.map().map_or(0, |map| map.moves.len());
-            self.metrics
-                .moves
-                .set(i64::try_from(moves).unwrap_or(i64::MAX));
+            metrics.moves.set(gauge_value(moves));
         }
-        let live = replica
-            .members()
-            .filter(|(record, _)| record.life == coordination::records::Life::Live);
-        self.metrics
-            .members
-            .set(i64::try_from(live.count()).unwrap_or(i64::MAX));
-        for (why, total) in replica.ignored() {
-            let why = match why {
+        let members = replica.members();
+        let live = members.filter(|(record, _)| record.life == Life::Live);
+        metrics.members.set(gauge_value(live.count()));
+        for (rejection, total) in replica.ignored() {
+            let why = match rejection {
                 MessageRejection::Fleet => Why::Fleet,
                 MessageRejection::Protocol => Why::Protocol,
                 MessageRejection::Incarnation => Why::Incarnation,
                 MessageRejection::Malformed => Why::Malformed,
             };
-            self.metrics
-                .sync_refused(&mut self.reported.ignored, why, *total);
+            metrics.sync_refused(&mut reported.refused_messages, why, *total);
         }
         drop(replica);
-        let owned = i64::try_from(self.reported.owned.len()).unwrap_or(i64::MAX);
-        self.metrics.buckets.set(owned);
+        let bucket_count = reported.owned_buckets.len();
+        metrics.buckets.set(gauge_value(bucket_count));
     }
 
     /// Logs an event of the replica in one line, and counts it.
@@ -379,7 +363,7 @@ impl Driver {
             Event::WriteRefused(why) => {
                 metrics.writes_refused.inc();
                 let now = self.clock.clock.instant();
-                if self.reported.refused.is_news(Arc::clone(&why), now) {
+                if self.reported.write_refusals.is_news(Arc::clone(&why), now) {
                     warn!(%why, "the API server refused a write");
                 }
             }
@@ -417,13 +401,8 @@ impl Driver {
     }
 }
 
-fn gauge(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
 
     use super::*;
     use coordination::names::Holder;
@@ -432,27 +411,21 @@ mod tests {
     #[derive(Default)]
     struct RecordingWork(Mutex<Vec<String>>);
 
-    impl RecordingWork {
-        fn add(&self, text: String) {
-            self.0.lock().push(text);
-        }
-    }
-
     impl Work for RecordingWork {
         fn became(&self, _: Holder) {}
         fn own(&self, buckets: &[(Bucket, Epoch)]) {
-            self.add(format!("own {}", buckets.len()));
+            self.0.lock().push(format!("own {}", buckets.len()));
         }
         fn release(&self, buckets: &[(Bucket, Epoch)]) {
-            self.add(format!("release {}", buckets.len()));
+            self.0.lock().push(format!("release {}", buckets.len()));
         }
         fn drop_buckets(&self, buckets: &[Bucket]) {
-            self.add(format!("drop {}", buckets.len()));
+            self.0.lock().push(format!("drop {}", buckets.len()));
         }
         fn gate(&self, _: bool) {}
         fn standby(&self, _: Vec<Bucket>) {}
         fn survey(&self) -> BoxFuture<'_, Vec<Epoch>> {
-            async { Vec::new() }.boxed()
+            Box::pin(async { Vec::new() })
         }
     }
 

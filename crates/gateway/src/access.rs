@@ -6,7 +6,13 @@
 //! that were rotated out. It then says so to senders of paths that it doesn't know, and after a while it
 //! isn't ready any more, so that others are asked, which see more.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use kube::{Api, Client, api::ListParams, runtime::watcher};
 use tokio::sync::watch;
@@ -36,17 +42,15 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct WatchHealth {
     refusal: watch::Sender<Option<String>>,
-    /// True if the gateway has listed Ingestors at least once.
-    has_listed: watch::Sender<bool>,
+    has_listed: AtomicBool,
 }
 
 impl WatchHealth {
     /// Records that the gateway's watch of Ingestors works, because the API server has answered it.
     pub(super) fn record_success(&self) {
-        self.has_listed
-            .send_if_modified(|seen| !std::mem::replace(seen, true));
+        self.has_listed.store(true, Ordering::Relaxed);
         self.refusal
-            .send_if_modified(|refused| refused.take().is_some());
+            .send_if_modified(|refusal| refusal.take().is_some());
     }
 
     /// Records that the watch of Ingestors has failed. Only a refusal that people must fix counts, such as
@@ -55,9 +59,9 @@ impl WatchHealth {
         let Some(why) = explained("Ingestors", code(error)) else {
             return;
         };
-        self.refusal.send_if_modified(|refused| {
-            let is_new = refused.is_none();
-            *refused = Some(why);
+        self.refusal.send_if_modified(|refusal| {
+            let is_new = refusal.is_none();
+            *refusal = Some(why);
             is_new
         });
     }
@@ -88,14 +92,15 @@ impl WatchHealth {
         });
     }
 
+    /// Shuts `gate` while the API server's refusal lasts longer than the grace period, and keeps it open otherwise.
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
-        let mut refused = self.refusal.subscribe();
+        let mut refusal = self.refusal.subscribe();
         loop {
             gate.open();
-            if refused.wait_for(Option::is_some).await.is_err() {
+            if refusal.wait_for(Option::is_some).await.is_err() {
                 return;
             }
-            let grace = if *self.has_listed.borrow() {
+            let grace = if self.has_listed.load(Ordering::Relaxed) {
                 REFUSAL_GRACE
             } else {
                 Duration::ZERO
@@ -109,19 +114,18 @@ impl WatchHealth {
             };
             tokio::select! {
                 () = becoming_unready => {}
-                _ = refused.wait_for(Option::is_none) => {}
+                _ = refusal.wait_for(Option::is_none) => {}
                 () = self.poll_until_allowed(&api) => {}
             }
             info!("the API server shows Ingestors to this gateway");
         }
     }
 
-    /// Asks the API server for Ingestors again and again, until it shows them.
     async fn poll_until_allowed(&self, api: &Api<Ingestor>) {
-        let one = ListParams::default().limit(1);
+        let first_item = ListParams::default().limit(1);
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if api.list_metadata(&one).await.is_ok() {
+            if api.list_metadata(&first_item).await.is_ok() {
                 self.refusal.send_replace(None);
                 return;
             }
@@ -131,7 +135,6 @@ impl WatchHealth {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicBool, Ordering};
 
     use http::{Request, Response};
     use kube::{client::Body, core::Status};

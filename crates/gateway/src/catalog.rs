@@ -45,7 +45,7 @@ struct Namespace {
 
 /// Catalog of the Ingestors, namespaces and Secrets that the gateway knows, and of the routes to endpoints that
 /// follow from them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Catalog {
     public_url: String,
     any_host: bool,
@@ -59,15 +59,14 @@ pub struct Catalog {
     namespaces: HashMap<String, Namespace>,
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     default_allowance: Allowance,
-    /// Secrets, `ConfigMap`s and URLs with keys that Ingestors reference in `auth`.
     key_objects: AllKeyObjects,
     /// Ingestors whose decision spec is being written to the journal.
     storing_spec: BTreeSet<Name>,
-    /// Routing table with the endpoints of all Ingestors. [`Catalog::settle`] updates it after changes.
     table: Table,
     /// Paths whose Ingestor has moved its endpoint elsewhere or was deleted, since the last [`Catalog::settle`].
     /// The routing table may still have their routes.
     vacated_paths: Vec<(Arc<str>, IngestorUid)>,
+    /// Ingestors whose route and facts the next [`Catalog::settle`] computes again.
     dirty: BTreeSet<Name>,
     deleted: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
@@ -86,31 +85,16 @@ impl Catalog {
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
             public_url: public_url.trim_end_matches('/').to_owned(),
-            any_host: false,
-            entries: BTreeMap::new(),
-            unreadable: BTreeMap::new(),
-            by_uid: HashMap::new(),
-            claims: BTreeMap::new(),
-            namespaces: HashMap::new(),
-            default_allowance: Allowance::default(),
-            key_objects: AllKeyObjects::default(),
-            storing_spec: BTreeSet::new(),
-            table: Table::default(),
-            vacated_paths: Vec::new(),
-            dirty: BTreeSet::new(),
-            deleted: Vec::new(),
-            to_forget: Vec::new(),
             unlisted: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
-            namespaces_listed: false,
-            published_synced: false,
+            ..Self::default()
         }
     }
 
     /// Sets the limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     #[must_use]
-    pub fn allowing(self, usual: Allowance) -> Self {
+    pub fn allowing(self, allowance: Allowance) -> Self {
         Self {
-            default_allowance: usual,
+            default_allowance: allowance,
             ..self
         }
     }
@@ -121,32 +105,28 @@ impl Catalog {
         Self { any_host, ..self }
     }
 
-    /// Records one change of the cluster, such as a new Ingestor, or one answer of the journal. [`Catalog::settle`]
-    /// then returns what the gateway must do because of all recorded changes.
+    /// Records one change of the cluster, or one answer of the journal, for the next [`Catalog::settle`].
     pub fn apply(&mut self, input: Input) {
         match input {
-            Input::IngestorsListed(all) => {
+            Input::IngestorsListed(listed) => {
                 self.unlisted = Some(BTreeSet::new());
-                self.list_ingestors(None, all);
+                self.list_ingestors(None, listed);
             }
-            Input::IngestorsListedIn(namespace, all) => {
+            Input::IngestorsListedIn(namespace, listed) => {
                 if let Some(unlisted) = &mut self.unlisted {
                     unlisted.remove(&namespace);
                 }
-                self.list_ingestors(Some(&namespace), all);
+                self.list_ingestors(Some(&namespace), listed);
             }
             Input::IngestorApplied(found) => self.apply_ingestor(found),
             Input::IngestorUnreadable(unreadable) => self.keep_unreadable(unreadable),
             Input::IngestorDeleted(name) => self.delete_ingestor(&name),
-            Input::NamespacesListed(all) => {
+            Input::NamespacesListed(listed) => {
                 self.namespaces_listed = true;
-                let known: Vec<_> = self.namespaces.keys().cloned().collect();
-                let all: HashMap<_, _> = all.into_iter().collect();
-                for name in known.into_iter().filter(|name| !all.contains_key(name)) {
-                    self.namespaces.remove(&name);
-                }
-                for (name, read) in all {
-                    self.apply_namespace(name, read);
+                let listed: HashMap<_, _> = listed.into_iter().collect();
+                self.namespaces.retain(|name, _| listed.contains_key(name));
+                for (name, namespace) in listed {
+                    self.apply_namespace(name, namespace);
                 }
             }
             Input::NamespaceApplied(name, read) => self.apply_namespace(name, read),
@@ -154,20 +134,17 @@ impl Catalog {
                 self.namespaces.remove(&name);
             }
             Input::Secret(name, read) => self.put_key_object(Holder::Secret, name, read),
-            Input::SecretsListed(namespace, all) => {
-                self.list_key_objects(Holder::Secret, &namespace, all);
+            Input::SecretsListed(namespace, listed) => {
+                self.list_key_objects(Holder::Secret, &namespace, listed);
             }
             Input::ConfigMap(name, read) => self.put_key_object(Holder::ConfigMap, name, read),
-            Input::ConfigMapsListed(namespace, all) => {
-                self.list_key_objects(Holder::ConfigMap, &namespace, all);
+            Input::ConfigMapsListed(namespace, listed) => {
+                self.list_key_objects(Holder::ConfigMap, &namespace, listed);
             }
             Input::Url(name, read) => self.put_key_object(Holder::Url, name, read),
             Input::SecretsForbidden(key) => {
-                let users = self
-                    .key_objects
-                    .for_kind_mut(key.kind)
-                    .record_forbidden(key);
-                self.dirty.extend(users);
+                let objects = self.key_objects.get_mut(key.kind);
+                self.dirty.extend(objects.record_forbidden(key));
             }
             Input::SpecPut { ingestor, put } => {
                 if let Some(name) = self.by_uid.get(&ingestor)
@@ -186,26 +163,27 @@ impl Catalog {
         }
     }
 
-    /// Returns what the gateway must do, such as use a new routing table, because Ingestors, namespaces or keys
-    /// have changed since the last call.
+    /// Returns what the gateway must do, such as use a new routing table, because of the inputs since the last
+    /// call.
     #[must_use]
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
-        let mut changed = self.published_synced != self.ingestors_listed();
+        let mut is_table_changed = self.published_synced != self.ingestors_listed();
         for uid in std::mem::take(&mut self.deleted) {
-            changed = true;
+            is_table_changed = true;
             settled.facts.push((uid.clone(), None));
             settled.sources.push((uid.clone(), None));
             self.to_forget.push((uid, 0));
         }
-        let forget = std::mem::take(&mut self.to_forget).into_iter();
-        let forget = forget.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
-        settled.actions.extend(forget);
+        let forget_actions = std::mem::take(&mut self.to_forget).into_iter();
+        let forget_actions =
+            forget_actions.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
+        settled.actions.extend(forget_actions);
         for (path, uid) in std::mem::take(&mut self.vacated_paths) {
             self.table.remove(&path, &uid);
         }
         for name in std::mem::take(&mut self.dirty) {
-            let owns = self.owns_its_path(&name);
+            let owns_path = self.owns_its_path(&name);
             let namespace = self.namespaces.get(&name.0);
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
@@ -216,21 +194,23 @@ impl Catalog {
                 || Arc::new(Tenant::new(self.default_allowance)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
-            if let Some(text) = namespace.and_then(|it| entry.spec_to_store(&it.uid)) {
+            if let Some(text) =
+                namespace.and_then(|namespace_state| entry.spec_to_store(&namespace_state.uid))
+            {
                 let ingestor = entry.uid.clone();
                 self.storing_spec.insert(name);
                 settled.actions.push(Action::PutSpec { ingestor, text });
             }
-            let inside = entry.has_cluster_source().then(|| Arc::clone(&tenant));
-            settled.sources.push((entry.uid.clone(), inside));
+            let source_tenant = entry.has_cluster_source().then(|| Arc::clone(&tenant));
+            settled.sources.push((entry.uid.clone(), source_tenant));
             let had_route = entry.route.is_some();
-            let place = EndpointInfo {
+            let context = EndpointInfo {
                 public_url: &self.public_url,
                 any_host: self.any_host,
                 ..EndpointInfo::default()
             };
-            let facts = entry.rebuild(owns, &self.key_objects, place, &tenant);
-            changed |= had_route || entry.route.is_some();
+            let facts = entry.rebuild(owns_path, &self.key_objects, context, &tenant);
+            is_table_changed |= had_route || entry.route.is_some();
             match &entry.route {
                 Some(route) => self.table.put(Arc::clone(&entry.path), Arc::clone(route)),
                 None => self.table.remove(&entry.path, &entry.uid),
@@ -244,7 +224,7 @@ impl Catalog {
             settled.unread.extend(unread.map(|name| (kind, name)));
             settled.watches.extend(objects.references.turned());
         }
-        if changed {
+        if is_table_changed {
             self.published_synced = self.ingestors_listed();
             settled.table = Some(self.table.synced(self.published_synced));
         }
@@ -260,7 +240,7 @@ impl Catalog {
     /// Returns the watch that reports changes of this Secret or `ConfigMap`, or fetches this URL regularly.
     #[must_use]
     pub fn watch_of(&self, kind: Holder, (namespace, name): &Name) -> WatchKey {
-        let references = &self.key_objects.for_kind(kind).references;
+        let references = &self.key_objects.get(kind).references;
         references.watch_of(namespace, name)
     }
 
@@ -286,7 +266,7 @@ impl Catalog {
     }
 
     fn has_unread(&self, kind: Holder) -> bool {
-        !self.key_objects.for_kind(kind).unread.is_empty()
+        !self.key_objects.get(kind).unread.is_empty()
     }
 
     /// Returns whether an Ingestor with this UID exists, even if it can't be parsed.
@@ -299,29 +279,29 @@ impl Catalog {
         self.unlisted.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
-    fn list_ingestors(&mut self, namespace: Option<&str>, all: Listing) {
-        let readable = all
-            .found
-            .iter()
-            .map(|found| name_of(&found.ingestor.metadata));
-        let unreadable = all.unreadable.iter().map(|one| one.name.clone());
-        let listed: BTreeSet<Name> = readable.chain(unreadable).collect();
+    /// Replaces the Ingestors of one namespace, or of all, by those of a new list.
+    fn list_ingestors(&mut self, scope: Option<&str>, listing: Listing) {
         let known = self.entries.keys().chain(self.unreadable.keys());
-        let gone: BTreeSet<_> = known
-            .filter(|name| namespace.is_none_or(|of| name.0 == of) && !listed.contains(*name))
-            .cloned()
-            .collect();
-        for name in gone {
+        let in_scope = known.filter(|(namespace, _)| scope.is_none_or(|scope| namespace == scope));
+        let mut deleted: BTreeSet<Name> = in_scope.cloned().collect();
+        for found in &listing.found {
+            deleted.remove(&name_of(&found.ingestor.metadata));
+        }
+        for unreadable in &listing.unreadable {
+            deleted.remove(&unreadable.name);
+        }
+        for name in deleted {
             self.delete_ingestor(&name);
         }
-        for unreadable in all.unreadable {
+        for unreadable in listing.unreadable {
             self.keep_unreadable(unreadable);
         }
-        for found in all.found {
+        for found in listing.found {
             self.apply_ingestor(found);
         }
     }
 
+    /// Records that an Ingestor exists although it can't be parsed, so that its route and its data stay.
     fn keep_unreadable(&mut self, unreadable: Unreadable) {
         let Unreadable { name, uid } = unreadable;
         self.delete_if_replaced(&name, &uid);
@@ -338,6 +318,7 @@ impl Catalog {
         }
     }
 
+    /// Adds or updates an Ingestor, with its claim to a path and its references to objects with keys.
     fn apply_ingestor(&mut self, found: Found) {
         let name = name_of(&found.ingestor.metadata);
         let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
@@ -346,9 +327,9 @@ impl Catalog {
         self.unreadable.remove(&name);
         self.release_claim_and_references(&name);
         let entry = match self.entries.remove(&name) {
-            Some(entry) => {
+            Some(mut entry) => {
                 let served = entry.served_path();
-                let entry = entry.updated(found.ingestor);
+                entry.set_ingestor(found.ingestor);
                 self.vacated_paths
                     .extend(served.filter(|(path, _)| *path != entry.path));
                 entry
@@ -357,14 +338,12 @@ impl Catalog {
         };
         for (kind, object) in entry.key_references() {
             self.key_objects
-                .for_kind_mut(kind)
+                .get_mut(kind)
                 .add_reference(object, &name.1);
         }
         if let Some(path) = entry.claim() {
-            self.claims
-                .entry(path.clone())
-                .or_default()
-                .insert((entry.created, name.1.clone()));
+            let claimants = self.claims.entry(path.clone()).or_default();
+            claimants.insert((entry.created_at, name.1.clone()));
             self.mark_claimants_dirty(&path);
         }
         self.by_uid.insert(uid, name.clone());
@@ -374,40 +353,38 @@ impl Catalog {
 
     fn delete_ingestor(&mut self, name: &Name) {
         self.release_claim_and_references(name);
-        let entry = self.entries.remove(name).map(|entry| {
-            self.vacated_paths.extend(entry.served_path());
-            entry.uid
-        });
         self.storing_spec.remove(name);
-        let unreadable = self.unreadable.remove(name);
-        let gone = entry.or(unreadable);
-        if let Some(uid) = &gone {
-            self.by_uid.remove(uid);
+        let mut deleted_uid = self.unreadable.remove(name);
+        if let Some(entry) = self.entries.remove(name) {
+            self.vacated_paths.extend(entry.served_path());
+            deleted_uid = Some(entry.uid);
         }
-        self.deleted.extend(gone);
+        if let Some(uid) = deleted_uid {
+            self.by_uid.remove(&uid);
+            self.deleted.push(uid);
+        }
     }
 
-    /// Removes an Ingestor's claim to the path of its endpoint, and its references to the Secrets, `ConfigMap`s and
-    /// URLs with the keys of its senders.
+    /// Removes an Ingestor's claim to the path of its endpoint, and its references to objects with keys.
     fn release_claim_and_references(&mut self, name: &Name) {
         let Some(entry) = self.entries.get(name) else {
             return;
         };
-        let references: Vec<_> = entry.key_references().collect();
-        let claim = entry.claim().map(|path| (path, entry.created));
-        for (kind, object) in references {
+        let (_, ingestor) = name;
+        for (kind, object) in entry.key_references() {
             self.key_objects
-                .for_kind_mut(kind)
-                .remove_reference(object, &name.1);
+                .get_mut(kind)
+                .remove_reference(object, ingestor);
         }
-        if let Some((path, created)) = claim {
-            if let Some(claims) = self.claims.get_mut(&path) {
-                claims.remove(&(created, name.1.clone()));
+        if let Some(path) = entry.claim() {
+            if let Some(claimants) = self.claims.get_mut(&path) {
+                claimants.remove(&(entry.created_at, ingestor.clone()));
             }
             self.mark_claimants_dirty(&path);
         }
     }
 
+    /// Marks the Ingestors as dirty that may have won or lost this path, and forgets a path that none wants.
     fn mark_claimants_dirty(&mut self, path: &Name) {
         if let Some(claims) = self.claims.get(path) {
             // The first claimant owns the path. When a claim comes or goes, only the first two can have won or
@@ -428,24 +405,24 @@ impl Catalog {
             .is_some_and(|(_, owner)| *owner == name.1)
     }
 
+    /// Records a namespace's UID and limits, and marks its Ingestors as dirty if one of the two has changed.
     fn apply_namespace(&mut self, name: String, read: NamespaceRead) {
         let NamespaceRead { uid, allowance } = read;
-        let same = self.namespaces.get(&name).filter(|known| known.uid == uid);
-        let tenant = match same {
+        let unchanged = self.namespaces.get(&name).filter(|known| known.uid == uid);
+        let tenant = match unchanged {
             Some(known) if *known.tenant.allowance() == allowance => return,
             Some(known) => known.tenant.with(allowance),
             None => Tenant::new(allowance),
         };
-        let from = (name.clone(), String::new());
-        let inside = self.entries.range(from..).map(|(name, _)| name);
-        let inside: Vec<_> = inside.take_while(|(of, _)| *of == name).cloned().collect();
-        self.dirty.extend(inside);
+        let following = self.entries.range((name.clone(), String::new())..);
+        let in_namespace = following.take_while(|((namespace, _), _)| *namespace == name);
+        self.dirty.extend(in_namespace.map(|(key, _)| key.clone()));
         let tenant = Arc::new(tenant);
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
 
     fn put_key_object(&mut self, kind: Holder, name: Name, read: SecretRead) {
-        let users = self.key_objects.for_kind_mut(kind).put(name, read);
+        let users = self.key_objects.get_mut(kind).put(name, read);
         self.dirty.extend(users);
     }
 
@@ -453,9 +430,9 @@ impl Catalog {
         &mut self,
         kind: Holder,
         namespace: &str,
-        all: BTreeMap<String, SecretRead>,
+        listed: BTreeMap<String, SecretRead>,
     ) {
-        let users = self.key_objects.for_kind_mut(kind).list(namespace, all);
+        let users = self.key_objects.get_mut(kind).list(namespace, listed);
         self.dirty.extend(users);
     }
 }

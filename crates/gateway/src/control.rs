@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Client;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -33,10 +34,10 @@ const INPUT_QUEUE_LENGTH: usize = 1_024;
 
 /// Maximum number of changes from Kubernetes watches that are applied before a new routing table is built. Many
 /// changes then cost one build, and none waits long.
-const BATCH: usize = 256;
+const MAX_BATCH: usize = 256;
 
 /// Wait before a failed call to the journal is repeated.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Number of times that the wait before a retry is doubled when the journal fails to remove a deleted Ingestor's
 /// data. The longest wait is 64 s, because nobody needs the removal soon.
@@ -57,7 +58,7 @@ pub(super) struct ControlLoop {
     journal_calls: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
     key_watches: BTreeMap<WatchKey, KeyWatch>,
     has_forgotten_orphans: bool,
-    ready: bool,
+    was_ready: bool,
 }
 
 /// A running watch of Secrets or `ConfigMap`s, or a task that fetches the keys at a URL regularly.
@@ -91,7 +92,7 @@ impl ControlLoop {
             journal_calls: FuturesUnordered::new(),
             key_watches: BTreeMap::new(),
             has_forgotten_orphans: false,
-            ready: false,
+            was_ready: false,
         }
     }
 
@@ -106,35 +107,25 @@ impl ControlLoop {
                 Some(done) = self.journal_calls.next() => done,
                 input = self.inputs.recv() => input,
             };
-            self.apply(first);
-            for _ in 0..BATCH {
+            if let Some(input) = first {
+                self.catalog.apply(input);
+            }
+            for _ in 0..MAX_BATCH {
                 let journaled = self.journal_calls.next().now_or_never().flatten();
                 let Some(input) = journaled.flatten().or_else(|| self.inputs.try_recv().ok())
                 else {
                     break;
                 };
-                self.apply(Some(input));
+                self.catalog.apply(input);
             }
             self.publish_changes();
         }
     }
 
-    fn apply(&mut self, input: Option<Input>) {
-        if let Some(input) = input {
-            self.catalog.apply(input);
-        }
-    }
-
+    /// Starts the watches of Ingestors and of namespaces.
     fn watch_all(&self, stop: &CancellationToken) {
-        let tasks = &self.shared.tasks;
-        let mut scopes: Vec<Option<String>> = self
-            .shared
-            .options
-            .namespaces
-            .iter()
-            .cloned()
-            .map(Some)
-            .collect();
+        let (tasks, options) = (&self.shared.tasks, &self.shared.options);
+        let mut scopes: Vec<_> = options.namespaces.iter().cloned().map(Some).collect();
         if scopes.is_empty() {
             scopes.push(None);
         }
@@ -146,15 +137,8 @@ impl ControlLoop {
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.client.clone(), self.sender.clone());
-        tasks.spawn(
-            "gateway-namespaces",
-            watch::namespaces(
-                client,
-                self.shared.options.limits.tenant,
-                sender,
-                stop.clone(),
-            ),
-        );
+        let watching = watch::namespaces(client, options.limits.tenant, sender, stop.clone());
+        tasks.spawn("gateway-namespaces", watching);
     }
 
     /// Publishes the new routing table and the changed states of Ingestors. Also starts the calls to the journal
@@ -176,12 +160,11 @@ impl ControlLoop {
         match self.catalog.waiting() {
             _ if self.shared.draining.is_cancelled() => {}
             None => {
-                self.ready = true;
+                self.was_ready = true;
                 self.gate.open();
             }
-            // Once the gateway is ready, a spec on its way into the journal doesn't make it
-            // unready.
-            Some(why) if !self.ready => self.gate.shut(why),
+            // Once the gateway is ready, a spec on its way into the journal doesn't make it unready.
+            Some(why) if !self.was_ready => self.gate.shut(why),
             Some(_) => {}
         }
     }
@@ -194,7 +177,7 @@ impl ControlLoop {
                     Ok(digest) => Some(digest),
                     Err(error) => {
                         warn!(%ingestor, %error, "decision spec not recorded; trying again");
-                        tokio::time::sleep(RETRY).await;
+                        tokio::time::sleep(RETRY_DELAY).await;
                         None
                     }
                 };
@@ -218,34 +201,39 @@ impl ControlLoop {
                 watch.stop.cancel();
             }
         }
-        for (kind, name) in unread {
-            if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, name)) {
-                watch.rereads.push(&name.1);
+        for (kind, object @ (_, name)) in unread {
+            if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, object)) {
+                watch.rereads.push(name);
             }
         }
         for (key, needed) in changed {
-            if !needed || self.key_watches.contains_key(&key) {
-                continue;
+            if needed && !self.key_watches.contains_key(&key) {
+                let watch = self.start_key_watch(key.clone());
+                self.key_watches.insert(key, watch);
             }
-            let stop = self.shared.tasks.token().child_token();
-            let rereads = Arc::<watch::RereadQueue>::default();
-            let sender = self.sender.clone();
-            if key.kind == Holder::Url {
-                let (fetched, rereads) =
-                    (Arc::clone(&self.shared.key_fetcher), Arc::clone(&rereads));
-                let following = fetched.refresh_regularly(key.clone(), sender, rereads);
-                let (following, stopping) = (Box::pin(following), stop.clone());
-                self.shared.tasks.spawn("gateway-keys", async move {
-                    stopping.run_until_cancelled(following).await;
-                });
-            } else {
-                let (client, stopping) = (self.client.clone(), stop.clone());
-                let watching =
-                    watch::key_objects(client, key.clone(), sender, stopping, Arc::clone(&rereads));
-                self.shared.tasks.spawn("gateway-secrets", watching);
-            }
-            self.key_watches.insert(key, KeyWatch { stop, rereads });
         }
+    }
+
+    /// Starts a task that watches Secrets or `ConfigMap`s, or that fetches a URL regularly.
+    fn start_key_watch(&self, key: WatchKey) -> KeyWatch {
+        let (tasks, fetcher) = (&self.shared.tasks, Arc::clone(&self.shared.key_fetcher));
+        let (client, sender) = (self.client.clone(), self.sender.clone());
+        let rereads = Arc::<watch::RereadQueue>::default();
+        let queue = Arc::clone(&rereads);
+        let task_name = match key.kind {
+            Holder::Secret | Holder::ConfigMap => "gateway-secrets",
+            Holder::Url => "gateway-keys",
+        };
+        let watching = match key.kind {
+            Holder::Secret => watch::keys::<Secret>(client, key, sender, queue).boxed(),
+            Holder::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
+            Holder::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
+        };
+        // It is stopped even while it sends: what it has read must not arrive after what its successor reads.
+        let stop = tasks.token().child_token();
+        let watching = stop.clone().run_until_cancelled_owned(watching).map(drop);
+        tasks.spawn(task_name, watching);
+        KeyWatch { stop, rereads }
     }
 
     /// Tells the journal, once after the start, which Ingestors were deleted while no gateway ran. A gateway that
@@ -286,7 +274,7 @@ async fn forget(log: Arc<dyn Log>, ingestor: IngestorUid, attempt: u32) -> Optio
         Err(AppendError::Closing) => None,
         Err(error) => {
             warn!(%ingestor, %error, "deleted Ingestor not forgotten by the journal; trying again");
-            let wait = RETRY.saturating_mul(1 << attempt.min(MAX_DOUBLINGS));
+            let wait = RETRY_DELAY.saturating_mul(1 << attempt.min(MAX_DOUBLINGS));
             tokio::time::sleep(wait).await;
             let attempt = attempt.saturating_add(1);
             Some(Input::NotForgotten { ingestor, attempt })

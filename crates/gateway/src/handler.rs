@@ -16,9 +16,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use http_body_util::Full;
-use hyper::body::Body;
+use hyper::body::Body as _;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
@@ -26,13 +26,14 @@ use uuid::Uuid;
 
 use super::{
     access::WatchHealth,
-    answer::{Answer, Connection, REQUEST_ID, Responder},
+    answer::{Answer, Envelope, REQUEST_ID, Responder},
     body::{self, BodyBudget, Payload},
     framing::Framing,
     intake::Intake,
     key_fetcher::KeyFetcher,
     metrics::Metrics,
     options::Options,
+    remainder::DrainOnDrop,
     request::{Pending, random_uuid},
     sender_score::{Outcome, SenderScore},
     sources::SourceLimiter,
@@ -64,22 +65,19 @@ pub(super) struct Shared {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
     pub(super) watch_health: Arc<WatchHealth>,
-    /// Limits the rate of events that come from inside the cluster instead of from senders.
     pub(super) sources: Arc<SourceLimiter>,
-    /// Fetches keys to verify requests with from URLs, and remembers them.
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
-    pub(super) fruitless: Addresses,
+    pub(super) fruitless_addresses: Addresses,
     pub(super) bodies: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
-    pub(super) delayed: Semaphore,
+    pub(super) delay_permits: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
     pub(super) leaving: CancellationToken,
     /// Cancelled when the gateway accepts no more events.
     pub(super) draining: CancellationToken,
     pub(super) tasks: Tasks,
-    /// Conditions under which `/readyz` reports the process as ready, and which of them fail.
     pub(super) readiness: Readiness,
     pub(super) responder: Responder,
 }
@@ -93,14 +91,12 @@ pub(super) struct Origin<'a> {
     /// request has no `Transfer-Encoding`.
     pub(super) framing: Option<Framing>,
     /// Set when the request's body was not read to its end.
-    pub(super) unread: &'a AtomicBool,
-    /// Record of whether the requests of this connection were accepted or refused.
+    pub(super) has_unread_body: &'a AtomicBool,
     pub(super) score: &'a SenderScore,
 }
 
 /// Response to a request that isn't refused.
 enum Reply {
-    /// Response to an event that was verified and stored.
     Accepted(Answer),
     /// Response to a provider's validation request.
     Greeted(Greeting),
@@ -146,24 +142,19 @@ impl Shared {
     /// Counts a request that the HTTP library refused because it couldn't parse it. Behind a proxy, the client is
     /// unknown, so the refusal counts for the proxy's address.
     pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
-        self.metrics.reject(kind);
+        self.metrics.count_rejected(kind);
         if kind.charges_address() {
-            self.intake
-                .limits
-                .addresses
-                .charge(peer, self.intake.uptime());
+            let addresses = &self.intake.limits.addresses;
+            addresses.charge(peer, self.intake.uptime());
         }
     }
 
-    pub(super) async fn serve<B>(
+    /// Handles one request, and counts and logs a refusal.
+    pub(super) async fn serve(
         &self,
-        request: Request<B>,
+        request: Request<DrainOnDrop>,
         origin: Origin<'_>,
-    ) -> Response<Full<Bytes>>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
+    ) -> Response<Full<Bytes>> {
         let (mut head, body) = request.into_parts();
         if is_probe(&head) && body.is_end_stream() {
             return self.answer_probe(&head);
@@ -174,7 +165,7 @@ impl Shared {
         let mut pending = Pending {
             metrics: &self.metrics,
             span: span.clone(),
-            counted: false,
+            is_counted: false,
         };
         let request_id = request_id(&head.headers);
         let client = address::client(origin.peer, &head.headers, &self.options.trusted_proxies);
@@ -183,18 +174,14 @@ impl Shared {
             .instrument(span.clone())
             .await;
         self.update_score(&outcome, origin);
-        let leaving = self.leaving.is_cancelled();
+        let is_leaving = self.leaving.is_cancelled();
         match outcome {
             Ok(reply) => {
-                let ends = leaving || origin.unread.load(Ordering::Relaxed);
-                let connection = Connection::after(ends, head.version);
+                let is_last = is_leaving || origin.has_unread_body.load(Ordering::Relaxed);
+                let envelope = Envelope::new(request_id, is_last, head.version);
                 let response = match reply {
-                    Reply::Accepted(answer) => {
-                        self.responder.accepted(&answer, request_id, connection)
-                    }
-                    Reply::Greeted(greeting) => {
-                        self.responder.greeting(greeting, request_id, connection)
-                    }
+                    Reply::Accepted(answer) => self.responder.accepted(&answer, envelope),
+                    Reply::Greeted(greeting) => self.responder.greeting(greeting, envelope),
                 };
                 context::answered(&span, response.status(), None);
                 response
@@ -202,8 +189,8 @@ impl Shared {
             Err(refusal) => {
                 let refusal = refusal.for_sender(&head.headers);
                 let kind = refusal.problem.kind;
-                pending.counted = true;
-                self.metrics.reject(kind);
+                pending.is_counted = true;
+                self.metrics.count_rejected(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());
                     let addresses = &self.intake.limits.addresses;
@@ -215,14 +202,12 @@ impl Shared {
                 self.log_refusal(&refusal, &head, client, &request_id);
                 // The rest of an unread body could be taken for the next request, so the connection
                 // ends. The sender is told, and sends nothing more over it.
-                let ends = leaving
-                    || origin.unread.load(Ordering::Relaxed)
+                let is_last = is_leaving
+                    || origin.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
-                let connection = Connection::after(ends, head.version);
+                let envelope = Envelope::new(request_id, is_last, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
-                let response =
-                    self.responder
-                        .problem(&refusal.problem, request_id, allow, connection);
+                let response = self.responder.problem(&refusal.problem, allow, envelope);
                 context::answered(&span, response.status(), Some(kind.label()));
                 response
             }
@@ -239,115 +224,105 @@ impl Shared {
             Ok(Reply::Greeted(_)) | Err(_) => Outcome::Refused,
         };
         if origin.score.record(outcome) {
-            self.fruitless.forgive(origin.peer);
+            self.fruitless_addresses.forgive(origin.peer);
         }
     }
 
-    /// Waits for the time [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait
-    /// already.
+    /// Waits for [`LIMITED_DELAY`] before a sender over its rate limit is answered, unless too many wait already.
     async fn delay_response(&self) {
-        if let Ok(_permit) = self.delayed.try_acquire() {
+        if let Ok(_permit) = self.delay_permits.try_acquire() {
             let draining = self.draining.cancelled();
             drop(tokio::time::timeout(LIMITED_DELAY, draining).await);
         }
     }
 
-    /// Responds to a load balancer's health check on the port for senders: whether to send requests to this
-    /// gateway.
-    fn answer_probe(&self, head: &http::request::Parts) -> Response<Full<Bytes>> {
-        let request_id = request_id(&head.headers);
-        let leaving = self.leaving.is_cancelled();
-        let connection = Connection::after(leaving, head.version);
-        let problem = if leaving {
+    /// Responds to a load balancer's health check on the port for senders.
+    fn answer_probe(&self, head: &Parts) -> Response<Full<Bytes>> {
+        let is_leaving = self.leaving.is_cancelled();
+        let envelope = Envelope::new(request_id(&head.headers), is_leaving, head.version);
+        let problem = if is_leaving {
             Kind::Draining.because("the gateway is shutting down: send no more here")
         } else if !self.intake.table.load().is_synced() {
             Kind::NotInSync.because("the gateway is starting")
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
         } else {
-            return self.responder.healthy(request_id, connection);
+            return self.responder.healthy(envelope);
         };
-        self.responder
-            .problem(&problem, request_id, None, connection)
+        self.responder.problem(&problem, None, envelope)
     }
 
-    async fn process<B>(
+    /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an
+    /// event.
+    async fn process(
         &self,
-        head: &http::request::Parts,
-        body: B,
+        head: &Parts,
+        body: DrainOnDrop,
         client: IpAddr,
         origin: Origin<'_>,
         pending: &mut Pending<'_>,
-    ) -> Result<Reply, Refusal>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
-        let found = self
-            .intake
-            .table
-            .load()
-            .find(head.uri.path())
-            .map(Arc::clone);
-        if let Ok(route) = &found
-            && let Some(greeted) =
+    ) -> Result<Reply, Refusal> {
+        let lookup = self.intake.table.load().find(head.uri.path()).cloned();
+        if let Ok(route) = &lookup
+            && let Some(greeting) =
                 self.answer_unsigned_handshake(head, route, client, origin, pending)
         {
-            checks::discard_body(body, head, origin.unread).await;
-            return greeted.map(Reply::Greeted);
+            checks::discard_body(body, head, origin.has_unread_body).await;
+            return greeting.map(Reply::Greeted);
         }
-        let declared = body.size_hint().exact();
-        let route = match self.check_before_body(head, found, declared, client, origin) {
+        let declared_length = body.size_hint().exact();
+        let route = match self.check_before_body(head, lookup, declared_length, client, origin) {
             Ok(route) => route,
             Err(refusal) => {
-                checks::discard_body(body, head, origin.unread).await;
+                checks::discard_body(body, head, origin.has_unread_body).await;
                 return Err(refusal);
             }
         };
-        let refused = |problem| Refusal::at(&route, problem);
-        let read = self.read_body(head, body, client, origin, &route).await;
-        let reply = self.reply(head, &route, read.map_err(refused)?, client, pending);
-        reply.await.map_err(refused)
+        let refusal_at_route = |problem| Refusal::at(&route, problem);
+        let payload = self.read_body(head, body, client, origin, &route).await;
+        let reply = self.reply(
+            head,
+            &route,
+            payload.map_err(refusal_at_route)?,
+            client,
+            pending,
+        );
+        reply.await.map_err(refusal_at_route)
     }
 
     /// Reads the request's body. It isn't kept if no entry of `auth` can verify the request.
-    async fn read_body<B>(
+    async fn read_body(
         &self,
-        head: &http::request::Parts,
-        body: B,
+        head: &Parts,
+        body: DrainOnDrop,
         client: IpAddr,
         origin: Origin<'_>,
         route: &Route,
-    ) -> Result<Payload, Problem>
-    where
-        B: Body<Data = Bytes> + Unpin,
-        B::Error: std::fmt::Display,
-    {
+    ) -> Result<Payload, Problem> {
         let max = self.intake.max_body(route);
-        let limit = self.options.limits.body_timeout;
+        let timeout = self.options.limits.body_timeout;
         // Where even the client is a trusted proxy, the body counts only against the whole budget.
-        let trusted = address::within(&self.options.trusted_proxies, client);
+        let is_proxy = address::within(&self.options.trusted_proxies, client);
         let namespace = &route.endpoint.namespace;
         let is_handshake =
             handshake::is_unsigned_validation(route.endpoint.handshake, &head.headers);
         let memory = (is_handshake || route.may_verify(&head.headers)).then(|| {
-            let client = (!trusted).then_some(client);
+            let client = (!is_proxy).then_some(client);
             self.bodies.reserve(client, namespace)
         });
         let is_http1 = head.version < http::Version::HTTP_2;
-        let payload = body::read(body, is_http1, max, limit, memory)
+        let payload = body::read(body, is_http1, max, timeout, memory)
             .await
-            .inspect_err(|_problem| origin.unread.store(true, Ordering::Relaxed))?;
-        self.metrics
-            .body_bytes
-            .inc_by(u64::try_from(payload.length).unwrap_or_default());
+            .inspect_err(|_problem| origin.has_unread_body.store(true, Ordering::Relaxed))?;
+        let length = u64::try_from(payload.length).unwrap_or_default();
+        self.metrics.body_bytes.inc_by(length);
         Ok(payload)
     }
 
     /// Processes a request whose body has been read, and returns the response's content.
     async fn reply(
         &self,
-        head: &http::request::Parts,
+        head: &Parts,
         route: &Route,
         payload: Payload,
         client: IpAddr,
@@ -357,23 +332,18 @@ impl Shared {
         if let Some(greeting) = self.answer_body_handshake(head, route, &payload.bytes, pending) {
             return Ok(Reply::Greeted(greeting));
         }
-        if let Some(greeting) = self
-            .handle_subscription_message(head, route, &payload.bytes, pending)
-            .await?
-        {
+        let subscription = self.handle_subscription_message(head, route, &payload.bytes, pending);
+        if let Some(greeting) = subscription.await? {
             return Ok(Reply::Greeted(greeting));
         }
-        let answer = self
-            .intake
-            .accept(head, route, payload, client, pending)
-            .await;
-        answer.map(Reply::Accepted)
+        let accepting = self.intake.accept(head, route, payload, client, pending);
+        accepting.await.map(Reply::Accepted)
     }
 }
 
 /// Returns whether a request is a load balancer's health check. GKE sends it to the port for senders.
-fn is_probe(head: &http::request::Parts) -> bool {
-    head.uri.path() == "/healthz" && matches!(head.method, http::Method::GET | http::Method::HEAD)
+fn is_probe(head: &Parts) -> bool {
+    head.uri.path() == "/healthz" && matches!(head.method, Method::GET | Method::HEAD)
 }
 
 /// Returns the sender's request id if it is a UUID, or else a new one.
@@ -385,6 +355,6 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
         return sent.clone();
     }
     let mut text = Uuid::encode_buffer();
-    let made = random_uuid().hyphenated().encode_lower(&mut text);
-    HeaderValue::from_str(made).unwrap_or_else(|_| HeaderValue::from_static("none"))
+    let generated = random_uuid().hyphenated().encode_lower(&mut text);
+    HeaderValue::from_str(generated).unwrap_or_else(|_| HeaderValue::from_static("none"))
 }

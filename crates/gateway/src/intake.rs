@@ -39,7 +39,7 @@ pub(crate) struct Intake {
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) started: Instant,
+    pub(crate) started_at: Instant,
     pub(crate) facts: Arc<FactTable>,
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
@@ -52,7 +52,7 @@ pub(crate) struct IntakeLimits {
     /// Maximum size of a body, in bytes.
     pub(crate) body_bytes: usize,
     /// Maximum time that a sender may ask to wait until its event is processed.
-    pub(crate) wait: Duration,
+    pub(crate) max_wait: Duration,
     /// Limits how many senders wait so at once.
     pub(crate) waiters: Arc<Semaphore>,
     /// Limits the failed requests of each client address.
@@ -75,15 +75,16 @@ pub(crate) struct EventStore {
 /// Region of this gateway, and the other regions that it knows.
 #[derive(Clone, Debug)]
 pub(crate) struct KnownRegions {
-    pub(crate) region: Arc<str>,
-    /// Other regions, if the gateway knows any.
+    pub(crate) own_name: Arc<str>,
     pub(crate) others: Option<Arc<Regions>>,
 }
 
 impl Intake {
     /// Returns how long the gateway has run. The limits use this time.
     pub(crate) fn uptime(&self) -> Duration {
-        self.clock.instant().saturating_duration_since(self.started)
+        self.clock
+            .instant()
+            .saturating_duration_since(self.started_at)
     }
 
     /// Returns the maximum size of a body at this endpoint, in bytes.
@@ -95,10 +96,8 @@ impl Intake {
     /// the body is verified, because many more may have failed meanwhile.
     pub(crate) fn check_address_limit(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
         let tenant = &route.endpoint.namespace;
-        let checked = self
-            .limits
-            .addresses
-            .check_at(tenant, client, self.uptime());
+        let addresses = &self.limits.addresses;
+        let checked = addresses.check_at(tenant, client, self.uptime());
         checked.map_err(|wait| {
             let why = "too many requests of this address failed";
             let mut problem = Kind::AddressLimited.because(why);

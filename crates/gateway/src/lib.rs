@@ -36,6 +36,7 @@ mod remainder;
 mod request;
 pub mod secrets;
 mod sender_score;
+mod slots;
 mod slow_lane;
 mod sources;
 pub mod tls;
@@ -65,7 +66,7 @@ use self::{
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
     key_fetcher::KeyFetcher,
-    listener::{Dispatcher, Listener},
+    listener::{Dispatcher, FRUITLESS_BURST, FRUITLESS_PER_SECOND, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
     sources::SourceLimiter,
@@ -150,7 +151,7 @@ pub struct Handle {
     url: String,
     shared: Arc<Shared>,
     gate: Gate,
-    ended: channel::Receiver<bool>,
+    listener_ended: channel::Receiver<bool>,
     abort: CancellationToken,
     outbound: Outbound,
 }
@@ -180,7 +181,7 @@ impl Prepared {
             options,
             certificates,
             regions: KnownRegions {
-                region: Arc::from(config::Fleet::default().region),
+                own_name: Arc::from(config::Fleet::default().region),
                 others: None,
             },
             is_draining: false,
@@ -192,7 +193,7 @@ impl Prepared {
     #[must_use]
     pub fn among(self, region: &str, regions: Option<Arc<Regions>>) -> Self {
         let regions = KnownRegions {
-            region: Arc::from(region),
+            own_name: Arc::from(region),
             others: regions,
         };
         Self { regions, ..self }
@@ -209,38 +210,43 @@ impl Prepared {
     }
 
     /// Creates the state that all requests share, and registers its metrics.
-    fn shared(
+    fn into_shared(
         self,
-        with: &Surroundings<'_>,
+        process: &Surroundings<'_>,
         journal: &Arc<Parts<dyn Journal>>,
     ) -> Result<Arc<Shared>, Error> {
-        let metrics = Metrics::register(with.registry)?;
+        let (clock, tasks, registry) = (&process.clock, process.tasks, process.registry);
+        let metrics = Metrics::register(registry)?;
         let limits = &self.options.limits;
-        let bodies = Arc::new(BodyBudget::from_limits(limits));
+        let bodies = Arc::new(BodyBudget::new(
+            limits.bodies_bytes,
+            limits.bodies_bytes_per_address,
+            limits.bodies_bytes_per_tenant,
+        ));
         let addresses = Arc::new(Addresses::new(limits.address));
         let waiters = Arc::new(Semaphore::new(limits.waiters));
-        let levels = LoadGauges::new(
+        let load_gauges = LoadGauges::new(
             Arc::clone(&bodies),
             Arc::clone(&addresses),
             Arc::clone(&waiters),
         )?;
-        with.registry.register(Box::new(levels))?;
-        let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(&with.clock));
+        registry.register(Box::new(load_gauges))?;
+        let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
         let facts = Arc::new(facts);
-        let refusing = RefusalCounters::new(Arc::clone(&facts))?;
-        with.registry.register(Box::new(refusing))?;
+        let refusal_counters = RefusalCounters::new(Arc::clone(&facts))?;
+        registry.register(Box::new(refusal_counters))?;
         let draining = CancellationToken::new();
         if self.is_draining {
             draining.cancel();
         }
         let guard = fetch::Guard::new(self.options.fetch.clone());
-        let recent = ops::recent::Recent::new(self.options.recent_bytes, with.clock.now());
+        let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
         let store = EventStore {
             log: Arc::<Parts<_>>::clone(journal),
             letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
             metrics: metrics.clone(),
-            tasks: with.tasks.clone(),
+            tasks: tasks.clone(),
             runtime: Runtime::current(),
         };
         let intake = Intake {
@@ -248,35 +254,32 @@ impl Prepared {
             store: Arc::new(store),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
-                wait: limits.wait,
+                max_wait: limits.wait,
                 waiters,
                 addresses,
             },
             regions: self.regions,
-            clock: Arc::clone(&with.clock),
-            started: with.clock.instant(),
+            clock: Arc::clone(clock),
+            started_at: clock.instant(),
             facts,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            fruitless: Addresses::new(Quota::new(
-                listener::FRUITLESS_QUOTA.0,
-                listener::FRUITLESS_QUOTA.1,
-            )),
+            fruitless_addresses: Addresses::new(Quota::new(FRUITLESS_PER_SECOND, FRUITLESS_BURST)),
             bodies,
-            delayed: Semaphore::new(handler::MAX_DELAYED),
+            delay_permits: Semaphore::new(handler::MAX_DELAYED),
             leaving: CancellationToken::new(),
             draining,
             responder: Responder::new(self.certificates.is_some()),
-            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(&with.clock))),
-            sources: Arc::new(SourceLimiter::new(Arc::clone(&with.clock))),
-            clock: Arc::clone(&with.clock),
+            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(clock))),
+            sources: Arc::new(SourceLimiter::new(Arc::clone(clock))),
+            clock: Arc::clone(clock),
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
-            tasks: with.tasks.clone(),
-            readiness: with.readiness.clone(),
+            tasks: tasks.clone(),
+            readiness: process.readiness.clone(),
             options: self.options,
         }))
     }
@@ -287,8 +290,8 @@ impl Gateway {
     ///
     /// # Errors
     /// An option is invalid, or a file or socket can't be opened.
-    pub async fn start(options: Options, with: Surroundings<'_>) -> Result<Handle, Error> {
-        Self::serve(Prepared::of(options).await?, with).await
+    pub async fn start(options: Options, process: Surroundings<'_>) -> Result<Handle, Error> {
+        Self::serve(Prepared::of(options).await?, process).await
     }
 
     /// Binds the gateway's socket, starts its watches, and serves requests. The condition [`GATE`] of `/readyz` is
@@ -296,34 +299,35 @@ impl Gateway {
     ///
     /// # Errors
     /// The socket can't be bound, or the metrics can't be registered.
-    pub async fn serve(prepared: Prepared, with: Surroundings<'_>) -> Result<Handle, Error> {
+    pub async fn serve(prepared: Prepared, process: Surroundings<'_>) -> Result<Handle, Error> {
+        let (clock, tasks) = (&process.clock, process.tasks);
         let certificates = prepared.certificates.clone();
-        let journal = Arc::new(Parts(Arc::clone(&with.journal)));
-        let shared = prepared.shared(&with, &journal)?;
+        let journal = Arc::new(Parts(Arc::clone(&process.journal)));
+        let shared = prepared.into_shared(&process, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
         let slow_connections = shared.metrics.slow_connections.clone();
         let slow_lane =
-            SlowLane::start(Arc::clone(&with.clock), slow_connections).map_err(Error::Thread)?;
+            SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
-        let url = url.unwrap_or_else(|| own_url(address, certificates.is_some()));
-        let (gate, access) = (with.readiness.gate(GATE), with.readiness.gate(ACCESS));
+        let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
+        let (gate, access) = (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
         let outbound = Outbound::new(
-            with.client.clone(),
-            Arc::clone(&with.clock),
-            with.tasks.clone(),
+            process.client.clone(),
+            Arc::clone(clock),
+            tasks.clone(),
             &shared.options.fetch,
             shared.options.receivers.clone(),
-            Arc::clone(&shared.intake.regions.region),
+            Arc::clone(&shared.intake.regions.own_name),
         );
-        let (health, client) = (&shared.watch_health, with.client.clone());
-        health.spawn_readiness_check(client, &shared.options, access, with.tasks);
-        let (sharing, watched) = (Arc::clone(&shared), gate.clone());
-        let control = ControlLoop::new(sharing, journal, with.client, watched, &url);
-        with.tasks.spawn("gateway-control", control.run());
+        let (health, client) = (&shared.watch_health, process.client.clone());
+        health.spawn_readiness_check(client, &shared.options, access, tasks);
+        let client = process.client;
+        let control = ControlLoop::new(Arc::clone(&shared), journal, client, gate.clone(), &url);
+        tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {
-            let following = Arc::clone(certificates);
-            let following = following.reload_on_change(shared.metrics.clone(), with.tasks.token());
-            with.tasks.spawn("gateway-certificates", following);
+            let reloading = Arc::clone(certificates);
+            let reloading = reloading.reload_on_change(shared.metrics.clone(), tasks.token());
+            tasks.spawn("gateway-certificates", reloading);
         }
         let ended = channel::Sender::new(false);
         let handle = Handle {
@@ -331,7 +335,7 @@ impl Gateway {
             url,
             shared: Arc::clone(&shared),
             gate,
-            ended: ended.subscribe(),
+            listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
         };
@@ -345,21 +349,21 @@ impl Gateway {
             ended,
             abort: handle.abort.clone(),
         };
-        with.tasks.spawn("gateway-listener", listener.run());
+        tasks.spawn("gateway-listener", listener.run());
         Ok(handle)
     }
 }
 
 /// Binds the socket for senders.
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
-    let listening = |source| Error::Listen { address, source };
-    let socket = TcpListener::bind(address).await.map_err(listening)?;
-    let bound = socket.local_addr().map_err(listening)?;
+    let listen_error = |source| Error::Listen { address, source };
+    let socket = TcpListener::bind(address).await.map_err(listen_error)?;
+    let bound = socket.local_addr().map_err(listen_error)?;
     Ok((socket, bound))
 }
 
 /// Returns the URL that senders on this machine can use if no public URL is configured.
-fn own_url(address: SocketAddr, tls: bool) -> String {
+fn local_url(address: SocketAddr, tls: bool) -> String {
     let scheme = if tls { "https" } else { "http" };
     format!("{scheme}://{address}")
 }
@@ -428,11 +432,9 @@ impl Handle {
         self.gate.shut("draining");
         self.shared.leaving.cancel();
         self.shared.draining.cancel();
-        let mut ended = self.ended.clone();
-        if tokio::time::timeout(deadline, ended.wait_for(|ended| *ended))
-            .await
-            .is_ok()
-        {
+        let mut ended = self.listener_ended.clone();
+        let waiting = tokio::time::timeout(deadline, ended.wait_for(|ended| *ended));
+        if waiting.await.is_ok() {
             return;
         }
         self.abort.cancel();

@@ -29,7 +29,6 @@ pub(super) struct WatchedSocket<S> {
     /// Bytes that were read from the client to detect the protocol. The HTTP library gets them first.
     prefix: Bytes,
     activity: Arc<Activity>,
-    /// Parser for the HTTP/2 frames that the client sends, which shows when a request's header is incomplete.
     frames: FrameScanner,
     /// Unwritten rest of the gateway's own response to a request that the HTTP library has refused. It replaces the
     /// library's response.
@@ -70,7 +69,7 @@ impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
                 replacement_for(bytes).filter(|_| self.activity.is_reading_http1_header());
             let (kind, document) = refusal?;
             self.replacement = Some(document);
-            self.activity.unread.store(true, Ordering::Relaxed);
+            self.activity.has_unread_body.store(true, Ordering::Relaxed);
             if let Some(on_refusal) = self.on_refusal.take() {
                 on_refusal(kind);
             }
@@ -148,7 +147,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger.is_none() {
             ready!(Pin::new(&mut self.socket).poll_shutdown(cx))?;
-            if !self.activity.unread.load(Ordering::Relaxed) {
+            if !self.activity.has_unread_body.load(Ordering::Relaxed) {
                 return Poll::Ready(Ok(()));
             }
             self.linger = Some(Linger::new());

@@ -39,20 +39,15 @@ pub struct Step {
 #[must_use]
 pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
     let unpacked = unpack_body(endpoint, request);
+    let content_type = media::media_type(request.headers).unwrap_or_default();
+    let accepted_type = media::check(endpoint, request.headers).map(|()| content_type.to_owned());
     let mut steps = vec![
         step("method", check_method(endpoint, request)),
-        step(
-            "contentType",
-            media::check(endpoint, request.headers).map(|()| {
-                media::media_type(request.headers)
-                    .unwrap_or_default()
-                    .to_owned()
-            }),
-        ),
+        step("contentType", accepted_type),
         step("size", check_size(endpoint, request)),
     ];
-    let before = match &unpacked {
-        Ok(before) => before.as_deref(),
+    let unpacked_body = match &unpacked {
+        Ok(unpacked_body) => unpacked_body.as_deref(),
         Err(problem) => {
             steps.push(step("encoding", Err(problem.clone())));
             None
@@ -63,73 +58,66 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
         steps.push(step("signature", Ok(what.to_owned())));
         return steps;
     }
-    let content_type = media::media_type(request.headers).unwrap_or_default();
-    let body = before.unwrap_or(request.body);
+    let body = unpacked_body.unwrap_or(request.body);
     let wrapped = decide::body::wrapped(content_type, body);
-    let others = [before, wrapped.as_deref().map(str::as_bytes)];
-    let verdict = verify_any_body(verifiers, request, &others);
-    let id = verdict
-        .as_ref()
-        .ok()
-        .map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
+    let other_bodies = [unpacked_body, wrapped.as_deref().map(str::as_bytes)];
+    let verdict = verify_any_body(verifiers, request, &other_bodies);
+    let accepted = verdict.as_ref().ok();
+    let id = accepted.map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
     let verdict =
         verdict.map(|accepted| format!("it is accepted by the entry {}", accepted.scheme));
     steps.push(step("signature", verdict.map_err(Problem::unverified)));
-    let read = decide::body::check(content_type, body);
-    let read = read.map_err(|error| Kind::InvalidBody.because(error.to_string()));
-    steps.push(step("body", read.map(|()| format!("{} bytes", body.len()))));
+    let parsed = decide::body::check(content_type, body);
+    let parsed = parsed.map_err(|error| Kind::InvalidBody.because(error.to_string()));
+    steps.push(step(
+        "body",
+        parsed.map(|()| format!("{} bytes", body.len())),
+    ));
     steps.extend(id.map(|id| step("delivery", id)));
     steps
 }
 
-/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `others`: the body in
-/// other forms that the sender may have signed, such as unpacked.
-///
-/// # Errors
-/// No entry of `auth` accepts the request. The error is that of the first entry whose signature the request has.
+/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `other_bodies`: forms
+/// that the sender may have signed, such as unpacked. The error is that of the first entry whose signature the
+/// request has.
 pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
-    others: &[Option<&'a [u8]>],
+    other_bodies: &[Option<&'a [u8]>],
 ) -> Result<Accepted<'a>, Rejection> {
-    let security: Vec<_> = verifiers
+    let security_headers: Vec<_> = verifiers
         .iter()
         .flat_map(Verifier::security_headers)
         .collect();
-    let mut verdict = verify::judge(verifiers, &security, *request);
-    for body in others.iter().flatten() {
-        if verdict
-            .as_ref()
-            .is_err_and(|refused| refused.why == Rejected::BadSignature)
-        {
-            verdict = verify::judge(verifiers, &security, Request { body, ..*request });
+    let mut verdict = verify::judge(verifiers, &security_headers, *request);
+    for body in other_bodies.iter().flatten() {
+        if matches!(&verdict, Err(rejection) if rejection.why == Rejected::BadSignature) {
+            verdict = verify::judge(verifiers, &security_headers, Request { body, ..*request });
         }
     }
     verdict
 }
 
-/// Returns the headers and the body of an accepted request, as they become a part of its event.
-///
-/// # Errors
-/// The body can't be decompressed.
+/// Returns the headers and the unpacked body of an accepted request, as they become a part of its event.
 pub fn stored_parts(
     endpoint: &Endpoint,
     request: &Request<'_>,
 ) -> Result<(Headers, Vec<u8>), Problem> {
     let unpacked = unpack_body(endpoint, request)?;
     let assumed = media::assumed_type(request.headers);
-    let is_kept = |name: &HeaderName| {
+    let is_stored = |name: &HeaderName| {
         let is_replaced = assumed.is_some() && *name == CONTENT_TYPE;
-        let is_of_packed = unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
-        !is_replaced && !is_of_packed && !endpoint.hidden.contains(name)
+        let describes_packed_body =
+            unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
+        !is_replaced && !describes_packed_body && !endpoint.hidden.contains(name)
     };
-    let kept = request.headers.iter().filter(|(name, _)| is_kept(name));
-    let kept = kept.map(|(name, value)| {
+    let stored = request.headers.iter().filter(|(name, _)| is_stored(name));
+    let stored = stored.map(|(name, value)| {
         let value = String::from_utf8_lossy(value.as_bytes());
         (name.as_str().into(), value.into())
     });
     let assumed = assumed.map(|media_type| (CONTENT_TYPE.as_str().into(), media_type.into()));
-    let headers = kept.chain(assumed).collect();
+    let headers = stored.chain(assumed).collect();
     Ok((headers, unpacked.unwrap_or_else(|| request.body.to_vec())))
 }
 

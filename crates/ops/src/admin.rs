@@ -19,7 +19,6 @@ pub mod token;
 pub mod wire;
 
 use std::{
-    convert::Infallible,
     io,
     net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock},
@@ -58,7 +57,7 @@ const MAX_HEADER: usize = 16 << 10;
 
 /// Number of requests to `/metrics` that are answered at once; further ones wait. So a kubelet probe is never held
 /// up by many of them.
-const GATHERING: usize = 1;
+const MAX_CONCURRENT_SCRAPES: usize = 1;
 
 /// Time limit from the first byte of a request's header to its last.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,16 +65,13 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for one request. The slowest is a page of dead letters.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Pause after a connection to the admin port could not be accepted: most often, the process is out of file
-/// descriptors.
+/// Pause after a failed `accept`: most often, the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Data that the admin port's routes `/livez`, `/readyz` and `/metrics` show. These routes need no token.
+/// State of the routes `/livez`, `/readyz` and `/metrics`, which need no token.
 #[derive(Clone, Debug)]
 pub struct Probes {
-    /// The conditions for the process to be ready (readiness gates), which `/readyz` reports.
     pub readiness: Readiness,
-    /// The metrics that `/metrics` reports.
     pub registry: Registry,
 }
 
@@ -97,21 +93,17 @@ pub struct Admin {
 
 impl Admin {
     /// Opens the admin port; 0 picks a free one.
-    ///
-    /// # Errors
-    /// The admin port can't be opened, for example because another process uses it.
     pub async fn bind(address: IpAddr, port: u16) -> Result<Self, BindError> {
-        let wanted = SocketAddr::new(address, port);
-        let failed = |source| BindError {
-            address: wanted,
+        let requested = SocketAddr::new(address, port);
+        let bind_error = |source| BindError {
+            address: requested,
             source,
         };
-        let listener = TcpListener::bind(wanted).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
+        let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
+        let address = listener.local_addr().map_err(bind_error)?;
         Ok(Self { listener, address })
     }
 
-    /// Returns the address on which the server listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -119,10 +111,8 @@ impl Admin {
 
     /// Serves the admin port until `tasks` is asked to stop; open requests are then answered first.
     pub fn serve(self, router: Router, tasks: &Tasks) {
-        let connections = tasks.clone();
-        tasks.spawn("admin", async move {
-            accept(self.listener, router, connections).await;
-        });
+        let accepting = accept_connections(self.listener, router, tasks.clone());
+        tasks.spawn("admin", accepting);
     }
 }
 
@@ -131,10 +121,11 @@ impl Admin {
 pub struct Late(Arc<OnceLock<Router>>);
 
 impl Late {
-    /// Returns a router that passes every request on to the routes that [`Late::attach`] is given. Before that
-    /// call, it answers 503.
+    /// Returns a router that answers 503 until [`Late::attach`] is called, and then passes every request on.
     pub fn routes(&self) -> Router {
-        Router::new().fallback(late).with_state(self.clone())
+        Router::new()
+            .fallback(forward_if_attached)
+            .with_state(self.clone())
     }
 
     /// Attaches the routes of `router`, which answered 503 before. Only the first call has an effect.
@@ -143,27 +134,22 @@ impl Late {
     }
 }
 
-async fn late(State(late): State<Late>, request: Request<Body>) -> Response {
+async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -> Response {
     let Some(router) = late.0.get() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response();
     };
-    match router.clone().oneshot(request).await {
-        Ok(response) => response,
-        Err(never) => match never {},
-    }
+    router.clone().oneshot(request).await.into_response()
 }
 
 /// Returns the routes `/livez`, `/readyz` and `/metrics`, which need no token.
 pub fn probes(probes: Probes) -> Router {
-    let gathering = Arc::new(Semaphore::new(GATHERING));
-    let metrics = move |state| metrics_text(state, Arc::clone(&gathering));
+    let scrapes = Arc::new(Semaphore::new(MAX_CONCURRENT_SCRAPES));
+    let metrics = move |state| metrics_text(state, Arc::clone(&scrapes));
+    let known_hosts_only = middleware::from_fn(token::to_known_host);
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
-        .route(
-            "/metrics",
-            get(metrics).layer(middleware::from_fn(token::to_known_host)),
-        )
+        .route("/metrics", get(metrics).layer(known_hosts_only))
         .with_state(probes)
 }
 
@@ -171,40 +157,37 @@ pub fn probes(probes: Probes) -> Router {
 pub fn contract(document: String) -> Router {
     let document = Bytes::from(document);
     let json = [(header::CONTENT_TYPE, "application/json")];
-    Router::new().route(
-        "/openapi.json",
-        get(move || async move { (json, document) }),
-    )
+    let serve_document = move || async move { (json, document) };
+    Router::new().route("/openapi.json", get(serve_document))
 }
 
-/// Answers `/readyz`, which says whether the process is ready. With `?verbose`, the answer also lists the
-/// conditions (readiness gates) that are met, as that of a Kubernetes API server does.
+/// Answers `/readyz`. With `?verbose`, it also lists the open gates, as a Kubernetes API server does.
 async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Response {
     let gates = probes.readiness.gates();
-    let ready = gates.iter().all(|(_, why)| why.is_none());
-    let verbose = query.is_some_and(|query| {
+    let is_ready = gates.iter().all(|(_, reason)| reason.is_none());
+    let is_verbose = query.is_some_and(|query| {
         let mut pairs = query.split('&');
         pairs.any(|pair| pair.split('=').next() == Some("verbose"))
     });
-    let text = if verbose {
+    let text = if is_verbose {
         let mut text: String = gates
             .iter()
-            .map(|(gate, why)| match why {
+            .map(|(gate, reason)| match reason {
                 None => format!("[+]{gate} ok\n"),
-                Some(why) => format!("[-]{gate} failed: {why}\n"),
+                Some(reason) => format!("[-]{gate} failed: {reason}\n"),
             })
             .collect();
-        text.push_str(if ready { "ready\n" } else { "not ready\n" });
+        text.push_str(if is_ready { "ready\n" } else { "not ready\n" });
         text
-    } else if ready {
+    } else if is_ready {
         "ok\n".to_owned()
     } else {
         gates
             .into_iter()
-            .filter_map(|(gate, why)| Some(format!("waiting for {gate}: {}\n", why?)))
+            .filter_map(|(gate, reason)| Some(format!("waiting for {gate}: {}\n", reason?)))
             .collect()
     };
-    let status = if ready {
+    let status = if is_ready {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
@@ -212,19 +195,18 @@ async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Resp
     (status, text).into_response()
 }
 
-async fn metrics_text(State(probes): State<Probes>, gathering: Arc<Semaphore>) -> Response {
-    let _turn = gathering.acquire().await;
+async fn metrics_text(State(probes): State<Probes>, scrapes: Arc<Semaphore>) -> Response {
+    let _permit = scrapes.acquire().await;
     match metrics::text(&probes.registry) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
-        Err(error) => (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("gather metrics: {error}\n"),
-        )
-            .into_response(),
+        Err(error) => {
+            let message = format!("gather metrics: {error}\n");
+            (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
+        }
     }
 }
 
-async fn accept(listener: TcpListener, router: Router, tasks: Tasks) {
+async fn accept_connections(listener: TcpListener, router: Router, tasks: Tasks) {
     let stop = tasks.token();
     let mut connections = Connections::new(MAX_CONNECTIONS);
     loop {
@@ -234,8 +216,9 @@ async fn accept(listener: TcpListener, router: Router, tasks: Tasks) {
         };
         match accepted {
             Ok((stream, peer)) => {
-                let open = connections.open();
-                let connection = serve_connection(stream, peer, router.clone(), open, stop.clone());
+                let tracked = connections.open();
+                let connection =
+                    serve_connection(stream, peer, router.clone(), tracked, stop.clone());
                 tasks.spawn_contained("admin-connection", connection);
             }
             Err(error) => {
@@ -250,21 +233,18 @@ async fn serve_connection(
     stream: TcpStream,
     peer: SocketAddr,
     router: Router,
-    open: Arc<Connection>,
+    tracked: Arc<Connection>,
     stop: CancellationToken,
 ) {
-    let requests = Arc::clone(&open);
+    let requests = Arc::clone(&tracked);
     let service = hyper::service::service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         let answer = router.clone().oneshot(request.map(Body::new));
-        let busy = requests.busy();
+        let busy = requests.is_busy();
         async move {
             let _busy = busy;
             let answer = tokio::time::timeout(REQUEST_TIMEOUT, answer).await;
-            Ok::<_, Infallible>(match answer {
-                Ok(Ok(response)) => response,
-                Err(_elapsed) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-            })
+            answer.unwrap_or_else(|_elapsed| Ok(StatusCode::SERVICE_UNAVAILABLE.into_response()))
         }
     });
     let connection = hyper::server::conn::http1::Builder::new()
@@ -275,7 +255,7 @@ async fn serve_connection(
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
-        () = open.evicted() => return,
+        () = tracked.eviction() => return,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -13,44 +13,38 @@ use std::{
 use tokio::sync::oneshot;
 use tracing::warn;
 
-/// Maximum number of texts that wait to be written to the process's output. While the queue is full, new ones are
-/// dropped.
-const WAITING: usize = 64;
+/// Maximum number of texts that wait to be written. Further ones are dropped.
+const QUEUE_CAPACITY: usize = 64;
 
 /// Maximum time for which [`Printer::tell`] waits until somebody reads the process's output. A reader that works
 /// needs only milliseconds.
-const PATIENCE: Duration = Duration::from_secs(1);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Writes texts to the process's output in order, on a thread of its own, so that a pipe that nobody reads holds up
-/// nothing else.
+/// Writes texts to the process's output in order, on a thread of its own.
 #[derive(Debug)]
 pub struct Printer {
     queue: SyncSender<Text>,
-    /// True if the last text for the process's output was dropped, because too many texts waited to be written.
-    /// Only the first of several drops in a row is logged.
-    full: AtomicBool,
+    /// True if the last text was dropped. Only the first of several drops in a row is logged.
+    was_full: AtomicBool,
 }
 
 #[derive(Debug)]
 struct Text {
     text: String,
-    written: Option<oneshot::Sender<io::Result<()>>>,
+    result_sender: Option<oneshot::Sender<io::Result<()>>>,
 }
 
 impl Printer {
     /// Starts the thread that writes to `out`. Nothing waits for its end, because it may hang as long as nobody
     /// reads.
-    ///
-    /// # Errors
-    /// The thread can't be started.
     pub fn start(out: Box<dyn Write + Send>) -> io::Result<Self> {
-        let (queue, texts) = sync_channel(WAITING);
+        let (queue, texts) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new()
             .name("printer".to_owned())
             .spawn(move || write_all(&texts, out))?;
         Ok(Self {
             queue,
-            full: AtomicBool::new(false),
+            was_full: AtomicBool::new(false),
         })
     }
 
@@ -58,51 +52,50 @@ impl Printer {
     pub fn line(&self, line: &str) {
         self.enqueue(Text {
             text: format!("{line}\n"),
-            written: None,
+            result_sender: None,
         });
     }
 
-    /// Writes a text to the process's output and waits until that is done, but for at most a second if nobody
-    /// reads.
-    ///
-    /// # Errors
-    /// The text can't be written, for example because the reader of the pipe is gone.
+    /// Writes a text and waits until that is done, but for at most a second. Fails if the reader of the pipe is gone.
     pub async fn tell(&self, text: String) -> io::Result<()> {
-        let (written, outcome) = oneshot::channel();
-        let written = Some(written);
-        self.enqueue(Text { text, written });
-        match tokio::time::timeout(PATIENCE, outcome).await {
-            Ok(Ok(outcome)) => outcome,
+        let (result_sender, result) = oneshot::channel();
+        let result_sender = Some(result_sender);
+        self.enqueue(Text {
+            text,
+            result_sender,
+        });
+        match tokio::time::timeout(WRITE_TIMEOUT, result).await {
+            Ok(Ok(result)) => result,
             // The queue was full, or the write didn't end in time: nobody reads.
             Ok(Err(_)) | Err(_) => Ok(()),
         }
     }
 
     fn enqueue(&self, text: Text) {
-        let full = self.queue.try_send(text).is_err();
-        if full && !self.full.swap(full, Ordering::Relaxed) {
+        let is_full = self.queue.try_send(text).is_err();
+        let was_full = self.was_full.swap(is_full, Ordering::Relaxed);
+        if is_full && !was_full {
             warn!("nobody reads this process's output; what it would be told there is left out");
-        } else if !full {
-            self.full.store(false, Ordering::Relaxed);
         }
     }
 }
 
 fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
     let mut has_warned = false;
-    for Text { text, written } in texts {
-        let outcome = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-        match written {
+    for Text {
+        text,
+        result_sender,
+    } in texts
+    {
+        let result = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        if let Some(result_sender) = result_sender {
             // This fails when nobody waits for the outcome any more.
-            Some(written) => drop(written.send(outcome)),
+            drop(result_sender.send(result));
+        } else if let Err(error) = result
+            && !std::mem::replace(&mut has_warned, true)
+        {
             // The process works on without a reader of its output.
-            None => {
-                if let Err(error) = outcome
-                    && !std::mem::replace(&mut has_warned, true)
-                {
-                    warn!(%error, "this process's output can't be written; not logged again");
-                }
-            }
+            warn!(%error, "this process's output can't be written; not logged again");
         }
     }
 }
@@ -113,7 +106,6 @@ mod tests {
 
     use super::*;
 
-    /// Returns a printer that writes to a pipe, and the pipe's reader.
     fn piped() -> (Printer, PipeReader) {
         let (reader, writer) = io::pipe().unwrap();
         (Printer::start(Box::new(writer)).unwrap(), reader)
@@ -126,10 +118,8 @@ mod tests {
         printer.tell("two\n".to_owned()).await.unwrap();
         printer.line("three");
         drop(printer);
-        assert_eq!(
-            io::read_to_string(&mut reader).unwrap(),
-            "one\ntwo\nthree\n"
-        );
+        let written = io::read_to_string(&mut reader).unwrap();
+        assert_eq!(written, "one\ntwo\nthree\n");
     }
 
     #[tokio::test]
@@ -148,7 +138,7 @@ mod tests {
         // Far more than a pipe holds, and than may wait.
         let (done, all) = mpsc::channel();
         let printing = std::thread::spawn(move || {
-            (0..4 * WAITING).for_each(|_| printer.line(&much));
+            (0..4 * QUEUE_CAPACITY).for_each(|_| printer.line(&much));
             done.send(()).unwrap();
             printer
         });
@@ -159,6 +149,9 @@ mod tests {
         drop(printer);
         let written = io::read_to_string(&mut reader).unwrap();
         let lines = written.lines().count();
-        assert!((WAITING..2 * WAITING).contains(&lines), "{lines}");
+        assert!(
+            (QUEUE_CAPACITY..2 * QUEUE_CAPACITY).contains(&lines),
+            "{lines}"
+        );
     }
 }

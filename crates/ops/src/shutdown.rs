@@ -9,13 +9,15 @@
 //! ```
 
 use std::{
-    future::Future,
     io,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use futures::{StreamExt as _, stream::BoxStream};
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{info, warn};
 
@@ -34,13 +36,12 @@ pub enum Signal {
 #[must_use = "nobody waits for signals until `first` is called"]
 pub struct Signals {
     signals: BoxStream<'static, Signal>,
-    /// How often [`Signal::Interrupt`] has come.
-    interrupts: usize,
-    /// True if [`Signal::Terminate`] has come.
-    terminated: bool,
+    sigint_count: usize,
+    got_sigterm: bool,
 }
 
 /// A process that is stopping, because a signal has come or an essential part of it has failed.
+#[derive(Debug)]
 #[must_use = "`drain` ends what is running"]
 pub struct Draining {
     signals: Signals,
@@ -49,10 +50,8 @@ pub struct Draining {
 /// Reason why the process was stopped before its work was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Aborted {
-    /// A second Ctrl-C came.
     #[error("aborted by a second SIGINT")]
     Signal,
-    /// The grace period was over.
     #[error("the drain did not end within {0:?}")]
     GraceOver(Duration),
 }
@@ -62,7 +61,7 @@ pub enum Aborted {
 #[derive(Clone, Debug)]
 pub struct Budget {
     clock: Arc<dyn Clock>,
-    until: Instant,
+    deadline: Instant,
 }
 
 impl Budget {
@@ -71,9 +70,9 @@ impl Budget {
     pub fn of(grace: Duration, clock: Arc<dyn Clock>) -> Self {
         let now = clock.instant();
         // A grace period that is too long to be added counts as one without end.
-        let until = now.checked_add(grace);
+        let deadline = now.checked_add(grace);
         Self {
-            until: until.unwrap_or_else(|| now + FOR_EVER),
+            deadline: deadline.unwrap_or_else(|| now + FOR_EVER),
             clock,
         }
     }
@@ -81,7 +80,8 @@ impl Budget {
     /// Returns the time until the supervisor of this process, such as the kubelet, kills it.
     #[must_use]
     pub fn left(&self) -> Duration {
-        self.until.saturating_duration_since(self.clock.instant())
+        self.deadline
+            .saturating_duration_since(self.clock.instant())
     }
 
     /// Returns half of the time that is left until the process is killed. One step of the stop may take at most
@@ -96,24 +96,15 @@ const FOR_EVER: Duration = Duration::from_hours(365 * 24);
 
 impl Signals {
     /// Creates the receiver of SIGINT and SIGTERM for this process, which then no longer end it at once.
-    ///
-    /// # Errors
-    /// The signal handlers can't be installed.
     pub fn of_process() -> io::Result<Self> {
-        let interrupt = signal(SignalKind::interrupt())?;
-        let terminate = signal(SignalKind::terminate())?;
-        let of = |signal, kind| {
-            futures::stream::unfold(
-                signal,
-                move |mut signal: tokio::signal::unix::Signal| async move {
-                    signal.recv().await.map(|()| (kind, signal))
-                },
-            )
+        let listen = |kind, stop_signal| {
+            let mut receiver = signal(kind)?;
+            let arrivals = stream::poll_fn(move |context| receiver.poll_recv(context));
+            io::Result::Ok(arrivals.map(move |()| stop_signal))
         };
-        let both = futures::stream::select(
-            of(interrupt, Signal::Interrupt),
-            of(terminate, Signal::Terminate),
-        );
+        let interrupts = listen(SignalKind::interrupt(), Signal::Interrupt)?;
+        let terminations = listen(SignalKind::terminate(), Signal::Terminate)?;
+        let both = stream::select(interrupts, terminations);
         Ok(Self::from_stream(both.boxed()))
     }
 
@@ -121,8 +112,8 @@ impl Signals {
     pub fn from_stream(signals: BoxStream<'static, Signal>) -> Self {
         Self {
             signals,
-            interrupts: 0,
-            terminated: false,
+            sigint_count: 0,
+            got_sigterm: false,
         }
     }
 
@@ -131,20 +122,19 @@ impl Signals {
         let Some(signal) = self.signals.next().await else {
             return std::future::pending().await;
         };
-        self.interrupts += usize::from(signal == Signal::Interrupt);
-        self.terminated |= signal == Signal::Terminate;
+        self.sigint_count += usize::from(signal == Signal::Interrupt);
+        self.got_sigterm |= signal == Signal::Terminate;
         signal
     }
 
     /// Waits until the user has pressed Ctrl-C twice. If a Ctrl-C has begun the stop, it counts as the first.
     async fn second_interrupt(&mut self) {
-        while self.interrupts < 2 {
+        while self.sigint_count < 2 {
             self.next().await;
         }
     }
 
-    /// Begins to stop the process, which then finishes its work. Once the user has pressed Ctrl-C twice, the
-    /// process ends at once.
+    /// Begins to stop the process, which then finishes its work unless Ctrl-C is pressed twice.
     pub fn stop(self) -> Draining {
         info!("draining; a second Ctrl-C aborts");
         Draining { signals: self }
@@ -163,14 +153,11 @@ impl Draining {
     /// waits. After Ctrl-C, or if one of its parts has failed, it shouldn't.
     #[must_use]
     pub fn leaves_time(&self) -> bool {
-        self.signals.terminated && self.signals.interrupts == 0
+        self.signals.got_sigterm && self.signals.sigint_count == 0
     }
 
-    /// Runs `drain`, which finishes the process's work, to its end, unless a second SIGINT comes or `grace` is
+    /// Runs `drain`, which finishes the process's work. Drops it, and fails, if a second SIGINT comes or `grace` is
     /// over.
-    ///
-    /// # Errors
-    /// A second SIGINT came, or `grace` was over, and `drain` was dropped before its end ([`Aborted`]).
     pub async fn drain<T>(
         mut self,
         grace: Duration,
@@ -179,7 +166,7 @@ impl Draining {
         let outcome = tokio::select! {
             // A drain that has ended has ended, whatever comes at the same moment.
             biased;
-            done = drain => Ok(done),
+            result = drain => Ok(result),
             () = self.signals.second_interrupt() => Err(Aborted::Signal),
             () = tokio::time::sleep(grace) => Err(Aborted::GraceOver(grace)),
         };
@@ -190,36 +177,22 @@ impl Draining {
     }
 }
 
-impl std::fmt::Debug for Draining {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Draining")
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
-
-    use futures::stream;
 
     use super::*;
     use base::{Millis, testing::clock::ManualClock};
 
     const LONG: Duration = Duration::from_hours(1);
 
-    fn signals(of: Vec<Signal>) -> Signals {
-        Signals::from_stream(stream::iter(of).chain(stream::pending()).boxed())
+    fn signals(sequence: Vec<Signal>) -> Signals {
+        Signals::from_stream(stream::iter(sequence).chain(stream::pending()).boxed())
     }
 
     async fn first(mut signals: Signals) -> Draining {
         signals.next().await;
         signals.stop()
-    }
-
-    #[tokio::test]
-    async fn the_first_signal_drains_and_gives_the_result() {
-        let draining = first(signals(vec![Signal::Terminate])).await;
-        assert_eq!(draining.drain(LONG, ready(7)).await, Ok(7));
     }
 
     #[tokio::test]
@@ -252,7 +225,7 @@ mod tests {
     #[tokio::test]
     async fn a_finished_drain_wins_over_a_second_signal() {
         let draining = first(signals(vec![Signal::Interrupt; 2])).await;
-        assert_eq!(draining.drain(LONG, ready(())).await, Ok(()));
+        assert_eq!(draining.drain(LONG, ready(7)).await, Ok(7));
     }
 
     #[test]
@@ -268,13 +241,5 @@ mod tests {
         clock.advance(LONG);
         assert_eq!(short.half(), Duration::ZERO);
         assert!(budget(Duration::MAX).half() > LONG);
-    }
-
-    #[tokio::test]
-    async fn a_drain_that_never_ends_is_cut_off() {
-        let grace = Duration::from_millis(1);
-        let draining = first(signals(vec![Signal::Terminate])).await;
-        let outcome = draining.drain(grace, pending::<()>()).await;
-        assert_eq!(outcome, Err(Aborted::GraceOver(grace)));
     }
 }

@@ -8,8 +8,7 @@ use parking_lot::Mutex;
 /// only the counters rise, so that a scan of the port from many addresses fills neither memory nor log.
 const MAX_LOGGED: usize = 1_024;
 
-/// Remembers for which reasons each peer was refused, as far as that was logged, so that the log has each reason
-/// only once per peer.
+/// The pairs of a peer and a reason that were logged.
 #[derive(Debug)]
 pub struct LogOnce<R>(Mutex<BTreeSet<(String, R)>>);
 
@@ -22,9 +21,9 @@ impl<R> Default for LogOnce<R> {
 impl<R: Ord> LogOnce<R> {
     /// Returns whether to log that the peer was refused for this reason. That is so the first time, unless 1,024
     /// pairs of a peer and a reason were logged before.
-    pub fn first(&self, peer: &str, why: R) -> bool {
+    pub fn first(&self, peer: &str, reason: R) -> bool {
         let mut logged = self.0.lock();
-        logged.len() < MAX_LOGGED && logged.insert((peer.to_owned(), why))
+        logged.len() < MAX_LOGGED && logged.insert((peer.to_owned(), reason))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Certificate authorities of other regions. Each region has its own, by which the region's gateways are
 //! recognised.
 
-use std::{fmt, fs, path::Path, sync::Arc};
+use std::{fmt, path::Path, sync::Arc};
 
 use rustls::{RootCertStore, pki_types::TrustAnchor};
 
@@ -22,22 +22,14 @@ impl fmt::Debug for Region {
 
 impl Region {
     /// Reads the certificate authorities of a region from a PEM file. There are several while one replaces another.
-    ///
-    /// # Errors
-    /// The file can't be read, or contains no certificate authority.
     pub fn read(name: &str, authorities: &Path) -> Result<Self, Error> {
-        let content = fs::read(authorities).map_err(|source| Error::Read {
-            path: authorities.to_owned(),
-            source,
-        })?;
+        let content = tls::read_file(authorities)?;
         Ok(Self {
             name: Arc::from(name),
             anchors: tls::roots(authorities, &content)?.roots.into(),
         })
     }
 
-    /// Creates a region with this name. Its gateways are those whose certificates were issued by one of these
-    /// certificate authorities.
     pub(super) fn with_roots(name: &str, authorities: &RootCertStore) -> Self {
         Self {
             name: Arc::from(name),
@@ -45,8 +37,7 @@ impl Region {
         }
     }
 
-    /// Returns true if `other` has the same name as this region, and this region has all certificate authorities
-    /// that `other` has.
+    /// Returns whether `other` has the name of this region, and none but its certificate authorities.
     fn has_all_of(&self, other: &Self) -> bool {
         let mut anchors = other.anchors.iter();
         self.name == other.name && anchors.all(|anchor| self.anchors.contains(anchor))
@@ -58,10 +49,10 @@ impl Region {
     }
 }
 
-/// Returns whether the regions in `now` still have all certificate authorities of the regions in `before`.
-pub(super) fn still_trusted(before: &[Region], now: &[Region]) -> bool {
-    let mut before = before.iter();
-    before.all(|region| now.iter().any(|now| now.has_all_of(region)))
+/// Returns whether the regions in `current` still have all certificate authorities of the regions in `previous`.
+pub(super) fn still_trusted(previous: &[Region], current: &[Region]) -> bool {
+    let mut previous = previous.iter();
+    previous.all(|region| current.iter().any(|current| current.has_all_of(region)))
 }
 
 /// Returns the certificate authorities of all these regions together.
@@ -73,16 +64,16 @@ pub(super) fn roots(regions: &[Region]) -> Arc<RootCertStore> {
 /// Returns the pairs of regions that share a certificate authority. A gateway of one could then pose as a gateway
 /// of the other.
 pub fn alike(regions: &[Region]) -> Vec<[Arc<str>; 2]> {
-    let pairs = regions.iter().enumerate().flat_map(|(at, one)| {
-        let others = regions.iter().skip(at + 1);
-        others.map(move |other| (one, other))
+    let pairs = regions.iter().enumerate().flat_map(|(index, first)| {
+        let later = regions.iter().skip(index + 1);
+        later.map(move |second| (first, second))
     });
-    let shared = pairs.filter(|(one, other)| {
-        let mut anchors = one.anchors.iter();
-        anchors.any(|anchor| other.anchors.contains(anchor))
+    let shared = pairs.filter(|(first, second)| {
+        let mut anchors = first.anchors.iter();
+        anchors.any(|anchor| second.anchors.contains(anchor))
     });
     shared
-        .map(|(one, other)| [&one.name, &other.name].map(Arc::clone))
+        .map(|(first, second)| [&first.name, &second.name].map(Arc::clone))
         .collect()
 }
 

@@ -35,7 +35,7 @@ use super::{
     tls::Credentials,
     verify,
 };
-use base::tasks::Tasks;
+use base::{tasks::Tasks, with_defaults};
 
 /// Wait before the next connection of a peer is accepted if the kernel has no file descriptors or memory for it.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -47,26 +47,18 @@ const GRACE: Duration = Duration::from_secs(1);
 /// closing the connection is noticed within twice this time.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-/// Limits of the resources that connecting cores and gateways may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
-    /// Maximum time for the TLS handshake with a peer, which takes some round trips and signatures.
-    pub handshake: Duration,
-    /// Maximum number of TLS handshakes at once. It limits what somebody without a certificate can cost. One more
-    /// replaces the oldest handshake of the address that has the most.
-    pub pending: usize,
-    /// Maximum number of connected peers: the cores and gateways of a fleet, with room for those that reconnect
-    /// before the loss of their old connections is noticed.
-    pub connections: usize,
-}
-
-impl Default for Bounds {
-    fn default() -> Self {
-        Self {
-            handshake: Duration::from_secs(5),
-            pending: 64,
-            connections: 1_024,
-        }
+with_defaults! {
+    /// Limits of the resources that connecting cores and gateways may use.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub struct Bounds {
+        /// Maximum time for the TLS handshake with a peer, which takes some round trips and signatures.
+        pub handshake: Duration = Duration::from_secs(5),
+        /// Maximum number of TLS handshakes at once. It limits what somebody without a certificate can cost. One more
+        /// replaces the oldest handshake of the address that has the most.
+        pub pending: usize = 64,
+        /// Maximum number of connected peers: the cores and gateways of a fleet, with room for those that reconnect
+        /// before the loss of their old connections is noticed.
+        pub connections: usize = 1_024,
     }
 }
 
@@ -78,8 +70,7 @@ pub struct Allowed(Arc<ArcSwap<Admission>>);
 #[derive(Clone, Debug)]
 struct Admission {
     expected: Expected,
-    /// Token that is cancelled when this process stops trusting one of the certificate authorities. That ends all
-    /// connections which were accepted before, so that the peers must connect again, and prove anew who they are.
+    /// Cancelled when a certificate authority isn't trusted any more, so that all peers must prove anew who they are.
     revoked: CancellationToken,
 }
 
@@ -95,16 +86,16 @@ impl Allowed {
     /// Accepts only `expected` peers from here on. If a certificate authority isn't trusted any more, all open
     /// connections end, because the authority's key may have been stolen. Honest peers reconnect at once.
     pub fn change(&self, expected: Expected) {
-        let before = self.0.load_full();
-        let stays = expected.trusts_all_of(&before.expected);
-        let revoked = if stays {
-            before.revoked.clone()
+        let previous = self.0.load_full();
+        let keeps_trust = expected.trusts_all_of(&previous.expected);
+        let revoked = if keeps_trust {
+            previous.revoked.clone()
         } else {
             CancellationToken::new()
         };
         self.0.store(Arc::new(Admission { expected, revoked }));
-        if !stays {
-            before.revoked.cancel();
+        if !keeps_trust {
+            previous.revoked.cancel();
         }
     }
 }
@@ -123,8 +114,7 @@ pub fn serve(
     serve_changing(listener, credentials, allowed, routes, tasks, bounds);
 }
 
-/// Serves gRPC `routes` until `tasks` stops, to peers that match the rule `allowed`. Unlike in [`serve`], the rule
-/// can be changed meanwhile.
+/// Does what [`serve`] does, with a rule `allowed` that can be changed meanwhile.
 pub fn serve_changing(
     listener: TcpListener,
     credentials: Arc<Credentials>,
@@ -135,33 +125,27 @@ pub fn serve_changing(
 ) {
     let stop = tasks.token();
     let abort = CancellationToken::new();
-    let (accepted, connections) = mpsc::channel(1);
+    let (accepted, mut connections) = mpsc::channel(1);
     let acceptor = Acceptor {
         credentials,
         allowed,
         bounds,
-        open: Arc::new(Semaphore::new(bounds.connections)),
+        slots: Arc::new(Semaphore::new(bounds.connections)),
         abort: abort.clone(),
     };
-    tasks.spawn(
-        "peer acceptor",
-        acceptor.run(listener, accepted, stop.clone()),
-    );
-    let graceful = stop.clone();
+    let accepting = acceptor.run(listener, accepted, stop.clone());
+    tasks.spawn("peer acceptor", accepting);
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .add_routes(routes);
-    let incoming = stream::unfold(connections, |mut connections| async {
-        let next: Accepted = connections.recv().await?;
-        Some((Ok::<_, Infallible>(next), connections))
-    });
+    let incoming = stream::poll_fn(move |context| connections.poll_recv(context));
+    let incoming = incoming.map(Ok::<_, Infallible>);
     tasks.spawn("peer server", async move {
-        let serving =
-            server.serve_with_incoming_shutdown(incoming.boxed(), graceful.cancelled_owned());
+        let serving = server.serve_with_incoming_shutdown(incoming, stop.cancelled());
         let mut serving = pin!(serving);
-        let ended = tokio::select! {
-            ended = &mut serving => ended,
+        let result = tokio::select! {
+            result = &mut serving => result,
             () = async {
                 stop.cancelled().await;
                 tokio::time::sleep(GRACE).await;
@@ -170,11 +154,9 @@ pub fn serve_changing(
                 serving.await
             }
         };
-        if let Err(error) = ended {
-            error!(
-                error = &error as &dyn std::error::Error,
-                "serving peers ended"
-            );
+        if let Err(error) = result {
+            let error = &error as &dyn std::error::Error;
+            error!(error, "serving peers ended");
         }
     });
 }
@@ -185,7 +167,7 @@ struct Acceptor {
     credentials: Arc<Credentials>,
     allowed: Allowed,
     bounds: Bounds,
-    open: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     abort: CancellationToken,
 }
 
@@ -197,13 +179,6 @@ struct Handshakes {
 }
 
 impl Handshakes {
-    fn new() -> Self {
-        Self {
-            tasks: JoinSet::new(),
-            pending: Pending::new(),
-        }
-    }
-
     fn reap(&mut self, outcome: Result<(Id, ()), JoinError>) {
         let id = match outcome {
             Ok((id, ())) => id,
@@ -226,13 +201,16 @@ impl Acceptor {
         accepted: mpsc::Sender<Accepted>,
         stop: CancellationToken,
     ) {
-        let mut handshakes = Handshakes::new();
+        let mut handshakes = Handshakes {
+            tasks: JoinSet::new(),
+            pending: Pending::new(),
+        };
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,
                 Some(ended) = handshakes.tasks.join_next_with_id() => handshakes.reap(ended),
-                taken = listener.accept() => match taken {
+                incoming = listener.accept() => match incoming {
                     Ok((socket, peer)) => {
                         self.spawn_handshake(socket, peer, &accepted, &mut handshakes);
                     }
@@ -249,18 +227,18 @@ impl Acceptor {
         accepted: &mpsc::Sender<Accepted>,
         handshakes: &mut Handshakes,
     ) {
-        let Ok(permit) = Arc::clone(&self.open).try_acquire_owned() else {
-            self.refuse(peer.ip().to_canonical(), Reason::Crowded, None);
+        let address = peer.ip().to_canonical();
+        let Ok(permit) = Arc::clone(&self.slots).try_acquire_owned() else {
+            self.refuse(address, Reason::Crowded, None);
             return;
         };
-        let address = peer.ip().to_canonical();
         if handshakes.pending.len() >= self.bounds.pending {
-            let Some((gone, task)) = handshakes.pending.evict_for(address) else {
+            let Some((evicted_address, task)) = handshakes.pending.evict_for(address) else {
                 self.refuse(address, Reason::Crowded, None);
                 return;
             };
             task.abort();
-            self.refuse(gone, Reason::Crowded, None);
+            self.refuse(evicted_address, Reason::Crowded, None);
         }
         let acceptor = self.clone();
         let accepted = accepted.clone();
@@ -284,14 +262,10 @@ impl Acceptor {
             debug!(%error, "TCP_NODELAY not set");
         }
         let admission = self.allowed.0.load_full();
-        let made = self.credentials.server_config(&admission.expected);
-        let (config, issuer) = match made {
-            Ok(made) => made,
-            Err(error) => {
-                self.refuse(peer, Reason::BadCertificate, Some(&error));
-                return None;
-            }
-        };
+        let tls = self.credentials.server_config(&admission.expected);
+        let (config, issuer) = tls
+            .inspect_err(|error| self.refuse(peer, Reason::BadCertificate, Some(error)))
+            .ok()?;
         let handshake = TlsAcceptor::from(config).accept(socket);
         let stream = match tokio::time::timeout(self.bounds.handshake, handshake).await {
             Ok(Ok(stream)) => stream,
@@ -299,44 +273,46 @@ impl Acceptor {
                 self.refuse(peer, Reason::of_io(&error), Some(&error));
                 return None;
             }
-            Err(late) => {
-                self.refuse(peer, Reason::Slow, Some(&late));
+            Err(elapsed) => {
+                self.refuse(peer, Reason::Slow, Some(&elapsed));
                 return None;
             }
         };
-        let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let Some(Ok(identity)) = shown.first().map(verify::identity) else {
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let Some(Ok(mut identity)) = chain.first().map(verify::identity) else {
             self.refuse(peer, Reason::NotAnIdentity, None);
             return None;
         };
-        let identity = PeerIdentity {
-            region: issuer.get().cloned(),
-            ..identity
-        };
+        identity.region = issuer.get().cloned();
         let metrics = &self.credentials.metrics;
         metrics.accepted.inc();
-        metrics.open.inc();
+        metrics.connections.inc();
         Some(Accepted {
             stream,
             identity,
-            abort: [self.abort.clone(), admission.revoked.clone()]
+            abort_signals: [self.abort.clone(), admission.revoked.clone()]
                 .map(|token| Box::pin(token.cancelled_owned())),
             _slot: ConnectionSlot {
-                open: metrics.open.clone(),
+                gauge: metrics.connections.clone(),
                 _permit: permit,
             },
         })
     }
 
-    fn refuse(&self, peer: IpAddr, why: Reason, error: Option<&(dyn std::error::Error + 'static)>) {
-        self.credentials.metrics.refuse(why);
+    fn refuse(
+        &self,
+        peer: IpAddr,
+        reason: Reason,
+        error: Option<&(dyn std::error::Error + 'static)>,
+    ) {
+        self.credentials.metrics.count_refusal(reason);
         let address = peer.to_string();
         // Orchestrators, and peers that check whether anybody listens, connect and say nothing.
         // That is usual, so it isn't logged.
-        if why != Reason::Unreachable && self.credentials.should_log(&address, why) {
+        if reason != Reason::Unreachable && self.credentials.should_log(&address, reason) {
             warn!(
                 peer = address,
-                reason = why.label(),
+                reason = reason.label(),
                 error,
                 "peer refused; not logged again"
             );
@@ -345,11 +321,11 @@ impl Acceptor {
 }
 
 async fn handle_accept_error(error: &io::Error) {
-    let gone = matches!(
+    let is_peer_gone = matches!(
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
     );
-    if !gone {
+    if !is_peer_gone {
         warn!(%error, "peer's connection not accepted");
         tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
@@ -358,13 +334,13 @@ async fn handle_accept_error(error: &io::Error) {
 /// Counts one open connection of a peer until this guard value is dropped.
 #[derive(Debug)]
 struct ConnectionSlot {
-    open: IntGauge,
+    gauge: IntGauge,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.open.dec();
+        self.gauge.dec();
     }
 }
 
@@ -372,16 +348,14 @@ impl Drop for ConnectionSlot {
 struct Accepted {
     stream: TlsStream<TcpStream>,
     identity: PeerIdentity,
-    /// Two signals that end the connection. The first comes when this process stops and the connection's streams
-    /// haven't ended by themselves in time. The second comes when this process stops trusting a certificate
-    /// authority, because it may be the one that issued the peer's certificate.
-    abort: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
+    /// Signals that end the connection: the process stops and the grace is over, or an authority is revoked.
+    abort_signals: [Pin<Box<WaitForCancellationFutureOwned>>; 2],
     _slot: ConnectionSlot,
 }
 
 impl Accepted {
     fn is_aborted(&mut self, context: &mut Context<'_>) -> bool {
-        let mut abort = self.abort.iter_mut();
+        let mut abort = self.abort_signals.iter_mut();
         abort.any(|abort| abort.as_mut().poll(context).is_ready())
     }
 }

@@ -13,7 +13,6 @@ pub type Digest = [u8; 32];
 enum RefusedFiles {
     #[default]
     Nothing,
-    /// The certificate files can't be read.
     Unreadable,
     Content(Digest),
 }
@@ -21,26 +20,25 @@ enum RefusedFiles {
 /// Decides whether changed certificate files are really unusable, or are only being replaced at the moment.
 #[derive(Debug, Default)]
 pub struct Settling {
-    /// Number of checks in a row that found unusable certificate files. After the third one, the files are refused.
+    /// Number of checks in a row that found unusable certificate files.
     failed_checks: u32,
     refused: RefusedFiles,
 }
 
 impl Settling {
-    /// Records that a check found nothing wrong with the certificate files: they haven't changed, or the new ones
-    /// can be used.
+    /// Records that a check found the certificate files unchanged, or the new ones usable.
     pub fn settled(&mut self) {
         *self = Self::default();
     }
 
-    /// Records that a check found unusable certificate files. `found` is the digest of their content; `None`: they
+    /// Records that a check found unusable certificate files. `digest` is the digest of their content; `None`: they
     /// can't even be read. Returns whether to log this: after the third such check in a row, and only once for the
     /// same content.
-    pub fn refuses(&mut self, found: Option<Digest>) -> bool {
+    pub fn refuses(&mut self, digest: Option<Digest>) -> bool {
         self.failed_checks = self.failed_checks.saturating_add(1);
-        let found = found.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
+        let digest = digest.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
         self.failed_checks >= CHECKS_BEFORE_REFUSAL
-            && std::mem::replace(&mut self.refused, found) != found
+            && std::mem::replace(&mut self.refused, digest) != digest
     }
 }
 

@@ -5,23 +5,22 @@ use std::{iter, sync::Arc};
 
 use bytes::Bytes;
 
-use super::pb;
+use super::pb::{self, hand_over_response::Outcome as WireOutcome};
 use ops::telemetry::context::parse_traceparent;
 
 /// Maximum size of one message between regions, in bytes. It has room for a piece of an event's body, and for 64
 /// KiB of headers whose values may take three times as many bytes when they are encoded.
-pub(super) const MESSAGE: usize = 1_024 * 1_024;
+pub(super) const MAX_MESSAGE_BYTES: usize = 1_024 * 1_024;
 
 /// Size of the pieces into which an event's body is cut on its way to another region, in bytes. Between two pieces
 /// of a large body, other events can be sent.
-const PIECE: usize = 256 * 1_024;
+const PIECE_BYTES: usize = 256 * 1_024;
 
 /// Maximum size, in bytes, of the body of an event that one region hands over to another. It is more than any
 /// journal takes, so that it is the receiving gateway's own limit that decides.
-pub(super) const BODY: usize = 32 * 1_024 * 1_024;
+pub(super) const MAX_BODY_BYTES: usize = 32 * 1_024 * 1_024;
 
-/// Maximum length, in characters, of the reason that another region gives for a refusal. Longer reasons are
-/// shortened.
+/// Maximum length, in characters, of the reason that another region gives for a refusal.
 const MAX_REASON: usize = 300;
 
 /// Event that a gateway hands over to another region. It lacks what only the gateway there can say: the UID and the
@@ -29,9 +28,8 @@ const MAX_REASON: usize = 300;
 /// accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Handed {
-    /// The Ingestor's namespace.
+    /// Namespace and name of the Ingestor.
     pub namespace: String,
-    /// The Ingestor's name.
     pub name: String,
     pub event_id: Arc<str>,
     /// True if two events of this Ingestor with the same id and different bodies count as two events.
@@ -67,12 +65,11 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into the messages that carry it to a gateway of another region. `served` is the uptime of that
-/// gateway, in milliseconds, when it last answered this one. When the event arrives, that gateway compares the
-/// number with its uptime then, and so recognizes an event that was on its way for too long.
+/// Splits an event into messages. `receiver_uptime` is the uptime in milliseconds that the receiving gateway last
+/// reported: by it that gateway recognizes an event that was on its way for too long.
 pub(super) fn split_event(
     event: &Handed,
-    served: u64,
+    receiver_uptime: u64,
 ) -> impl Iterator<Item = pb::Piece> + Send + use<> {
     let header = |(name, value): &(Box<str>, Box<str>)| pb::Header {
         name: name.as_ref().to_owned(),
@@ -84,24 +81,21 @@ pub(super) fn split_event(
         event_id: event.event_id.as_ref().to_owned(),
         apart: event.apart,
         rewritten: event.rewritten,
-        traceparent: event
-            .traceparent
-            .as_ref()
-            .map(|text| text.as_ref().to_owned()),
+        traceparent: event.traceparent.as_deref().map(str::to_owned),
         headers: event.headers.iter().map(header).collect(),
         query: event.query.as_ref().to_owned(),
         body_length: u64::try_from(event.body.len()).unwrap_or(u64::MAX),
-        served: Some(served),
+        served: Some(receiver_uptime),
     };
     let mut body = event.body.clone();
     let first = pb::Piece {
         head: Some(head),
-        body: body.split_to(body.len().min(PIECE)),
+        body: body.split_to(body.len().min(PIECE_BYTES)),
     };
     let others = iter::from_fn(move || {
         (!body.is_empty()).then(|| pb::Piece {
             head: None,
-            body: body.split_to(body.len().min(PIECE)),
+            body: body.split_to(body.len().min(PIECE_BYTES)),
         })
     });
     iter::once(first).chain(others)
@@ -110,7 +104,7 @@ pub(super) fn split_event(
 /// Returns the length of an event's body, in bytes, as the event's first message (its head) says.
 pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
     let length = usize::try_from(head.body_length).ok();
-    let length = length.filter(|length| *length <= BODY);
+    let length = length.filter(|length| *length <= MAX_BODY_BYTES);
     length.ok_or(Malformed("a body has at most 32 MiB"))
 }
 
@@ -138,7 +132,6 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
 
 /// Decodes another region's answer to an event that was handed over.
 pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
-    use pb::hand_over_response::Outcome as WireOutcome;
     match response.outcome {
         Some(WireOutcome::Stored(stored))
             if stored.event_id.bytes().all(|byte| byte.is_ascii_graphic()) =>
@@ -157,7 +150,6 @@ pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, 
 
 #[must_use]
 pub(super) fn encode_outcome(outcome: Outcome) -> pb::HandOverResponse {
-    use pb::hand_over_response::Outcome as WireOutcome;
     let message = match outcome {
         Outcome::Stored { event_id, again } => WireOutcome::Stored(pb::Stored {
             event_id: event_id.as_ref().to_owned(),
@@ -196,7 +188,7 @@ mod tests {
         let mut body = first.body.to_vec();
         for piece in pieces {
             assert_eq!(piece.head, None);
-            assert!((1..=PIECE).contains(&piece.body.len()));
+            assert!((1..=PIECE_BYTES).contains(&piece.body.len()));
             body.extend_from_slice(&piece.body);
         }
         assert_eq!(body.len(), length);
@@ -211,7 +203,7 @@ mod tests {
             texts in prop::array::uniform4("[ -~]{0,9}"),
             id in "[!-~]{1,40}",
             (apart, rewritten) in any::<(bool, bool)>(),
-            length in prop::sample::select(vec![0, 1, PIECE, PIECE + 1, 3 * PIECE]),
+            length in prop::sample::select(vec![0, 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES]),
         ) {
             let [namespace, name, header, query] = texts;
             let event = Handed {
@@ -279,19 +271,14 @@ mod tests {
             (Outcome::Refused("no".to_owned()), b"\x12\x02no"),
             (Outcome::Conflict, b"\x1a\x00"),
         ] {
-            assert_eq!(encode_outcome(outcome).encode_to_vec(), written);
+            let encoded = encode_outcome(outcome.clone());
+            assert_eq!(encoded.encode_to_vec(), written);
+            assert_eq!(decode_outcome(encoded), Ok(outcome));
         }
     }
 
     #[test]
-    fn outcome_round_trips() {
-        let stored = Outcome::Stored {
-            event_id: "github/1".into(),
-            again: true,
-        };
-        for message in [stored, Outcome::Refused("full".into()), Outcome::Conflict] {
-            assert_eq!(decode_outcome(encode_outcome(message.clone())), Ok(message));
-        }
+    fn refusal_is_put_on_one_line() {
         assert_eq!(printable("a\nb\u{1b}[1m"), "a b [1m");
     }
 }

@@ -25,26 +25,24 @@ pub struct RegionState {
 /// lasts too long, new events go to other regions.
 #[derive(Debug, Default)]
 pub struct Own {
-    cores: Option<Instant>,
-    api: Option<Instant>,
+    cores_away_since: Option<Instant>,
+    api_away_since: Option<Instant>,
 }
 
 impl Own {
-    /// Returns whether this region takes events, and if not, why. `state` has what that depends on: whether the
-    /// region is drained, whether this gateway's journal has room and is read by cores, and whether the API server
-    /// answers.
+    /// Returns whether this region takes events in this `state`, and if not, why.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
-        let cores = is_away_too_long(&mut self.cores, now, state.cores);
-        let api = is_away_too_long(&mut self.api, now, state.api);
-        let long = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
+        let cores_gone = is_away_too_long(&mut self.cores_away_since, now, state.cores);
+        let api_gone = is_away_too_long(&mut self.api_away_since, now, state.api);
+        let outage = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
         let refuses = if state.drained {
             Some("it is drained".to_owned())
         } else if let Some(why) = state.full {
             Some(why)
-        } else if api {
-            Some(long("its API has been away"))
+        } else if api_gone {
+            Some(outage("its API has been away"))
         } else {
-            cores.then(|| long("no core has read its journal"))
+            cores_gone.then(|| outage("no core has read its journal"))
         };
         Availability {
             // The journal and the connections to cores and API are this gateway's own; other gateways of the
@@ -55,14 +53,14 @@ impl Own {
     }
 }
 
-/// Returns whether the cores or the API server have been away for too long. `since` keeps when that began.
-fn is_away_too_long(since: &mut Option<Instant>, now: Instant, is_there: bool) -> bool {
-    if is_there {
-        *since = None;
+/// Returns whether the cores or the API server have been away for too long, and keeps `away_since` up to date.
+fn is_away_too_long(away_since: &mut Option<Instant>, now: Instant, is_present: bool) -> bool {
+    if is_present {
+        *away_since = None;
         return false;
     }
-    let since = *since.get_or_insert(now);
-    now.saturating_duration_since(since) >= OUTAGE_GRACE
+    let away_since = *away_since.get_or_insert(now);
+    now.saturating_duration_since(away_since) >= OUTAGE_GRACE
 }
 
 #[cfg(test)]
@@ -102,22 +100,17 @@ mod tests {
 
     #[test]
     fn full_journal_is_local_but_drain_is_not() {
-        let full = RegionState {
+        let mut state = RegionState {
             full: Some("it is full".to_owned()),
             ..WELL
         };
         let mut own = Own::default();
         let now = SystemClock.instant();
-        let availability = own.standing(now, full.clone());
+        let availability = own.standing(now, state.clone());
         assert_eq!(availability.refuses.as_deref(), Some("it is full"));
         assert!(availability.alone);
-        let drained = own.standing(
-            now,
-            RegionState {
-                drained: true,
-                ..full
-            },
-        );
+        state.drained = true;
+        let drained = own.standing(now, state);
         assert_eq!(drained.refuses.as_deref(), Some("it is drained"));
         assert!(!drained.alone);
     }

@@ -13,50 +13,48 @@ use coordination::{
 
 /// Keys of the annotations on Leases.
 mod key {
-    /// Annotation with the UID of the Pod that last wrote the Lease.
+    /// The UID of the Pod that last wrote the Lease.
     pub(super) const POD_UID: &str = "zen.io/pod-uid";
-    /// Annotation with the term. The leader Lease has the present term, if that is too large for the field
-    /// `leaseTransitions`. A member Lease has the highest term that the member has seen or heard of.
+    /// The term. The leader Lease has the present term, if that is too large for the field `leaseTransitions`. A member
+    /// Lease has the highest term that the member has seen or heard of.
     pub(super) const TERM: &str = "zen.io/term";
-    /// Annotation with the number of times that the Lease was renewed.
     pub(super) const RENEWALS: &str = "zen.io/renewals";
-    /// Annotation on a released leader Lease: the replica that should take it first.
+    /// On a released leader Lease: the replica that should take it first.
     pub(super) const HEIR: &str = "zen.io/heir";
-    /// Annotation with a random number that a process writes into its member Lease when it joins the fleet. By it
-    /// the process can tell the Lease from one that another process with the same Pod name has written.
+    /// A random number that a process writes into its member Lease when it joins the fleet. By it the process can tell
+    /// the Lease from one that another process with the same Pod name has written.
     pub(super) const CLAIM: &str = "zen.io/claim";
-    /// Annotation with the address at which other replicas reach the pod.
+    /// The address at which other replicas reach the pod.
     pub(super) const ADDRESS: &str = "zen.io/address";
     pub(super) const REGION: &str = "zen.io/region";
     pub(super) const ZONE: &str = "zen.io/zone";
     pub(super) const WEIGHT: &str = "zen.io/weight";
     pub(super) const BUILD: &str = "zen.io/build";
     pub(super) const PROTOCOL: &str = "zen.io/protocol";
-    /// Annotation that says whether the pod has read the Kubernetes objects that it needs, such as Ingestors, into
-    /// its caches. Only then may it own buckets or lead the fleet.
+    /// Whether the pod has filled its caches. Only then may it own buckets or lead the fleet.
     pub(super) const READY: &str = "zen.io/ready";
     pub(super) const DRAINING: &str = "zen.io/draining";
-    /// Annotation with the highest version of the ShardMap that the pod has seen or heard of.
+    /// The highest version of the ShardMap that the pod has seen or heard of.
     pub(super) const SEEN: &str = "zen.io/shardmap-version";
-    /// Annotation with the version of the ShardMap at which the pod has stopped work on all its buckets that are to
-    /// move.
+    /// The version of the ShardMap at which the pod has stopped work on all its buckets that are to move.
     pub(super) const RELEASED: &str = "zen.io/released";
-    /// Annotation with the state of the replica: Live, Marked (declared dead) or Gone (it has left).
+    /// The state of the replica: Live, Marked (declared dead) or Gone (it has left).
     pub(super) const LIFE: &str = "zen.io/life";
-    /// Annotation with the name of another replica that asks whether this one lives.
+    /// The name of another replica that asks whether this one lives.
     pub(super) const CHALLENGE: &str = "zen.io/challenged-by";
 }
 
 /// Maximum length of an annotation on a Lease that is read, in bytes: more than any name, address or build has.
-const LONGEST: usize = 512;
+const MAX_ANNOTATION_BYTES: usize = 512;
 
 // === writing ===
 
 /// Encodes the leader Lease. `leaseTransitions` holds the term if that fits into its 32 bits.
-pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
+pub(super) fn encode_leader(record: &LeaderRecord, duration: Seconds) -> Value {
     let transitions = i32::try_from(record.term).unwrap_or(i32::MAX);
-    let mut notes = Map::new();
-    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+    let mut annotations = Map::new();
+    let mut annotation =
+        |key: &str, value: String| annotations.insert(key.to_owned(), json!(value));
     annotation(key::POD_UID, record.pod_uid.to_string());
     annotation(key::RENEWALS, record.renewals.to_string());
     if record.term != u64::try_from(transitions).unwrap_or_default() {
@@ -66,19 +64,20 @@ pub(super) fn leader(record: &LeaderRecord, lease: Seconds) -> Value {
         annotation(key::HEIR, heir.to_string());
     }
     let mut spec = json!({
-        "leaseDurationSeconds": lease.0,
+        "leaseDurationSeconds": duration.0,
         "leaseTransitions": transitions,
         "renewTime": micro_time(record.renewed),
     });
     if let (Some(holder), Some(spec)) = (&record.holder, spec.as_object_mut()) {
         spec.insert("holderIdentity".to_owned(), json!(holder.to_string()));
     }
-    object(notes, spec)
+    lease_json(annotations, spec)
 }
 
-pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Value {
-    let mut notes = Map::new();
-    let mut annotation = |key: &str, value: String| notes.insert(key.to_owned(), json!(value));
+pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_owned: bool) -> Value {
+    let mut annotations = Map::new();
+    let mut annotation =
+        |key: &str, value: String| annotations.insert(key.to_owned(), json!(value));
     annotation(key::POD_UID, record.pod_uid.to_string());
     annotation(key::RENEWALS, record.renewals.to_string());
     annotation(key::CLAIM, format!("{:016x}", record.claim));
@@ -101,14 +100,15 @@ pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Valu
     }
     let spec = json!({
         "holderIdentity": record.holder.to_string(),
-        "leaseDurationSeconds": lease.0,
+        "leaseDurationSeconds": duration.0,
         "renewTime": micro_time(record.renewed),
     });
-    let mut value = object(notes, spec);
+    let mut value = lease_json(annotations, spec);
     // Where a holder is marked after its Lease was deleted, the UID of its Pod isn't known, and the
     // API server refuses an owner without one.
-    let owned = owned && !record.pod_uid.is_empty();
-    if owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
+    let is_pod_owned = is_pod_owned && !record.pod_uid.is_empty();
+    if is_pod_owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut)
+    {
         let owner = json!([{
             "apiVersion": "v1",
             "kind": "Pod",
@@ -120,7 +120,7 @@ pub(super) fn member(record: &MemberRecord, lease: Seconds, owned: bool) -> Valu
     value
 }
 
-fn object(annotations: Map<String, Value>, spec: Value) -> Value {
+fn lease_json(annotations: Map<String, Value>, spec: Value) -> Value {
     json!({
         "apiVersion": "coordination.k8s.io/v1",
         "kind": "Lease",
@@ -149,8 +149,7 @@ fn micro_time(moment: Moment) -> String {
 
 // === reading ===
 
-/// Decodes the leader Lease.
-pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
+pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
     let holder = lease.spec("holderIdentity").and_then(Value::as_str);
@@ -166,7 +165,7 @@ pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
         pod_uid: lease.text(key::POD_UID)?,
         term,
         renewals: lease.number(key::RENEWALS)?,
-        renewed: lease.renewed()?,
+        renewed: lease.renew_time()?,
         heir: lease
             .annotation(key::HEIR)
             .map(|text| parse_holder(key::HEIR, text))
@@ -175,7 +174,7 @@ pub(super) fn read_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
 }
 
 /// Decodes the member Lease of `pod`.
-pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, Malformed> {
+pub(super) fn decode_member(value: &Value, pod: &PodName) -> Result<MemberRecord, Malformed> {
     let lease = Lease(value);
     let text = lease.spec("holderIdentity").and_then(Value::as_str);
     let text = text.ok_or(Malformed::Missing("spec.holderIdentity"))?;
@@ -189,14 +188,14 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
     }
     let claim = lease.required(key::CLAIM)?;
     let wrong_claim = |_| Malformed::wrong(key::CLAIM, claim, "must be 64 bits in hexadecimal");
-    let found = lease.required(key::LIFE)?;
-    let life = match found {
+    let life_text = lease.required(key::LIFE)?;
+    let life = match life_text {
         "Live" => Life::Live,
         "Marked" => Life::Marked,
         "Gone" => Life::Gone,
         _ => {
             let expected = "must be Live, Marked or Gone";
-            return Err(Malformed::wrong(key::LIFE, found, expected));
+            return Err(Malformed::wrong(key::LIFE, life_text, expected));
         }
     };
     let challenge = lease.annotation(key::CHALLENGE);
@@ -217,7 +216,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
         term: lease.number_or_0(key::TERM)?,
         released: lease.number_or_0(key::RELEASED)?,
         renewals: lease.number(key::RENEWALS)?,
-        renewed: lease.renewed()?,
+        renewed: lease.renew_time()?,
         life,
         challenge: challenge
             .map(|text| parse_holder(key::CHALLENGE, text))
@@ -228,7 +227,7 @@ pub(super) fn read_member(value: &Value, pod: &PodName) -> Result<MemberRecord, 
 
 fn parse_holder(field: &'static str, text: &str) -> Result<Holder, Malformed> {
     text.parse()
-        .map_err(|_not| Malformed::wrong(field, text, "must be `pod#incarnation`"))
+        .map_err(|_invalid| Malformed::wrong(field, text, "must be `pod#incarnation`"))
 }
 
 /// A Lease as JSON, with methods to read its fields.
@@ -241,13 +240,13 @@ impl<'v> Lease<'v> {
     }
 
     fn annotation(self, key: &str) -> Option<&'v str> {
-        let notes = self.0.get("metadata")?.get("annotations")?;
-        notes.get(key)?.as_str()
+        let annotations = self.0.get("metadata")?.get("annotations")?;
+        annotations.get(key)?.as_str()
     }
 
     fn required(self, key: &'static str) -> Result<&'v str, Malformed> {
         let text = self.annotation(key).ok_or(Malformed::Missing(key))?;
-        if text.len() > LONGEST {
+        if text.len() > MAX_ANNOTATION_BYTES {
             return Err(Malformed::wrong(key, text, "is longer than 512 bytes"));
         }
         Ok(text)
@@ -260,7 +259,7 @@ impl<'v> Lease<'v> {
     fn parsed<T: FromStr>(self, key: &'static str, expected: &'static str) -> Result<T, Malformed> {
         let text = self.required(key)?;
         text.parse()
-            .map_err(|_not| Malformed::wrong(key, text, expected))
+            .map_err(|_invalid| Malformed::wrong(key, text, expected))
     }
 
     fn number(self, key: &'static str) -> Result<u64, Malformed> {
@@ -276,13 +275,13 @@ impl<'v> Lease<'v> {
         self.annotation(key).map_or(Ok(0), |_| self.number(key))
     }
 
-    fn renewed(self) -> Result<Moment, Malformed> {
+    fn renew_time(self) -> Result<Moment, Malformed> {
         const FIELD: &str = "spec.renewTime";
         let text = self.spec("renewTime").and_then(Value::as_str);
         let text = text.ok_or(Malformed::Missing(FIELD))?;
         let time: jiff::Timestamp = text
             .parse()
-            .map_err(|_not| Malformed::wrong(FIELD, text, "must be a time in RFC 3339"))?;
+            .map_err(|_invalid| Malformed::wrong(FIELD, text, "must be a time in RFC 3339"))?;
         Ok(Moment(
             u64::try_from(time.as_microsecond()).unwrap_or_default(),
         ))

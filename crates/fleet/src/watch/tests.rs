@@ -11,11 +11,11 @@ use coordination::port::{Record, Stored};
 #[derive(Clone, Default)]
 struct Script {
     answers: Arc<Mutex<VecDeque<(u16, String)>>>,
-    asked: Arc<Mutex<Vec<String>>>,
+    paths: Arc<Mutex<Vec<String>>>,
 }
 
 impl Script {
-    fn of(answers: impl IntoIterator<Item = (u16, String)>) -> Self {
+    fn new(answers: impl IntoIterator<Item = (u16, String)>) -> Self {
         let script = Self::default();
         script.answers.lock().extend(answers);
         script
@@ -27,7 +27,7 @@ impl Script {
             let script = script.clone();
             async move {
                 let path = request.uri().to_string();
-                script.asked.lock().push(path);
+                script.paths.lock().push(path);
                 let next = script.answers.lock().pop_front();
                 let Some((status, body)) = next else {
                     return std::future::pending().await;
@@ -41,43 +41,33 @@ impl Script {
     }
 }
 
-fn place() -> FleetNames {
-    FleetNames {
-        namespace: "ns".into(),
-        release: "zen".into(),
-        owned: false,
-    }
-}
-
 fn lease(name: &str, version: &str) -> Value {
     json!({"metadata": {"name": name, "resourceVersion": version, "uid": "u"}, "spec": {}})
 }
 
 fn list(version: &str, next: &str, items: &[Value]) -> (u16, String) {
     let metadata = json!({"resourceVersion": version, "continue": next});
-    (
-        200,
-        json!({"metadata": metadata, "items": items}).to_string(),
-    )
+    let list = json!({"metadata": metadata, "items": items});
+    (200, list.to_string())
 }
 
-fn events(of: &[(&str, Value)]) -> (u16, String) {
-    let lines = of.iter().map(|(kind, object)| {
-        let mut line = json!({"type": kind, "object": object}).to_string();
-        line.push('\n');
-        line
-    });
-    (200, lines.collect())
+fn events(events: &[(&str, Value)]) -> (u16, String) {
+    let line =
+        |(kind, object): &(&str, Value)| json!({"type": kind, "object": object}).to_string() + "\n";
+    (200, events.iter().map(line).collect())
 }
 
-/// Runs a watch until the simulated API server has given all its answers, and returns what the watch reported, in a
-/// few words each.
-async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
-    let (inputs, mut heard) = mpsc::channel(64);
+/// Runs a watch until the script has no more answers, and returns what the watch reported, separated by commas.
+async fn inputs(kind: Kind, script: &Script) -> String {
+    let (inputs, mut received) = mpsc::channel(64);
     let watch = Watch {
         kind,
         client: script.client(),
-        place: place(),
+        names: FleetNames {
+            namespace: "ns".into(),
+            release: "zen".into(),
+            owned: false,
+        },
         inputs,
         metrics: Metrics::register(&Registry::new()).unwrap(),
     };
@@ -91,9 +81,9 @@ async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
         stop.cancel();
     };
     tokio::join!(watch.run(stop.clone()), done);
-    let mut all = Vec::new();
-    while let Ok(input) = heard.try_recv() {
-        all.push(match input {
+    let mut summaries = Vec::new();
+    while let Ok(input) = received.try_recv() {
+        summaries.push(match input {
             Input::Current => "current".to_owned(),
             Input::Seen { object, stored } => {
                 let version = stored.map(|stored: Stored| {
@@ -105,17 +95,14 @@ async fn inputs(kind: Kind, script: &Script) -> Vec<String> {
             other => panic!("{other:?}"),
         });
     }
-    all
+    summaries.join(", ")
 }
 
 #[tokio::test(start_paused = true)]
 async fn lists_in_pages_and_resumes() {
-    let script = Script::of([
-        list(
-            "10",
-            "a b",
-            &[lease("zen-leader", "1"), lease("other-leader", "2")],
-        ),
+    let first_page = [lease("zen-leader", "1"), lease("other-leader", "2")];
+    let script = Script::new([
+        list("10", "a b", &first_page),
         list("10", "", &[lease("zen-member-core-0", "3")]),
         events(&[
             ("MODIFIED", lease("zen-leader", "11")),
@@ -127,15 +114,9 @@ async fn lists_in_pages_and_resumes() {
         events(&[("MODIFIED", lease("zen-leader", "30"))]),
     ]);
     let all = inputs(Kind::Leases, &script).await;
-    let expected = [
-        "Leader 1",
-        "Member(core-0) 3",
-        "Leader 11",
-        "Member(core-0) gone",
-        "Leader 30",
-    ];
+    let expected = "Leader 1, Member(core-0) 3, Leader 11, Member(core-0) gone, Leader 30";
     assert_eq!(all, expected);
-    let asked = script.asked.lock().clone();
+    let asked = script.paths.lock().clone();
     assert!(asked[1].ends_with("&continue=a%20b"), "{}", asked[1]);
     let versions: Vec<_> = asked
         .iter()
@@ -148,7 +129,7 @@ async fn lists_in_pages_and_resumes() {
 async fn expired_version_relists_and_reports_deletions() {
     let expired = json!({"kind": "Status", "code": 410, "reason": "Expired"});
     let before = [lease("zen-leader", "1"), lease("zen-member-core-0", "2")];
-    let script = Script::of([
+    let script = Script::new([
         list("10", "", &before),
         events(&[("ERROR", expired)]),
         list("90", "", &[lease("zen-leader", "80")]),
@@ -156,19 +137,13 @@ async fn expired_version_relists_and_reports_deletions() {
         list("95", "", &[lease("zen-leader", "80")]),
     ]);
     let all = inputs(Kind::Leases, &script).await;
-    let expected = [
-        "Leader 1",
-        "Member(core-0) 2",
-        "Leader 80",
-        "Member(core-0) gone",
-        "Leader 80",
-    ];
+    let expected = "Leader 1, Member(core-0) 2, Leader 80, Member(core-0) gone, Leader 80";
     assert_eq!(all, expected);
 }
 
 #[tokio::test(start_paused = true)]
 async fn garbled_event_restarts_the_watch() {
-    let script = Script::of([
+    let script = Script::new([
         (200, "<html>".to_owned()),
         (200, "{}".to_owned()),
         list("10", "", &[]),
@@ -185,12 +160,12 @@ async fn garbled_event_restarts_the_watch() {
             ("ADDED", lease("zen-leader", "12")),
         ]),
     ]);
-    assert_eq!(inputs(Kind::Leases, &script).await, ["Leader 12"]);
+    assert_eq!(inputs(Kind::Leases, &script).await, "Leader 12");
 }
 
 #[tokio::test(start_paused = true)]
 async fn reports_missing_map_and_bookmarks() {
-    let script = Script::of([
+    let script = Script::new([
         list("10", "", &[]),
         events(&[
             ("ADDED", lease("zen", "11")),
@@ -199,9 +174,6 @@ async fn reports_missing_map_and_bookmarks() {
         ]),
     ]);
     let all = inputs(Kind::Map, &script).await;
-    assert_eq!(
-        all,
-        ["Map gone", "current", "Map 11", "current", "Map gone"]
-    );
-    assert!(script.asked.lock()[0].contains("fieldSelector=metadata.name%3Dzen"));
+    assert_eq!(all, "Map gone, current, Map 11, current, Map gone");
+    assert!(script.paths.lock()[0].contains("fieldSelector=metadata.name%3Dzen"));
 }

@@ -16,8 +16,7 @@ pub(crate) struct RereadQueue {
 
 impl RereadQueue {
     pub(crate) fn push(&self, name: &str) {
-        let mut names = self.names.lock();
-        names.insert(name.to_owned());
+        self.names.lock().insert(name.to_owned());
         self.pushed.notify_one();
     }
 
@@ -27,8 +26,7 @@ impl RereadQueue {
     }
 
     pub(super) fn take(&self) -> BTreeSet<String> {
-        let mut names = self.names.lock();
-        std::mem::take(&mut *names)
+        std::mem::take(&mut *self.names.lock())
     }
 }
 
@@ -48,12 +46,12 @@ impl DirectReads {
     /// number counts as new.
     pub(super) fn is_outdated(&mut self, reported: &ObjectMeta) -> bool {
         let name = reported.name.as_deref().unwrap_or_default();
-        let Some(read) = self.0.get(name) else {
+        let Some(read_version) = self.0.get(name) else {
             return false;
         };
         let version = reported.resource_version.as_deref();
         let version = version.and_then(|version| version.parse::<u64>().ok());
-        if version.is_some_and(|version| version <= *read) {
+        if version.is_some_and(|version| version <= *read_version) {
             return true;
         }
         self.0.remove(name);
@@ -74,18 +72,15 @@ mod tests {
         };
         let mut reads = DirectReads::default();
         reads.record("a", 10);
-        for (name, version, old) in [
+        for (name, version, expected) in [
             ("b", "3", false),
             ("a", "9", true),
             ("a", "10", true),
             ("a", "11", false),
             ("a", "9", false),
         ] {
-            assert_eq!(
-                reads.is_outdated(&reported(name, version)),
-                old,
-                "{name} {version}"
-            );
+            let is_outdated = reads.is_outdated(&reported(name, version));
+            assert_eq!(is_outdated, expected, "{name} {version}");
         }
     }
 }

@@ -37,6 +37,7 @@ pub struct Retirement {
 
 /// A gateway that can retire: it accepts no more events, and cores finish those that it has.
 pub trait Retiring: Send + Sync + fmt::Debug + 'static {
+    /// Returns how far the retirement is.
     fn standing(&self) -> Retirement;
 
     /// Retires the gateway: it accepts no more events, not even after a restart. If `end` is set, the process ends
@@ -55,15 +56,13 @@ pub trait Retiring: Send + Sync + fmt::Debug + 'static {
 }
 
 #[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct RetireQuery {
-    #[serde(default)]
     end: bool,
-    #[serde(default)]
     undo: bool,
 }
 
-/// Returns the routes of `/retire`, by which a gateway is told to accept no more events, so that it can be removed.
-/// They need `token`.
+/// Returns the routes of `/retire`, which need `token`.
 pub fn routes(gateway: Arc<dyn Retiring>, token: Token) -> Router {
     Router::new()
         .route("/retire", get(standing).post(retire))
@@ -79,7 +78,7 @@ async fn retire(
     State(gateway): State<Arc<dyn Retiring>>,
     Query(query): Query<RetireQuery>,
 ) -> Response {
-    let done = if query.undo {
+    let result = if query.undo {
         // Says whether there was anything to take back.
         gateway.undo().map(|retired| Retirement {
             retired,
@@ -88,11 +87,12 @@ async fn retire(
     } else {
         gateway.retire(query.end).map(|()| gateway.standing())
     };
-    match done {
-        Ok(standing) => Json(standing).into_response(),
+    match result {
+        Ok(retirement) => Json(retirement).into_response(),
         Err(error) => {
-            let why = format!("change the retirement beside the journal: {error}; it is as it was");
-            ErrorResponse(StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
+            let detail =
+                format!("change the retirement beside the journal: {error}; it is as it was");
+            ErrorResponse(StatusCode::INTERNAL_SERVER_ERROR, detail).into_response()
         }
     }
 }

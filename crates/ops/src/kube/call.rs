@@ -31,21 +31,17 @@ pub struct Call {
     pub object: String,
     /// Path and query of the URL.
     pub uri: String,
-    /// `Content-Type` of the body.
     pub content_type: &'static str,
     /// Body of the request; empty for a read.
     pub body: Bytes,
 }
 
-/// Media type JSON, that of most bodies.
 pub const JSON: &str = "application/json";
 
-/// Media type of a JSON merge patch.
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 
 impl Call {
-    /// Creates a request without a body. `object` names the object in error messages, and `uri` is the path and query
-    /// of the URL.
+    /// Creates a request without a body.
     #[must_use]
     pub fn new(verb: Verb, object: impl Into<String>, uri: impl Into<String>) -> Self {
         Self {
@@ -74,7 +70,7 @@ impl Call {
         }
     }
 
-    fn failed(&self, cause: Cause) -> Failure {
+    fn failure(&self, cause: Cause) -> Failure {
         Failure {
             verb: self.verb,
             object: self.object.clone(),
@@ -88,28 +84,32 @@ impl Call {
 /// # Errors
 /// The API server answers with another status than 2xx, or not within [`TIME_LIMIT`].
 pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
-    exchange_in_time(client, call, &[])
-        .await
-        .map(|(_, body)| body)
+    send_as(client, call, &[]).await
 }
 
 /// Sends a request as [`send`] does, but impersonates the first of these users who may do it.
-///
-/// # Errors
-/// The request fails, as in [`send`].
 pub async fn send_as(client: &Client, call: Call, users: &[String]) -> Result<Bytes, Failure> {
-    let answer = exchange_in_time(client, call, users).await;
-    answer.map(|(_, body)| body)
+    let response = exchange_in_time(client, &call, users).await?;
+    Ok(response.into_body())
 }
 
 async fn exchange_in_time(
     client: &Client,
-    call: Call,
+    call: &Call,
     users: &[String],
-) -> Result<(HeaderMap, Bytes), Failure> {
-    let answer = tokio::time::timeout(TIME_LIMIT, exchange(client, &call, users)).await;
-    let outcome = answer.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
-    outcome.map_err(|cause| call.failed(cause))
+) -> Result<Response<Bytes>, Failure> {
+    let exchange = async {
+        let (head, body) = begin(client, call, users).await?.into_parts();
+        let body = read_body(body).await?;
+        if head.status.is_success() {
+            return Ok(Response::from_parts(head, body));
+        }
+        let retry_after = retry_after(&head.headers);
+        Err(Cause::from_answer(head.status.as_u16(), retry_after, &body))
+    };
+    let timed = tokio::time::timeout(TIME_LIMIT, exchange).await;
+    let outcome = timed.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
+    outcome.map_err(|cause| call.failure(cause))
 }
 
 /// Sends a request and reads the object in a 2xx answer.
@@ -121,9 +121,6 @@ pub async fn send_for<T: DeserializeOwned>(client: &Client, call: Call) -> Resul
 }
 
 /// Reads one object from the API server with a quorum read, never from a cache that may lag.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
 pub async fn get<K>(client: &Client, namespace: Option<&str>, name: &str) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -138,9 +135,6 @@ where
 
 /// Reads all objects of a kind in a namespace from the API server with a quorum read. Objects that this release
 /// can't decode are left out.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
 pub async fn list<K>(client: &Client, namespace: &str) -> Result<Vec<K>, Failure>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
@@ -161,37 +155,15 @@ where
         .collect())
 }
 
-/// Sends a request to the API server and reads the JSON of its answer, as [`send_for`] does. Also returns the
-/// server's time when it answered; `None` if the answer has no date.
-///
-/// # Errors
-/// The request fails, as in [`send_for`].
+/// Does what [`send_for`] does, and also returns the server's time if the answer has a date.
 pub async fn send_for_dated<T: DeserializeOwned>(
     client: &Client,
     call: Call,
 ) -> Result<(T, Option<Millis>), Failure> {
-    let (verb, object) = (call.verb, call.object.clone());
-    let (headers, body) = exchange_in_time(client, call, &[]).await?;
-    let read = serde_json::from_slice(&body).map_err(|error| Failure {
-        verb,
-        object,
-        cause: Cause::Garbled(error.to_string()),
-    });
-    Ok((read?, date::of(&headers)))
-}
-
-async fn exchange(
-    client: &Client,
-    call: &Call,
-    users: &[String],
-) -> Result<(HeaderMap, Bytes), Cause> {
-    let (head, body) = begin(client, call, users).await?.into_parts();
-    let body = read_body(body).await?;
-    if head.status.is_success() {
-        return Ok((head.headers, body));
-    }
-    let retry_after = retry_after(&head.headers);
-    Err(Cause::from_answer(head.status.as_u16(), retry_after, &body))
+    let response = exchange_in_time(client, &call, &[]).await?;
+    let object = serde_json::from_slice(response.body())
+        .map_err(|error| call.failure(Cause::Garbled(error.to_string())))?;
+    Ok((object, date::of(response.headers())))
 }
 
 /// Sends a request, and impersonates the first of these users who may do it, if any are given. Returns whatever the
@@ -201,22 +173,22 @@ pub async fn begin(
     call: &Call,
     users: &[String],
 ) -> Result<Response<Body>, Cause> {
-    let Some((last, others)) = users.split_last() else {
+    let Some((last_user, first_users)) = users.split_last() else {
         return begin_as(client, call, None).await;
     };
-    for user in others {
-        let answer = begin_as(client, call, Some(user)).await?;
-        if answer.status() != StatusCode::FORBIDDEN {
-            return Ok(answer);
+    for user in first_users {
+        let response = begin_as(client, call, Some(user)).await?;
+        if response.status() != StatusCode::FORBIDDEN {
+            return Ok(response);
         }
-        let (head, body) = answer.into_parts();
+        let (head, body) = response.into_parts();
         let body = read_body(body).await?;
         // An admission policy or a quota has other words, and would refuse the next user, too.
         if !String::from_utf8_lossy(&body).contains(" cannot ") {
             return Ok(Response::from_parts(head, Body::from(body)));
         }
     }
-    begin_as(client, call, Some(last)).await
+    begin_as(client, call, Some(last_user)).await
 }
 
 async fn begin_as(
@@ -238,25 +210,24 @@ async fn begin_as(
     client.send(request).await.map_err(cause_of)
 }
 
-/// Reads the rest of the body of an API server's answer.
 async fn read_body(body: Body) -> Result<Bytes, Cause> {
     let body = body.collect().await.map_err(cause_of)?;
     Ok(body.to_bytes())
 }
 
-/// Reads the rest of the body of an API server's answer. Returns `None` if it is longer than `most` bytes.
-pub async fn read_within(mut body: Body, most: usize) -> Result<Option<Bytes>, Cause> {
-    let mut whole = BytesMut::new();
+/// Reads the rest of the body of an API server's answer. Returns `None` if it is longer than `max_bytes` bytes.
+pub async fn read_within(mut body: Body, max_bytes: usize) -> Result<Option<Bytes>, Cause> {
+    let mut buffer = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(cause_of)?.into_data() else {
             continue;
         };
-        if whole.len() + data.len() > most {
+        if buffer.len() + data.len() > max_bytes {
             return Ok(None);
         }
-        whole.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok(Some(whole.freeze()))
+    Ok(Some(buffer.freeze()))
 }
 
 /// Encodes a byte for the query of a URL, such as `%20`.
@@ -282,19 +253,15 @@ fn cause_of(error: kube::Error) -> Cause {
 /// Returns the text of an error and of its sources. With hyper, only a source says "connection refused".
 fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        let words = inner.to_string();
-        if !text.contains(&words) {
-            text.push_str(": ");
-            text.push_str(&words);
+    for source in std::iter::successors(error.source(), |error| error.source()) {
+        let message = source.to_string();
+        if !text.contains(&message) {
+            text.extend([": ", &message]);
         }
-        source = inner.source();
     }
     text
 }
 
-/// Returns the seconds in an answer's header `Retry-After`.
 pub fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let value = headers.get(header::RETRY_AFTER)?;
     value.to_str().ok()?.trim().parse().ok()

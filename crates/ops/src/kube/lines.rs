@@ -7,12 +7,11 @@ use http_body_util::BodyExt as _;
 /// Maximum length of a line in an API server's answer, in bytes, unless [`Lines::cut_at`] sets another. The largest
 /// object in etcd has 1.5 MiB. As JSON it may be six times as long, because a control character takes six bytes
 /// there.
-const MOST: usize = 10 * 1024 * 1024;
+const DEFAULT_MAX_BYTES: usize = 10 * 1024 * 1024;
 
 /// Error that interrupts reading the body of an answer.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Error for a line in an API server's answer that is longer than the limit.
 #[derive(Debug, thiserror::Error)]
 #[error("a line is longer than {0} bytes")]
 struct TooLong(usize);
@@ -20,27 +19,24 @@ struct TooLong(usize);
 /// Treatment of a line that is longer than the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Overflow {
-    /// Reading stops with an error, and the rest of the API server's answer isn't read.
-    Fails,
-    /// The line is cut to the limit.
-    IsCut,
+    Fail,
+    Truncate,
 }
 
 #[derive(Debug)]
 pub struct Lines<B> {
     body: B,
     buffer: BytesMut,
-    /// Number of bytes at the beginning of the buffer that are known to have no line end, and aren't searched
-    /// again.
+    /// Number of bytes at the start of the buffer that are known to have no line end.
     scanned: usize,
-    most: usize,
+    max_bytes: usize,
     overflow: Overflow,
     /// True if the last line that was returned is cut.
     is_cut: bool,
     /// True if the rest of a line that was cut is still to come and must be skipped.
-    skips: bool,
+    skip_to_line_end: bool,
     /// Returns a last line that has no line end.
-    has_rest: bool,
+    keep_unterminated: bool,
 }
 
 impl<B> Lines<B>
@@ -53,32 +49,27 @@ where
             body,
             buffer: BytesMut::new(),
             scanned: 0,
-            most: MOST,
-            overflow: Overflow::Fails,
+            max_bytes: DEFAULT_MAX_BYTES,
+            overflow: Overflow::Fail,
             is_cut: false,
-            skips: false,
-            has_rest: false,
+            skip_to_line_end: false,
+            keep_unterminated: false,
         }
     }
 
-    /// Cuts lines that are longer than `most` bytes, instead of failing.
+    /// Cuts lines that are longer than `max_bytes` bytes, instead of failing.
     #[must_use]
-    pub fn cut_at(self, most: usize) -> Self {
-        let overflow = Overflow::IsCut;
-        Self {
-            most,
-            overflow,
-            ..self
-        }
+    pub fn cut_at(mut self, max_bytes: usize) -> Self {
+        self.max_bytes = max_bytes;
+        self.overflow = Overflow::Truncate;
+        self
     }
 
     /// Sets whether to return a last line that has no line end.
     #[must_use]
-    pub fn with_rest(self, counts: bool) -> Self {
-        Self {
-            has_rest: counts,
-            ..self
-        }
+    pub fn with_rest(mut self, keep_unterminated: bool) -> Self {
+        self.keep_unterminated = keep_unterminated;
+        self
     }
 
     /// Returns whether the last line that was returned is cut.
@@ -90,37 +81,39 @@ where
     /// dropped, unless [`with_rest`](Self::with_rest) was set.
     pub async fn next(&mut self) -> Result<Option<BytesMut>, Error> {
         loop {
-            let rest = self.buffer.get(self.scanned..).unwrap_or_default();
-            if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let unscanned = self.buffer.get(self.scanned..).unwrap_or_default();
+            if let Some(end) = unscanned.iter().position(|byte| *byte == b'\n') {
                 let mut line = self.buffer.split_to(self.scanned + end + 1);
                 self.scanned = 0;
-                if std::mem::take(&mut self.skips) {
+                if std::mem::take(&mut self.skip_to_line_end) {
                     continue;
                 }
                 line.truncate(line.trim_ascii_end().len());
                 if line.is_empty() {
                     continue;
                 }
-                self.is_cut =
-                    self.overflow == Overflow::IsCut && truncate_at_char(&mut line, self.most);
+                self.is_cut = self.overflow == Overflow::Truncate
+                    && truncate_at_char(&mut line, self.max_bytes);
                 return Ok(Some(line));
             }
-            if self.skips {
+            if self.skip_to_line_end {
                 self.buffer.clear();
             }
             self.scanned = self.buffer.len();
-            if self.scanned > self.most {
-                if self.overflow == Overflow::Fails {
-                    return Err(TooLong(self.most).into());
+            if self.scanned > self.max_bytes {
+                if self.overflow == Overflow::Fail {
+                    return Err(TooLong(self.max_bytes).into());
                 }
                 let mut line = std::mem::take(&mut self.buffer);
                 self.scanned = 0;
-                (self.is_cut, self.skips) = (truncate_at_char(&mut line, self.most), true);
+                (self.is_cut, self.skip_to_line_end) =
+                    (truncate_at_char(&mut line, self.max_bytes), true);
                 return Ok(Some(line));
             }
             let Some(frame) = self.body.frame().await else {
-                let counts = std::mem::take(&mut self.has_rest) && !self.buffer.is_empty();
-                if !counts {
+                let has_last_line =
+                    std::mem::take(&mut self.keep_unterminated) && !self.buffer.is_empty();
+                if !has_last_line {
                     return Ok(None);
                 }
                 self.buffer.extend_from_slice(b"\n");
@@ -133,16 +126,18 @@ where
     }
 }
 
-/// Cuts a line to `most` bytes, or to a little less so that no character is cut in two. Returns whether the line
+/// Cuts a line to `max_bytes` bytes, or to a little less so that no character is cut in two. Returns whether the line
 /// was longer.
-fn truncate_at_char(line: &mut BytesMut, most: usize) -> bool {
-    if line.len() <= most {
+fn truncate_at_char(line: &mut BytesMut, max_bytes: usize) -> bool {
+    if line.len() <= max_bytes {
         return false;
     }
-    let begins = |at: usize| line.get(at).is_none_or(|byte| byte & 0xc0 != 0x80);
+    let is_char_boundary = |index: usize| line.get(index).is_none_or(|byte| byte & 0xc0 != 0x80);
     // A character has four bytes at most.
-    let end = (most.saturating_sub(3)..=most).rev().find(|at| begins(*at));
-    line.truncate(end.unwrap_or(most));
+    let end = (max_bytes.saturating_sub(3)..=max_bytes)
+        .rev()
+        .find(|index| is_char_boundary(*index));
+    line.truncate(end.unwrap_or(max_bytes));
     true
 }
 
@@ -154,25 +149,22 @@ mod tests {
 
     use super::*;
 
-    async fn lines(parts: Vec<Vec<u8>>) -> Result<Vec<String>, Error> {
-        let frames = parts
-            .into_iter()
-            .map(|part| Ok::<_, std::io::Error>(Frame::data(Bytes::from(part))));
-        let mut lines = Lines::new(StreamBody::new(stream::iter(frames)));
-        let mut found = Vec::new();
-        while let Some(line) = lines.next().await? {
-            found.push(String::from_utf8(line.to_vec()).unwrap());
-        }
-        Ok(found)
+    /// Returns a reader of a body that arrives in chunks of `size` bytes.
+    fn chunked(body: &[u8], size: usize) -> Lines<impl Body<Data = Bytes, Error = Error> + Unpin> {
+        let chunks = body.chunks(size).map(Bytes::copy_from_slice);
+        let frames = chunks.map(|chunk| Ok(Frame::data(chunk)));
+        Lines::new(StreamBody::new(stream::iter(frames)))
     }
 
     #[tokio::test]
     async fn lines_are_whole_however_they_come() {
-        let whole = b"one\ntwo\r\n\n\nthree\nhalf".to_vec();
-        let expected = ["one", "two", "three"];
-        assert_eq!(lines(vec![whole.clone()]).await.unwrap(), expected);
-        let bytes = whole.into_iter().map(|byte| vec![byte]).collect();
-        assert_eq!(lines(bytes).await.unwrap(), expected);
+        for size in [1, 100] {
+            let mut lines = chunked(b"one\ntwo\r\n\n\nthree\nhalf", size);
+            for expected in ["one", "two", "three"] {
+                assert_eq!(lines.next().await.unwrap().unwrap(), expected);
+            }
+            assert!(lines.next().await.unwrap().is_none());
+        }
     }
 
     #[tokio::test]
@@ -185,11 +177,7 @@ mod tests {
             ("last", false),
         ];
         for size in 1..text.len() {
-            let frames = text.as_bytes().chunks(size);
-            let frames = frames
-                .map(|part| Ok::<_, std::io::Error>(Frame::data(Bytes::copy_from_slice(part))));
-            let body = StreamBody::new(stream::iter(frames));
-            let mut lines = Lines::new(body).cut_at(8);
+            let mut lines = chunked(text.as_bytes(), size).cut_at(8);
             for expected_line in expected {
                 let line = lines.next().await.unwrap().unwrap();
                 let line = std::str::from_utf8(&line).unwrap();
@@ -201,8 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn unterminated_line_is_returned_on_request() {
-        let body = http_body_util::Full::new(Bytes::from_static(b"one\nlast words"));
-        let mut lines = Lines::new(body).cut_at(8).with_rest(true);
+        let mut lines = chunked(b"one\nlast words", 100).cut_at(8).with_rest(true);
         for (text, is_cut) in [("one", false), ("last wor", true)] {
             assert_eq!(lines.next().await.unwrap().unwrap(), text);
             assert_eq!(lines.is_cut(), is_cut);
@@ -212,7 +199,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_line_without_an_end_is_cut_off() {
-        let parts = vec![vec![b'x'; 1024 * 1024]; 11];
-        assert!(lines(parts).await.is_err());
+        let body = vec![b'x'; 11 << 20];
+        assert!(chunked(&body, 1 << 20).next().await.is_err());
     }
 }

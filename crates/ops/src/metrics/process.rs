@@ -11,59 +11,51 @@ use prometheus::{
 /// Metrics of this process: resident memory, open files and CPU time; absent where there is no `/proc`.
 #[derive(Debug)]
 pub(super) struct Process {
-    resident: Gauge,
-    files: Gauge,
-    cpu: Gauge,
+    resident_bytes: Gauge,
+    open_files: Gauge,
+    cpu_seconds: Gauge,
 }
 
 impl Process {
     pub(super) fn new() -> prometheus::Result<Self> {
         Ok(Self {
-            resident: Gauge::new("process_resident_memory_bytes", "Resident memory")?,
-            files: Gauge::new("process_open_fds", "Open file descriptors")?,
-            cpu: Gauge::new(
+            resident_bytes: Gauge::new("process_resident_memory_bytes", "Resident memory")?,
+            open_files: Gauge::new("process_open_fds", "Open file descriptors")?,
+            cpu_seconds: Gauge::new(
                 "process_cpu_seconds",
                 "User and system CPU time since the start",
             )?,
         })
     }
 
-    fn gauges(&self) -> [&Gauge; 3] {
-        [&self.resident, &self.files, &self.cpu]
+    fn gauges(&self) -> impl Iterator<Item = &Gauge> {
+        [&self.resident_bytes, &self.open_files, &self.cpu_seconds].into_iter()
     }
 }
 
 impl Collector for Process {
     fn desc(&self) -> Vec<&Desc> {
-        self.gauges()
-            .into_iter()
-            .flat_map(Collector::desc)
-            .collect()
+        self.gauges().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        if let Some(pages) = fs::read_to_string("/proc/self/statm")
-            .ok()
-            .and_then(|text| text.split(' ').nth(1)?.parse::<u32>().ok())
+        let read = |path| fs::read_to_string(path).unwrap_or_default();
+        if let Some(Ok(pages)) = read("/proc/self/statm")
+            .split(' ')
+            .nth(1)
+            .map(str::parse::<u32>)
         {
             let page = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
-            self.resident.set(f64::from(pages) * f64::from(page));
+            self.resident_bytes.set(f64::from(pages) * f64::from(page));
         }
         if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-            self.files.set(f64::from(
-                u32::try_from(entries.count()).unwrap_or(u32::MAX),
-            ));
+            let count = u32::try_from(entries.count()).unwrap_or(u32::MAX);
+            self.open_files.set(f64::from(count));
         }
-        if let Some(seconds) = fs::read_to_string("/proc/self/stat")
-            .ok()
-            .and_then(|text| cpu_seconds(&text))
-        {
-            self.cpu.set(seconds);
+        if let Some(seconds) = cpu_seconds(&read("/proc/self/stat")) {
+            self.cpu_seconds.set(seconds);
         }
-        self.gauges()
-            .into_iter()
-            .flat_map(Collector::collect)
-            .collect()
+        self.gauges().flat_map(Collector::collect).collect()
     }
 }
 
