@@ -92,11 +92,11 @@ pub fn run(
     environment: Environment,
     streams: &mut Streams<'_>,
 ) -> Exit {
-    let second_out = std::mem::replace(&mut streams.told, Box::new(io::sink()));
+    let role_output = std::mem::replace(&mut streams.told, Box::new(io::sink()));
     let streams = &mut Streams {
         input: &mut *streams.input,
         out: &mut Escaped(&mut *streams.out),
-        told: Box::new(Escaped(second_out)),
+        told: Box::new(Escaped(role_output)),
         err: &mut Escaped(&mut *streams.err),
     };
     let outcome = match help::parse(args) {

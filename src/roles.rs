@@ -41,7 +41,7 @@ fn peer_files(fleet: &config::Fleet) -> peer::Files {
 }
 
 /// Returns the name of this process's Pod, or of the machine if no Pod is configured: in a Pod they are the same.
-fn pod(config: &config::Config) -> String {
+fn pod_name(config: &config::Config) -> String {
     config.fleet.pod_name.clone().unwrap_or_else(|| {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
         host.map_or_else(|_| "unnamed".to_owned(), |host| host.trim().to_owned())

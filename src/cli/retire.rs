@@ -50,11 +50,11 @@ enum Error {
     #[error(
         "{left} events still wait after {waited:?}: those of Ingestors that are paused or held wait until that ends, and cores must run and reach the gateway (zen-fabric check). It stays retired, and this command can be repeated"
     )]
-    Left { left: u64, waited: Duration },
+    EventsWait { left: u64, waited: Duration },
     #[error(
         "the gateway still accepts requests after {waited:?}, until load balancers have noticed. You can repeat this command"
     )]
-    Leaving { waited: Duration },
+    StillAccepting { waited: Duration },
     #[error("only a `zen-fabric gateway` can be retired")]
     NoGateway,
 }
@@ -62,8 +62,8 @@ enum Error {
 impl Error {
     fn timed_out(retirement: Retirement, waited: Duration) -> Self {
         match retirement.waiting {
-            0 => Self::Leaving { waited },
-            left => Self::Left { left, waited },
+            0 => Self::StillAccepting { waited },
+            left => Self::EventsWait { left, waited },
         }
     }
 }
@@ -93,10 +93,10 @@ fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
 /// Returns a sentence about the result of `zen-fabric retire --undo`. If the gateway doesn't run, this removes the
 /// file in the journal's folder that marks the gateway as retired.
 fn undo_message(
-    asked: Result<Retirement, process::Error>,
+    answer: Result<Retirement, process::Error>,
     journal: Option<PathBuf>,
 ) -> Result<&'static str, Failure> {
-    match (asked, journal) {
+    match (answer, journal) {
         (Ok(retirement), _) if retirement.retired => {
             Ok("the gateway restarts, and then accepts events again")
         }
@@ -118,22 +118,22 @@ pub(super) async fn run(
     let data_dir = replicas::data_dir(args.data_dir.as_deref(), environment)?;
     let client = Client::new(&data_dir, args.admin_url.as_deref())?;
     if args.undo {
-        let asked = client.undo_retirement().await;
+        let answer = client.undo_retirement().await;
         // Where nobody answers at the process's own address, none runs.
         let dir = args
             .admin_url
             .is_none()
             .then(|| journal_dir(data_dir, environment));
-        writeln!(streams.out, "{}", undo_message(asked, dir)?)?;
+        writeln!(streams.out, "{}", undo_message(answer, dir)?)?;
         return Ok(Exit::Success);
     }
     let mut retirement = client.retire(args.end).await.map_err(user_error)?;
-    let so_far = if retirement.retired {
+    let state = if retirement.retired {
         "the gateway accepts no more events"
     } else {
         "the gateway will accept no more events once load balancers have noticed"
     };
-    writeln!(streams.out, "{so_far}; {} events wait", retirement.waiting)?;
+    writeln!(streams.out, "{state}; {} events wait", retirement.waiting)?;
     let waiting = async {
         let mut reported_at = SystemClock.instant();
         while !retirement.retired || retirement.waiting > 0 {

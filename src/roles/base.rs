@@ -41,7 +41,7 @@ pub(super) struct Base {
     /// The admin port's routes other than those for kubelet probes and metrics. They answer 503 until the parts of
     /// the process that serve them have started.
     pub(super) routes: Late,
-    pub(super) admin: SocketAddr,
+    pub(super) admin_address: SocketAddr,
     pub(super) tasks: Tasks,
 }
 
@@ -63,14 +63,14 @@ impl Base {
         let tasks = Tasks::new();
         let server = Admin::bind(config.admin.bind, config.admin.port).await?;
         let admin = server.address();
-        let shown = if config.admin.hide_names {
+        let exported = if config.admin.hide_names {
             metrics::nameless(registry.clone())?
         } else {
             registry.clone()
         };
         let probes = admin::probes(admin::Probes {
             readiness: readiness.clone(),
-            registry: shown,
+            registry: exported,
         });
         let routes = Late::default();
         let contract = admin::contract(format!("{:#}\n", manifests::openapi::document()));
@@ -83,26 +83,26 @@ impl Base {
             registry,
             readiness,
             routes,
-            admin,
+            admin_address: admin,
             tasks,
         })
     }
 
     /// Creates the admin port's token, and writes it and the port's address into the data directory, where the
     /// command line reads them. Call this only when no other process uses the data directory.
-    pub(super) fn token(&self, config: &Config) -> Result<Token, Error> {
-        Ok(Token::write(&config.data_dir, self.admin)?)
+    pub(super) fn write_token(&self, config: &Config) -> Result<Token, Error> {
+        Ok(Token::write(&config.data_dir, self.admin_address)?)
     }
 
     /// Returns the URL of the admin port.
     pub(super) fn admin_url(&self) -> String {
-        format!("http://{}", self.admin)
+        format!("http://{}", self.admin_address)
     }
 
     /// Waits until the process is ready, which is when the conditions of all readiness gates are met.
-    pub(super) async fn ready(&self) {
-        let (mut waited, mut patience) = (Duration::ZERO, FIRST_WARNING_AFTER);
-        let mut logged = None;
+    pub(super) async fn wait_until_ready(&self) {
+        let (mut waited, mut warn_after) = (Duration::ZERO, FIRST_WARNING_AFTER);
+        let mut last_logged = None;
         loop {
             let waiting = self.readiness.waiting();
             let Some((gate, why)) = waiting.first() else {
@@ -110,18 +110,20 @@ impl Base {
             };
             tokio::time::sleep(POLL_INTERVAL).await;
             waited += POLL_INTERVAL;
-            let has_changed = logged.as_ref().is_some_and(|logged| *logged != waiting);
-            if waited >= patience || (has_changed && waited >= FIRST_WARNING_AFTER) {
+            let has_changed = last_logged
+                .as_ref()
+                .is_some_and(|last_logged| *last_logged != waiting);
+            if waited >= warn_after || (has_changed && waited >= FIRST_WARNING_AFTER) {
                 let more = waiting.len() - 1;
                 warn!(gate, why, more, "not ready yet");
-                patience = if has_changed {
+                warn_after = if has_changed {
                     FIRST_WARNING_AFTER
                 } else {
-                    patience
+                    warn_after
                 };
-                patience = (patience * 2).min(MAX_WARNING_INTERVAL);
+                warn_after = (warn_after * 2).min(MAX_WARNING_INTERVAL);
                 waited = Duration::ZERO;
-                logged = Some(waiting);
+                last_logged = Some(waiting);
             }
         }
     }

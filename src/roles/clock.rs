@@ -7,7 +7,7 @@ use kube::Client;
 use prometheus::IntGauge;
 use tracing::{info, warn};
 
-use super::{base::Base, error::Error, pod};
+use super::{base::Base, error::Error, pod_name};
 use config::Config;
 use ops::{
     clock::{FleetClock, TOLERATED},
@@ -31,9 +31,9 @@ const MAX_SAMPLES: usize = 5;
 struct SkewMonitor {
     client: Client,
     clock: Arc<FleetClock>,
-    offset: IntGauge,
+    offset_gauge: IntGauge,
     /// Name of this process's Pod, or of the machine, for messages that its clock differs from the API server's.
-    name: String,
+    pod_name: String,
     /// Seconds by which this machine's clock was ahead of the API server's when that was last logged; 0: it was
     /// right.
     logged_seconds: i64,
@@ -41,7 +41,7 @@ struct SkewMonitor {
 
 /// Compares this machine's clock with the API server's, and repeats that in the background. Returns after the first
 /// comparison, so that all parts of the process start with the right time.
-pub(super) async fn follow(config: &Config, base: &Base) -> Result<(), Error> {
+pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Error> {
     // A client of its own: each answer is to come over another connection. Without a cluster, whoever
     // needs one says so.
     let Ok((client, _)) = client::of(config.api.kubeconfig.as_deref()).await else {
@@ -55,23 +55,27 @@ pub(super) async fn follow(config: &Config, base: &Base) -> Result<(), Error> {
     let mut monitor = SkewMonitor {
         client,
         clock: Arc::clone(&base.fleet_clock),
-        offset,
-        name: pod(config),
+        offset_gauge: offset,
+        pod_name: pod_name(config),
         logged_seconds: 0,
     };
     let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.compare()).await;
-    let mut known = first.unwrap_or(false);
+    let mut has_answered = first.unwrap_or(false);
     let stop = base.tasks.token();
     base.tasks.spawn("clock", async move {
         loop {
-            let wait = if known { INTERVAL } else { RETRY_INTERVAL };
+            let wait = if has_answered {
+                INTERVAL
+            } else {
+                RETRY_INTERVAL
+            };
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = tokio::time::sleep(wait) => {}
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                found = monitor.compare() => known |= found,
+                answered = monitor.compare() => has_answered |= answered,
             }
         }
     });
@@ -82,35 +86,37 @@ impl SkewMonitor {
     /// Compares this machine's clock with the API server's, and corrects the process's clock. Returns whether the
     /// API server answered.
     async fn compare(&mut self) -> bool {
-        let mut nearest: Option<i64> = None;
+        let mut smallest_ms: Option<i64> = None;
         for _ in 0..MAX_SAMPLES {
             let Some(reading) = date::ask(&self.client, &*self.clock).await else {
                 break;
             };
-            let ahead = reading.ahead();
-            if nearest.is_none_or(|nearest| ahead.abs() < nearest.abs()) {
-                nearest = Some(ahead);
+            let ahead_ms = reading.ahead();
+            if smallest_ms.is_none_or(|smallest_ms| ahead_ms.abs() < smallest_ms.abs()) {
+                smallest_ms = Some(ahead_ms);
             }
-            if ahead.abs() <= TOLERATED {
+            if ahead_ms.abs() <= TOLERATED {
                 break;
             }
         }
-        let Some(ahead) = nearest else { return false };
-        self.clock.set(ahead);
-        self.offset.set(ahead / 1_000);
-        self.log_skew(ahead);
+        let Some(ahead_ms) = smallest_ms else {
+            return false;
+        };
+        self.clock.set(ahead_ms);
+        self.offset_gauge.set(ahead_ms / 1_000);
+        self.log_skew(ahead_ms);
         true
     }
 
     /// Logs when this machine's clock becomes wrong, when the difference changes, and when it is right again.
-    fn log_skew(&mut self, ahead: i64) {
-        let is_wrong = ahead.abs() > TOLERATED;
-        let seconds = if is_wrong { ahead / 1_000 } else { 0 };
+    fn log_skew(&mut self, ahead_ms: i64) {
+        let is_wrong = ahead_ms.abs() > TOLERATED;
+        let seconds = if is_wrong { ahead_ms / 1_000 } else { 0 };
         if (seconds - self.logged_seconds).abs() <= TOLERATED / 1_000 {
             return;
         }
         self.logged_seconds = seconds;
-        let pod = &self.name;
+        let pod = &self.pod_name;
         if is_wrong {
             let side = if seconds > 0 { "ahead of" } else { "behind" };
             warn!(

@@ -39,7 +39,7 @@ struct Running {
     base: Base,
     replica: Replica,
     /// Standard input, if the process is to stop at its end.
-    input: Option<pipe::Receiver>,
+    stdin: Option<pipe::Receiver>,
 }
 
 /// Runs a core until a signal; with `until_input_ends` also until standard input ends, which is when the process
@@ -52,17 +52,17 @@ pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Re
 }
 
 async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error> {
-    let input = until_input_ends.then(open_stdin).transpose()?;
+    let stdin = until_input_ends.then(open_stdin).transpose()?;
     let base = Base::start(config, replica::GATES).await?;
-    clock::follow(config, &base).await?;
-    let token = base.token(config)?;
+    clock::monitor_skew(config, &base).await?;
+    let token = base.write_token(config)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
     let replica = Replica::start_standalone(config, &base, client).await?;
     base.routes.attach(replica.routes(token));
     Ok(Running {
         base,
         replica,
-        input,
+        stdin,
     })
 }
 
@@ -72,17 +72,17 @@ fn open_stdin() -> io::Result<pipe::Receiver> {
     pipe::Receiver::from_owned_fd(input)
 }
 
-/// Waits until the other end of standard input is closed; for ever if `input` is `None`.
-async fn stdin_closed(input: Option<&pipe::Receiver>) {
-    let Some(input) = input else {
+/// Waits until the other end of standard input is closed; for ever if `stdin` is `None`.
+async fn stdin_closed(stdin: Option<&pipe::Receiver>) {
+    let Some(stdin) = stdin else {
         return std::future::pending().await;
     };
-    let mut some = [0; 64];
+    let mut buffer = [0; 64];
     loop {
-        if input.readable().await.is_err() {
+        if stdin.readable().await.is_err() {
             return;
         }
-        match input.try_read(&mut some) {
+        match stdin.try_read(&mut buffer) {
             Ok(0) => return,
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => return,
             Ok(_) | Err(_) => {}
@@ -96,17 +96,17 @@ impl process::Running for Running {
             biased;
             task = self.base.tasks.broken() => Error::Panicked(task),
             error = self.replica.broken() => error,
-            () = stdin_closed(self.input.as_ref()) => Error::Orphaned,
+            () = stdin_closed(self.stdin.as_ref()) => Error::Orphaned,
         }
     }
 
     async fn announce(&self, config: &Config, printer: &Printer) -> Error {
-        self.base.ready().await;
+        self.base.wait_until_ready().await;
         let holder = self.replica.holder();
         let ready = Ready {
             pid: std::process::id(),
             admin: &self.base.admin_url(),
-            peer: self.replica.peer(),
+            peer: self.replica.peer_address(),
             holder: &holder,
         };
         let text = format!(
@@ -125,14 +125,14 @@ impl process::Running for Running {
     /// Stops the core. Each of its buckets stays with it until another core takes the bucket over. If none does, the
     /// core finishes only the events that it is already processing.
     async fn stop(self, draining: Draining, _: &Config, budget: &Budget) -> Result<(), Error> {
-        let ending = async {
+        let shutdown = async {
             // An eighth is enough for the admin port and the last spans.
             self.replica.stop(budget.left() * 7 / 8).await;
             if self.base.tasks.stop(budget.half()).await.is_err() {
                 warn!("the admin port did not close in time");
             }
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }

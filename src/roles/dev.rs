@@ -17,7 +17,7 @@ use std::{path::Path, pin::pin, time::Duration};
 use serde::Serialize;
 use tracing::warn;
 
-use self::{api::ApiServer, children::Listed, cores::Cores, hints::Hints, receiver::Receiver};
+use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, receiver::Receiver};
 use super::{
     base::Base,
     error::Error,
@@ -45,7 +45,7 @@ struct Ready<'a> {
     /// Address at which gateways of other regions reach this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     regions: Option<&'a str>,
-    children: Vec<Listed>,
+    children: Vec<ChildInfo>,
 }
 
 /// All running parts of `zen-fabric dev`. Their groups of tasks are stopped one after the other.
@@ -55,7 +55,7 @@ struct Running {
     api_tasks: Tasks,
     ingress: Ingress,
     /// Address at which gateways of other regions reach this one.
-    regions: Option<String>,
+    region_address: Option<String>,
     cores: Cores,
     /// HTTP endpoint of the sample Destination that `dev` creates. It receives Observations, and prints them on the
     /// terminal.
@@ -64,11 +64,11 @@ struct Running {
     /// changed its Secret.
     secret: Option<String>,
     /// Link to the web page that shows the events.
-    link: String,
+    page_link: String,
 }
 
 /// Memory for the newest accepted events, which the web page on the admin port shows.
-const RECENT: Bytes = Bytes(32 * 1_024 * 1_024);
+const RECENT_BYTES: Bytes = Bytes(32 * 1_024 * 1_024);
 
 /// Runs the API, a gateway and the cores on this machine until a stop signal, and prints what a new user can do
 /// next.
@@ -82,11 +82,11 @@ pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
         loaded.config.gateway.shutdown_delay = Duration::ZERO;
     }
     if !loaded.is_set("recent-bytes") {
-        loaded.config.gateway.recent_bytes = RECENT;
+        loaded.config.gateway.recent_bytes = RECENT_BYTES;
     }
     // Wrong settings make this fail, so it comes before anything is started, made or overwritten.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
-    options.receivers = receiver::networks();
+    options.receivers = receiver::loopback_networks();
     let gateway = gateway::Prepared::of(options).await?;
     Box::pin(process::run(
         &loaded.config,
@@ -102,10 +102,10 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     let base = Base::start(config, gates.chain(cores::gates(&config.fleet))).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.token(config)?;
+    let token = base.write_token(config)?;
     // An open page goes on after a restart.
-    let page = Token::write_page(&config.data_dir, true)?;
-    let link = page.link(&base.admin_url());
+    let page_token = Token::write_page(&config.data_dir, true)?;
+    let page_link = page_token.link(&base.admin_url());
     let gate = base.readiness.gate("api");
     gate.shut("waiting for the API server and its kinds");
     let api_tasks = Tasks::new();
@@ -119,10 +119,10 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     let ingress = Ingress::start(gateway, journal, api.client.clone(), &base).await?;
     let cores = Cores::start(loaded, &base, &api, &ingress).await?;
     let with = (&ingress, api.client.clone());
-    let (regions, shown) = regions::serve(config, regions, with, &base).await?;
+    let (regions, region_routes) = regions::serve(config, regions, with, &base).await?;
     let routes = ingress
-        .routes(token.clone(), page, config, &base)
-        .merge(shown);
+        .routes(token.clone(), page_token, config, &base)
+        .merge(region_routes);
     base.routes.attach(match cores.routes(token) {
         Some(more) => routes.merge(more),
         None => routes,
@@ -132,11 +132,11 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
         api,
         api_tasks,
         ingress,
-        regions,
+        region_address: regions,
         cores,
         chat,
         secret,
-        link,
+        page_link,
     })
 }
 
@@ -159,13 +159,13 @@ impl process::Running for Running {
 
     async fn announce(&self, config: &Config, printer: &Printer) -> Error {
         let mut ready = pin!(async {
-            tokio::join!(self.cores.ready(), self.base.ready());
+            tokio::join!(self.cores.ready(), self.base.wait_until_ready());
         });
         loop {
             tokio::select! {
                 () = &mut ready => break,
                 // A core that fails at every start never gets ready, and is reported here.
-                line = self.cores.line() => warn!("{line}"),
+                line = self.cores.next_message() => warn!("{line}"),
             }
         }
         let printed = printer.tell(self.hints(config)).await.map_err(Error::from);
@@ -174,8 +174,8 @@ impl process::Running for Running {
         }
         loop {
             tokio::select! {
-                line = self.cores.line() => printer.line(&line),
-                message = self.chat.message() => printer.line(&message),
+                line = self.cores.next_message() => printer.line(&line),
+                message = self.chat.next_message() => printer.line(&message),
                 () = self.cores.changed() => if let Err(error) = self.write_ready_file(config) {
                     // The process works on, whether or not the ready file can be written.
                     warn!(%error, "what became of a core can't be told");
@@ -188,8 +188,8 @@ impl process::Running for Running {
     /// events, the cores finish those that they process, the journal closes, and then the API. Each step must leave
     /// time for the later ones, so the journal is closed properly even if senders or the API server hang.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
-        let notice = ingress::notice(config, &draining);
-        let ending = async {
+        let notice = ingress::shutdown_notice(config, &draining);
+        let shutdown = async {
             let deadline = config.gateway.drain_timeout;
             self.ingress.drain(notice, deadline).await;
             self.cores.stop(budget.half()).await;
@@ -199,7 +199,7 @@ impl process::Running for Running {
             self.api_tasks.stop(budget.half()).await.ok();
             drop(self.api.embedded);
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }
@@ -218,7 +218,7 @@ impl Running {
         let hints = Hints {
             gateway: self.ingress.gateway.url(),
             admin: &self.base.admin_url(),
-            page: &self.link,
+            page: &self.page_link,
             api: &self.api.url,
             kubeconfig: &self.api.kubeconfig,
             data_dir: &config.data_dir,
@@ -227,10 +227,10 @@ impl Running {
                 .secret
                 .as_deref()
                 .map(|secret| hints::Sample::new(gateway, secret)),
-            has_examples: [hints::FOLLOWER, hints::REMEDIATION]
+            has_examples: [hints::INFORMER_EXAMPLE, hints::REMEDIATION_EXAMPLE]
                 .iter()
                 .all(|file| Path::new(file).is_file()),
-            owns_api: self.api.embedded.is_some(),
+            is_api_embedded: self.api.embedded.is_some(),
             cores: &self.cores.list(),
         };
         hints.to_string()
@@ -246,7 +246,7 @@ impl Running {
             api: &self.api.url,
             kubeconfig: &self.api.kubeconfig,
             data_dir: &config.data_dir,
-            regions: self.regions.as_deref(),
+            regions: self.region_address.as_deref(),
             children: self.cores.list(),
         };
         ready::write(config.ready_file.as_deref(), &ready)

@@ -39,10 +39,10 @@ struct Running {
     base: Base,
     ingress: Ingress,
     /// Address at which cores read the journal.
-    journal: String,
+    journal_address: String,
     /// Address at which gateways of other regions reach this one.
-    regions: Option<String>,
-    leaving: Arc<GatewayRetirement>,
+    region_address: Option<String>,
+    retirement: Arc<GatewayRetirement>,
 }
 
 /// Runs a gateway until a signal.
@@ -60,11 +60,11 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
 async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, Error> {
     let base = Base::start(config, ingress::GATES).await?;
     // Before the journal is opened, which forgets what is too old.
-    clock::follow(config, &base).await?;
+    clock::monitor_skew(config, &base).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.token(config)?;
-    let page = Token::write_page(&config.data_dir, false)?;
+    let token = base.write_token(config)?;
+    let page_token = Token::write_page(&config.data_dir, false)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
     let dir = config.journal_dir();
     let gateway = if retirement::is_retired(&dir) {
@@ -72,36 +72,38 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     } else {
         gateway
     };
-    let credentials = ingress::credentials(super::peer_files(&config.fleet), &base).await?;
+    let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journal, client.clone(), &base).await?;
     let served = ingress.serve_journal(config, credentials, client.clone(), &base);
     let (journal, _) = served.await?;
-    let (regions, shown) = regions::serve(config, regions, (&ingress, client), &base).await?;
-    let leaving = GatewayRetirement::new(
+    let (regions, region_routes) =
+        regions::serve(config, regions, (&ingress, client), &base).await?;
+    let retirement = GatewayRetirement::new(
         ingress.gateway.clone(),
         Arc::clone(&ingress.journal),
         (base.readiness.clone(), base.tasks.clone()),
         &config.gateway,
         &dir,
     );
-    let leaving = Arc::new(leaving);
-    let open = admin::gateway::open(Arc::<GatewayRetirement>::clone(&leaving));
-    let retiring = admin::retire::routes(Arc::<GatewayRetirement>::clone(&leaving), token.clone());
+    let retirement = Arc::new(retirement);
+    let open = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
+    let retiring =
+        admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
     base.routes.attach(
         ingress
-            .routes(token, page, config, &base)
+            .routes(token, page_token, config, &base)
             .merge(retiring)
             .merge(open)
-            .merge(shown),
+            .merge(region_routes),
     );
     Ok(Running {
         base,
         ingress,
-        journal,
-        regions,
-        leaving,
+        journal_address: journal,
+        region_address: regions,
+        retirement,
     })
 }
 
@@ -115,13 +117,13 @@ impl process::Running for Running {
     }
 
     async fn announce(&self, config: &Config, printer: &Printer) -> Error {
-        self.base.ready().await;
+        self.base.wait_until_ready().await;
         let ready = Ready {
             pid: std::process::id(),
             gateway: self.ingress.gateway.url(),
             admin: &self.base.admin_url(),
-            journal: &self.journal,
-            regions: self.regions.as_deref(),
+            journal: &self.journal_address,
+            regions: self.region_address.as_deref(),
         };
         let text = format!(
             "gateway {} accepts events; journal {}, admin {}\n",
@@ -140,19 +142,19 @@ impl process::Running for Running {
     /// they don't finish stay in the journal.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
         // Nobody has to notice that a gateway ends which accepts nothing.
-        let notice = if self.leaving.standing().retired {
+        let notice = if self.retirement.standing().retired {
             Duration::ZERO
         } else {
-            ingress::notice(config, &draining)
+            ingress::shutdown_notice(config, &draining)
         };
-        let ending = async {
+        let shutdown = async {
             let deadline = config.gateway.drain_timeout;
             self.ingress.drain(notice, deadline).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
             self.ingress.close(budget.half()).await;
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }

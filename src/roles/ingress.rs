@@ -11,7 +11,7 @@ use super::{
     base::Base,
     error::{Error, peer_failed, write_failed},
     journal_gate,
-    map::{self, Newest},
+    map::{self, MapWatch},
     options,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
@@ -38,7 +38,7 @@ pub(super) struct Ingress {
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet: Arc<page::Fleet>,
     /// Number of Observations that a core has last reported, which the web page shows.
-    stored: watch::Sender<StoredObservations>,
+    observation_count: watch::Sender<StoredObservations>,
     pub(super) tasks: Tasks,
 }
 
@@ -61,12 +61,12 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     base.registry.register(Box::new(metrics))?;
     gate.open();
     let largest = config.largest_record();
-    journal_gate::follow(Arc::clone(&journal), largest, gate, &base.tasks);
+    journal_gate::shut_while_full(Arc::clone(&journal), largest, gate, &base.tasks);
     Ok(journal)
 }
 
 /// Loads the certificate by which other gateways and cores know this process.
-pub(super) async fn credentials(
+pub(super) async fn load_credentials(
     files: peer::Files,
     base: &Base,
 ) -> Result<Arc<peer::Credentials>, Error> {
@@ -75,7 +75,7 @@ pub(super) async fn credentials(
 }
 
 /// Returns how long the gateway still accepts requests after the process was asked to stop.
-pub(super) fn notice(config: &Config, draining: &Draining) -> Duration {
+pub(super) fn shutdown_notice(config: &Config, draining: &Draining) -> Duration {
     if draining.leaves_time() {
         config.gateway.notice()
     } else {
@@ -86,7 +86,7 @@ pub(super) fn notice(config: &Config, draining: &Draining) -> Duration {
 /// Minimum number of segments (files of the journal) for which the volume must have room. Two are the newest
 /// segments, whose events still wait to be processed. The third takes copies of events that still wait in older
 /// segments, so that these can be deleted.
-const SEGMENTS: u64 = 3;
+const MIN_SEGMENTS: u64 = 3;
 
 /// Refuses a volume that is so small that the journal would soon take no more events, for good.
 fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
@@ -95,7 +95,7 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
         return Ok(());
     };
     let size = volume.f_blocks.saturating_mul(volume.f_frsize);
-    let needed = config.journal.segment_bytes.0.saturating_mul(SEGMENTS);
+    let needed = config.journal.segment_bytes.0.saturating_mul(MIN_SEGMENTS);
     // Some file systems don't know their size and say 0.
     if size == 0 || size >= needed {
         return Ok(());
@@ -130,7 +130,7 @@ impl Ingress {
             journal,
             gateway,
             fleet: Arc::default(),
-            stored: watch::Sender::default(),
+            observation_count: watch::Sender::default(),
             tasks,
         })
     }
@@ -143,7 +143,7 @@ impl Ingress {
         credentials: Arc<peer::Credentials>,
         client: Client,
         base: &Base,
-    ) -> Result<(String, Newest), Error> {
+    ) -> Result<(String, MapWatch), Error> {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
@@ -157,9 +157,12 @@ impl Ingress {
             })?;
         let bound = listener.local_addr()?;
         let newest = map::follow(client, fleet, &base.registry, &self.tasks)?;
-        self.show_fleet(newest.clone(), Arc::clone(&base.clock));
-        let view = Arc::new(map::View::new(newest.clone(), &self.tasks));
-        let source = Arc::new(self.source().of_gateway(super::pod(config).into()));
+        self.feed_page_fleet(newest.clone(), Arc::clone(&base.clock));
+        let view = Arc::new(map::BucketOwners::new(newest.clone(), &self.tasks));
+        let source = Arc::new(
+            self.local_source()
+                .of_gateway(super::pod_name(config).into()),
+        );
         let limit = self.gateway.source_limit();
         let service =
             remote::server::service_within(limit, source, view, &base.registry, &self.tasks)?;
@@ -175,43 +178,49 @@ impl Ingress {
     }
 
     /// Returns the journal for a core that runs in this process.
-    pub(super) fn source(&self) -> Local {
+    pub(super) fn local_source(&self) -> Local {
         let journal = Arc::<Wal>::clone(&self.journal);
         Local::new(journal, self.gateway.facts())
             .until(self.gateway.draining())
             .sending(self.gateway.sender())
-            .reporting_to(self.stored.clone())
+            .reporting_to(self.observation_count.clone())
     }
 
     /// Returns the admin port's routes for the dead letters and for the web page that shows events. `token` gives
-    /// access to the dead letters only, and `page` to both.
-    pub(super) fn routes(&self, token: Token, page: Token, config: &Config, base: &Base) -> Router {
+    /// access to the dead letters only, and `page_token` to both.
+    pub(super) fn routes(
+        &self,
+        token: Token,
+        page_token: Token,
+        config: &Config,
+        base: &Base,
+    ) -> Router {
         let events = Events {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
         };
-        let shown = page::Page {
+        let state = page::Page {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
             recent: self.gateway.recent(),
             fleet: Arc::clone(&self.fleet),
-            stored: self.stored.subscribe(),
+            stored: self.observation_count.subscribe(),
             clock: Arc::clone(&base.clock),
-            gateway: super::pod(config),
+            gateway: super::pod_name(config),
             letter_age: config.journal.letter_age,
             since: base.clock.now(),
             memory: page::Memory::default(),
         };
-        let guarded = middleware::from_fn_with_state(page.clone(), token::guard);
+        let guarded = middleware::from_fn_with_state(page_token.clone(), token::guard);
         let files = page::files().layer(middleware::from_fn(token::from_here));
-        admin::events::routes(events, token.or(&page))
-            .merge(page::routes(Arc::new(shown)).layer(guarded))
+        admin::events::routes(events, token.or(&page_token))
+            .merge(page::routes(Arc::new(state)).layer(guarded))
             .merge(files)
             .layer(middleware::map_response(page::safe))
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
-    fn show_fleet(&self, mut newest: Newest, clock: Arc<dyn Clock>) {
+    fn feed_page_fleet(&self, mut newest: MapWatch, clock: Arc<dyn Clock>) {
         let (fleet, stop) = (Arc::clone(&self.fleet), self.tasks.token());
         self.tasks.spawn("page fleet", async move {
             while let Some(Ok(())) = stop.run_until_cancelled(newest.changed()).await {

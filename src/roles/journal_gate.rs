@@ -16,26 +16,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The journal counts as full when less than this part of its size limit is free: 1/1,024. At 8 GiB this is 8 MiB,
 /// which a busy gateway fills within the seconds that a load balancer takes to send elsewhere.
-const FULL: u64 = 1_024;
+const FULL_DIVISOR: u64 = 1_024;
 
 /// A full journal counts as ready again when this part of its size limit is free: 1/32.
-const ROOM: u64 = 32;
+const ROOM_DIVISOR: u64 = 32;
 
 /// Makes the process count as not ready, by the readiness gate `gate`, while the journal has no room for an event
 /// of the size `largest`. Goes on until `tasks` stop.
-pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Tasks) {
+pub(super) fn shut_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
     let stop = tasks.token();
     tasks.spawn("journal room", async move {
-        let mut why = None;
+        let mut last_reason = None;
         let looking = async {
             loop {
-                let now = refusal_reason(&journal.stats(), largest, why.is_some());
-                if now != why {
-                    match &now {
-                        Some(why) => gate.shut(why.clone()),
+                let reason =
+                    refusal_reason(&journal.stats(), largest_record, last_reason.is_some());
+                if reason != last_reason {
+                    match &reason {
+                        Some(last_reason) => gate.shut(last_reason.clone()),
                         None => gate.open(),
                     }
-                    why = now;
+                    last_reason = reason;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -45,19 +46,19 @@ pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Task
 }
 
 /// Returns why the journal may refuse events, for example because it is almost full; `None` if it has room for
-/// every event. `before` says whether it had no room at the last check: it then needs more free space to count as
+/// every event. `was_full` says whether it had no room at the last check: it then needs more free space to count as
 /// having room again.
-fn refusal_reason(stats: &Stats, largest: Bytes, before: bool) -> Option<String> {
+fn refusal_reason(stats: &Stats, largest_record: Bytes, was_full: bool) -> Option<String> {
     if let Some(why) = &stats.unavailable {
         return Some(format!("{why}; senders get 503"));
     }
     let limit = stats.limit_bytes;
-    let least = if before {
-        (limit / ROOM).max(2 * largest.0)
+    let min_room = if was_full {
+        (limit / ROOM_DIVISOR).max(2 * largest_record.0)
     } else {
-        (limit / FULL).max(largest.0)
+        (limit / FULL_DIVISOR).max(largest_record.0)
     };
-    (stats.room_bytes < least).then(|| {
+    (stats.room_bytes < min_room).then(|| {
         format!(
             "it is full (limit {}): senders get 503 until cores have processed some of the {} waiting events",
             Bytes(limit),

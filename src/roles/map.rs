@@ -30,15 +30,15 @@ use remote::view::{MapView, Named};
 
 /// Owner of each bucket by the newest `ShardMap`, by which a gateway refuses cores that the fleet has replaced.
 #[derive(Debug)]
-pub(super) struct View {
-    newest: Newest,
+pub(super) struct BucketOwners {
+    newest: MapWatch,
     version: watch::Receiver<u64>,
 }
 
-impl View {
+impl BucketOwners {
     /// Creates the view of which core owns which bucket. `newest` provides each new version of the `ShardMap`, from
     /// which the owners come.
-    pub(super) fn new(newest: Newest, tasks: &Tasks) -> Self {
+    pub(super) fn new(newest: MapWatch, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
         let mut shown = newest.clone();
         let stop = tasks.token();
@@ -58,7 +58,7 @@ impl View {
     }
 }
 
-impl MapView for View {
+impl MapView for BucketOwners {
     fn bucket(&self, bucket: Bucket) -> Option<Named> {
         let newest = self.newest.borrow();
         let map = newest.as_ref()?;
@@ -76,7 +76,7 @@ impl MapView for View {
 }
 
 /// The newest accepted version of the `ShardMap`; `None`: there is none yet.
-pub(super) type Newest = watch::Receiver<Option<Arc<ShardMapSpec>>>;
+pub(super) type MapWatch = watch::Receiver<Option<Arc<ShardMapSpec>>>;
 
 /// Watches the `ShardMap` of `fleet`. An invalid or outdated version is skipped, and counted in a metric in
 /// `registry`; it is up to the leader to fix it.
@@ -88,8 +88,8 @@ pub(super) fn follow(
     fleet: &config::Fleet,
     registry: &Registry,
     tasks: &Tasks,
-) -> prometheus::Result<Newest> {
-    let refused = refusals(registry)?;
+) -> prometheus::Result<MapWatch> {
+    let rejections = register_rejections(registry)?;
     let (sender, newest) = watch::channel(None);
     // Watched as an object without a type: with one, a map that can't be read would end the watch
     // again and again.
@@ -98,16 +98,16 @@ pub(super) fn follow(
     let config = client::watching().fields(&format!("metadata.name={}", fleet.name));
     let stop = tasks.token();
     tasks.spawn("shard map", async move {
-        let shown = watcher(api, config)
+        let maps = watcher(api, config)
             .backoff(Waits::default())
             .applied_objects();
-        let mut shown = std::pin::pin!(shown);
+        let mut maps = std::pin::pin!(maps);
         let mut follower = Follower::default();
         let mut trouble = Trouble::default();
         loop {
             let next = tokio::select! {
                 () = stop.cancelled() => return,
-                next = shown.next() => next,
+                next = maps.next() => next,
             };
             match next {
                 None => return,
@@ -121,9 +121,9 @@ pub(super) fn follow(
                     MapNews::Refused {
                         why,
                         message,
-                        first,
+                        is_first: first,
                     } => {
-                        refused.with_label_values(&[why.label()]).inc();
+                        rejections.with_label_values(&[why.label()]).inc();
                         if first {
                             warn!(
                                 reason = why.label(), %message,
@@ -150,17 +150,17 @@ fn observe(follower: &mut Follower, map: &DynamicObject) -> MapNews {
     follower.observe(stored)
 }
 
-fn refusals(registry: &Registry) -> prometheus::Result<IntCounterVec> {
-    let refused = IntCounterVec::new(
+fn register_rejections(registry: &Registry) -> prometheus::Result<IntCounterVec> {
+    let rejections = IntCounterVec::new(
         Opts::new("shard_map_refused_total", "Ignored ShardMaps, by reason"),
         &["reason"],
     )?;
-    registry.register(Box::new(refused.clone()))?;
+    registry.register(Box::new(rejections.clone()))?;
     for why in MapRejection::ALL {
         // Makes the series, so that it is there from the beginning on, at 0.
-        refused.with_label_values(&[why.label()]);
+        rejections.with_label_values(&[why.label()]);
     }
-    Ok(refused)
+    Ok(rejections)
 }
 
 #[cfg(test)]

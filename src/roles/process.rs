@@ -47,7 +47,7 @@ pub(super) async fn run<R: Running>(
     let Some(running) = started else {
         return Ok(());
     };
-    let why = tokio::select! {
+    let stop_cause = tokio::select! {
         biased;
         signal = signals.next() => {
             info!(?signal, "asked to stop");
@@ -56,12 +56,12 @@ pub(super) async fn run<R: Running>(
         broken = running.broken() => Err(broken),
         failed = running.announce(config, printer) => Err(failed),
     };
-    if let Err(error) = &why {
+    if let Err(error) = &stop_cause {
         error!(%error, "stopping");
     }
     let draining = signals.stop();
     let budget = Budget::of(config.gateway.grace_period, Arc::new(SystemClock));
     let stopped = running.stop(draining, config, &budget).await;
     telemetry.flush(budget.left()).await;
-    why.and(stopped)
+    stop_cause.and(stopped)
 }

@@ -26,10 +26,10 @@ use region::{Own, Ports, RegionState, Regions};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval at which the API server is asked whether the region is drained, which also shows whether it answers.
-const ASK_EVERY: Duration = Duration::from_secs(2);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum time for the API server's answer whether this region is drained.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const API_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Name of the folder in the data directory in which `dev` keeps its CA. Gateways of other regions know `dev` by
 /// this CA.
@@ -88,7 +88,7 @@ pub(super) async fn serve(
     };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let address = listener.local_addr()?;
-    follow(config, Arc::clone(&regions), (ingress, client), base).await;
+    report_region_state(config, Arc::clone(&regions), (ingress, client), base).await;
     info!(region = regions.own(), %address, "other regions can forward events");
     regions.serve(listener, ingress.gateway.taker());
     Ok((Some(address.to_string()), admin::regions::open(regions)))
@@ -100,32 +100,32 @@ pub(super) async fn serve(
 struct DrainState {
     /// True if the API server gave any answer when it was last asked. It is asked because a `ConfigMap` there marks the
     /// region as drained.
-    api: bool,
-    drained: bool,
+    is_api_up: bool,
+    is_drained: bool,
     /// True if the API server refused the last request for the `ConfigMap` that marks the region as drained, for
     /// example because the right to read it is missing.
-    refused: bool,
+    is_forbidden: bool,
 }
 
 /// Checks repeatedly whether this region accepts events, and tells gateways of other regions.
-async fn follow(
+async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
     (ingress, client): (&Ingress, Client),
     base: &Base,
 ) {
-    let marks: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
+    let config_maps: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
     let mark = region::mark(&config.fleet.name);
     // A region that is drained must not take events when its gateway restarts.
-    let (asked, drain_state) =
-        watch::channel(read_drain_state(&marks, &mark, DrainState::default()).await);
+    let (sender, drain_state) =
+        watch::channel(read_drain_state(&config_maps, &mark, DrainState::default()).await);
     let stop = base.tasks.token();
     base.tasks.spawn("region: drained", async move {
         let asking = async {
             loop {
-                tokio::time::sleep(ASK_EVERY).await;
-                let before = *asked.borrow();
-                asked.send_replace(read_drain_state(&marks, &mark, before).await);
+                tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+                let before = *sender.borrow();
+                sender.send_replace(read_drain_state(&config_maps, &mark, before).await);
             }
         };
         stop.run_until_cancelled(asking).await;
@@ -133,46 +133,54 @@ async fn follow(
     let (stop, clock) = (base.tasks.token(), Arc::clone(&base.clock));
     let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.journal));
     let mut own = Own::default();
-    let mut look = move || {
+    let mut report = move || {
         let waiting = readiness.waiting().into_iter();
         let mut full = waiting.filter(|(gate, _)| *gate == "journal");
-        let DrainState { api, drained, .. } = *drain_state.borrow();
-        let seen = RegionState {
+        let DrainState {
+            is_api_up: api,
+            is_drained: drained,
+            ..
+        } = *drain_state.borrow();
+        let state = RegionState {
             drained,
             full: full.next().map(|(_, why)| why),
             cores: journal.stats().served > 0,
             api,
         };
-        regions.stands(own.standing(clock.instant(), seen));
+        regions.stands(own.standing(clock.instant(), state));
     };
-    look();
+    report();
     base.tasks.spawn("region: standing", async move {
         let looking = async {
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                look();
+                report();
             }
         };
         stop.run_until_cancelled(looking).await;
     });
 }
 
-/// Asks the API server whether this region is drained. Without a clear answer, the state `before` stays.
-async fn read_drain_state(marks: &Api<ConfigMap>, mark: &str, before: DrainState) -> DrainState {
-    let asked = tokio::time::timeout(ANSWER_WITHIN, marks.get_metadata_opt(mark)).await;
-    match asked {
-        Ok(Ok(found)) => DrainState {
-            api: true,
-            drained: found.is_some(),
-            refused: false,
+/// Asks the API server whether this region is drained. Without a clear answer, the state `previous` stays.
+async fn read_drain_state(
+    config_maps: &Api<ConfigMap>,
+    mark: &str,
+    previous: DrainState,
+) -> DrainState {
+    let answer = tokio::time::timeout(API_TIMEOUT, config_maps.get_metadata_opt(mark)).await;
+    match answer {
+        Ok(Ok(config_map)) => DrainState {
+            is_api_up: true,
+            is_drained: config_map.is_some(),
+            is_forbidden: false,
         },
         // One that has too much to do says nothing of rights.
         Ok(Err(kube::Error::Api(status))) if status.code == 429 => DrainState {
-            api: true,
-            ..before
+            is_api_up: true,
+            ..previous
         },
         Ok(Err(kube::Error::Api(status))) if status.code < 500 => {
-            if !before.refused {
+            if !previous.is_forbidden {
                 let why = &status.message;
                 warn!(
                     %why,
@@ -180,14 +188,14 @@ async fn read_drain_state(marks: &Api<ConfigMap>, mark: &str, before: DrainState
                 );
             }
             DrainState {
-                api: true,
-                refused: true,
-                ..before
+                is_api_up: true,
+                is_forbidden: true,
+                ..previous
             }
         }
         Ok(Err(_)) | Err(_) => DrainState {
-            api: false,
-            ..before
+            is_api_up: false,
+            ..previous
         },
     }
 }

@@ -53,9 +53,9 @@ use wire::FleetNames;
 
 /// Names of a core's readiness gates, which are its conditions for being ready: it knows all Ingestors, it can
 /// process events, and it is a member of the fleet.
-pub(super) const GATES: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET];
+pub(super) const GATES: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET_GATE];
 
-const FLEET: &str = "fleet";
+const FLEET_GATE: &str = "fleet";
 
 /// A running core: one replica of those that share the work.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ pub(super) struct Replica {
     engine: engine::Handle,
     admin_view: Arc<AdminView>,
     /// Address at which other replicas reach this one.
-    peer: String,
+    peer_address: String,
     /// Tasks that process events, and that read them from the gateways' journals. They are stopped last.
     tasks: Tasks,
     /// Threads that only process events. `None`: events are processed on the threads that the whole process shares.
@@ -76,7 +76,7 @@ pub(super) struct Replica {
 /// heartbeats by which other replicas know that this one is alive.
 struct Clients {
     /// Kubernetes client for Leases and the `ShardMap`.
-    own: Client,
+    coordination: Client,
     /// Kubernetes client for the processing of events, for example to write Observations.
     engine: Client,
 }
@@ -109,19 +109,19 @@ impl Replica {
         );
         let threads = Threads::start("zen-engine", config.engine.threads)?;
         let kubeconfig = config.api.kubeconfig.as_deref();
-        let (engines, _) = threads.make(kube::client::of(kubeconfig)).await?;
+        let (engine_client, _) = threads.make(kube::client::of(kubeconfig)).await?;
         let clients = Clients {
-            own: client,
-            engine: engines,
+            coordination: client,
+            engine: engine_client,
         };
         let files = peer_files(fleet);
-        let looking = fence::warn_if_missing(clients.own.clone());
+        let policy_check = fence::warn_if_missing(clients.coordination.clone());
         let (replica, credentials) =
             Self::start(config, base, clients, Some(threads), pod, files).await?;
         if kubeconfig.is_none() {
             let stop = replica.coordination.token();
             replica.coordination.spawn("admission policy", async move {
-                stop.run_until_cancelled(looking).await;
+                stop.run_until_cancelled(policy_check).await;
             });
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
@@ -146,11 +146,11 @@ impl Replica {
         ingress: &Ingress,
     ) -> Result<Self, Error> {
         let clients = Clients {
-            own: client.clone(),
+            coordination: client.clone(),
             engine: client,
         };
         let (replica, _) = Self::start(config, base, clients, None, pod, files).await?;
-        replica.engine.attach(Arc::new(ingress.source()));
+        replica.engine.attach(Arc::new(ingress.local_source()));
         Ok(replica)
     }
 
@@ -164,7 +164,7 @@ impl Replica {
     ) -> Result<(Self, Arc<Credentials>), Error> {
         let tasks = threads.as_ref().map_or_else(Tasks::new, Threads::tasks);
         let coordination = Tasks::new();
-        let gate = base.readiness.gate(FLEET);
+        let gate = base.readiness.gate(FLEET_GATE);
         gate.shut(joining::JOINING);
         let ports = Ports {
             client: clients.engine,
@@ -177,22 +177,27 @@ impl Replica {
             .map_err(peer_failed)?;
         credentials.follow(&coordination);
         let (listener, bound) = listen(&config.fleet).await?;
-        let peer = match &config.fleet.peer_address {
+        let peer_address = match &config.fleet.peer_address {
             Some(address) => address.clone(),
             None => bound.to_string(),
         };
         let ports = edge::Ports {
-            client: clients.own,
+            client: clients.coordination,
             credentials: Arc::clone(&credentials),
             listener,
             work: Arc::new(EngineWork(engine.clone())),
             clock: Arc::clone(&base.clock),
         };
-        let admin = base.admin.to_string();
+        let admin = base.admin_address.to_string();
         // With a kubeconfig this process runs outside the cluster, where no Pod stands for it: the
         // garbage collector would take a Lease whose owner isn't there.
-        let owned = config.api.kubeconfig.is_none();
-        let options = fleet_options(&config.fleet, (pod, uid), (&peer, &admin), owned);
+        let pod_owns_lease = config.api.kubeconfig.is_none();
+        let options = fleet_options(
+            &config.fleet,
+            (pod, uid),
+            (&peer_address, &admin),
+            pod_owns_lease,
+        );
         let fleet =
             edge::start(options, ports, &base.registry, &coordination).map_err(peer_failed)?;
         if let Some(notices) = engine.notices() {
@@ -213,7 +218,7 @@ impl Replica {
         let replica = Self {
             engine,
             admin_view,
-            peer,
+            peer_address,
             tasks,
             _threads: threads,
             coordination,
@@ -228,8 +233,8 @@ impl Replica {
     }
 
     /// Returns the address at which other replicas reach this one.
-    pub(super) fn peer(&self) -> &str {
-        &self.peer
+    pub(super) fn peer_address(&self) -> &str {
+        &self.peer_address
     }
 
     /// Returns the admin port's routes that show the fleet, and drain and undrain this replica.
@@ -255,8 +260,8 @@ impl Replica {
         let fleet = &self.admin_view.fleet;
         fleet.input(Input::Drain);
         let ended = fleet.ended();
-        let most = grace * 3 / 4;
-        let given = async {
+        let handover_time = grace * 3 / 4;
+        let handed_over = async {
             let engine = self.engine.stopped();
             tokio::select! {
                 biased;
@@ -269,7 +274,10 @@ impl Replica {
                 () = engine.cancelled() => {}
             }
         };
-        if tokio::time::timeout(most, given).await.is_err() {
+        if tokio::time::timeout(handover_time, handed_over)
+            .await
+            .is_err()
+        {
             warn!(
                 "the fleet did not take everything over in time; what is left is taken over later"
             );
@@ -311,7 +319,7 @@ fn fleet_options(
     fleet: &config::Fleet,
     (pod, uid): (&str, &str),
     (peer, admin): (&str, &str),
-    owned: bool,
+    pod_owns_lease: bool,
 ) -> edge::Options {
     edge::Options {
         me: Me {
@@ -330,7 +338,7 @@ fn fleet_options(
         place: FleetNames {
             namespace: fleet.namespace.as_str().into(),
             release: fleet.name.as_str().into(),
-            owned,
+            owned: pod_owns_lease,
         },
         timing: Timing::default(),
         assign,
@@ -375,7 +383,7 @@ impl Fleet for AdminView {
         let leader = snapshot.leader.as_deref();
         let me = snapshot.holder.as_deref();
         let members = snapshot.members.iter().map(|member| {
-            let mine = Some(&*member.holder) == me;
+            let is_me = Some(&*member.holder) == me;
             Member {
                 pod: member.pod.clone(),
                 holder: member.holder.clone(),
@@ -386,8 +394,8 @@ impl Fleet for AdminView {
                 buckets: member.buckets,
                 epochs: member.epochs.clone(),
                 link: member.link.clone(),
-                gate: mine.then(|| gate(snapshot.gate_open).to_owned()),
-                backlog: mine.then(|| self.engine.backlog()),
+                gate: is_me.then(|| gate(snapshot.gate_open).to_owned()),
+                backlog: is_me.then(|| self.engine.backlog()),
             }
         });
         Status {

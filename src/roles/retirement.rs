@@ -26,10 +26,10 @@ use ops::{
 };
 
 /// Name of the file in the journal's folder that marks its gateway as retired.
-const MARK: &str = "retired";
+const MARKER: &str = "retired";
 
 /// Content of the file that marks the gateway as retired, for people who find it.
-const TEXT: &str =
+const MARKER_TEXT: &str =
     "This gateway is retired: it accepts no events. `zen-fabric retire --undo` ends that.\n";
 
 /// Reason why a retired gateway is not ready, as `/readyz` shows it.
@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time for which a retired gateway still runs after its journal is empty, so that the waiting command `zen-fabric
 /// retire` sees that nothing is left.
-const LAST_LOOK: Duration = Duration::from_secs(2);
+const EXIT_DELAY: Duration = Duration::from_secs(2);
 
 /// State of a gateway's retirement, after which the gateway can be removed, and the parts that carry it out.
 #[derive(Debug)]
@@ -52,22 +52,22 @@ pub(super) struct GatewayRetirement {
     /// Two times of a gateway that retires: how long it still accepts requests, and how long the requests that are
     /// open then may go on.
     drain: (Duration, Duration),
-    mark: PathBuf,
-    asked: AtomicBool,
+    marker: PathBuf,
+    is_retiring: AtomicBool,
     /// True if the gateway gets no more events: it accepts no requests, and none is open.
-    retired: Arc<AtomicBool>,
-    ends: AtomicBool,
+    is_drained: Arc<AtomicBool>,
+    exits_when_empty: AtomicBool,
 }
 
 /// Returns whether the gateway whose journal is in the folder `journal` was retired.
 pub(super) fn is_retired(journal: &Path) -> bool {
-    journal.join(MARK).exists()
+    journal.join(MARKER).exists()
 }
 
 /// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started. `journal`
 /// is the folder of its journal. Returns whether it was retired.
 pub fn forget(journal: &Path) -> io::Result<bool> {
-    match fs::remove_file(journal.join(MARK)) {
+    match fs::remove_file(journal.join(MARKER)) {
         Ok(()) => File::open(journal)?.sync_all().map(|()| true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
@@ -85,40 +85,40 @@ impl GatewayRetirement {
         dir: &Path,
     ) -> Self {
         let notice = config.notice();
-        let leaving = Self {
+        let retirement = Self {
             gateway,
             journal,
             readiness,
             tasks,
             drain: (notice, config.drain_timeout.saturating_sub(notice)),
-            mark: dir.join(MARK),
-            asked: AtomicBool::new(false),
-            retired: Arc::default(),
-            ends: AtomicBool::new(false),
+            marker: dir.join(MARKER),
+            is_retiring: AtomicBool::new(false),
+            is_drained: Arc::default(),
+            exits_when_empty: AtomicBool::new(false),
         };
         if is_retired(dir) {
             warn!("this gateway is {RETIRED}");
-            leaving.begin(Duration::ZERO);
+            retirement.start_draining(Duration::ZERO);
         }
-        leaving
+        retirement
     }
 
-    fn begin(&self, notice: Duration) {
-        if self.asked.swap(true, Ordering::Relaxed) {
+    fn start_draining(&self, notice: Duration) {
+        if self.is_retiring.swap(true, Ordering::Relaxed) {
             return;
         }
         let (gateway, (_, drain)) = (self.gateway.clone(), self.drain);
-        let (retired, readiness) = (Arc::clone(&self.retired), self.readiness.clone());
+        let (is_drained, readiness) = (Arc::clone(&self.is_drained), self.readiness.clone());
         self.tasks.spawn("retirement", async move {
             gateway.leave(notice).await;
             gateway.drain(drain).await;
             readiness.gate(gateway::GATE).shut(RETIRED);
-            retired.store(true, Ordering::Relaxed);
+            is_drained.store(true, Ordering::Relaxed);
         });
     }
 
     /// Ends the process in the same way as a supervisor does, by SIGTERM.
-    fn end() {
+    fn terminate_process() {
         if let Err(error) = kill_process(getpid(), Signal::TERM) {
             error!(%error, "can't ask this process to end");
         }
@@ -129,7 +129,7 @@ impl Retiring for GatewayRetirement {
     fn standing(&self) -> Retirement {
         let stats = self.journal.stats();
         Retirement {
-            retired: self.retired.load(Ordering::Relaxed),
+            retired: self.is_drained.load(Ordering::Relaxed),
             waiting: stats.backlog,
             letters: stats.letters,
         }
@@ -137,49 +137,49 @@ impl Retiring for GatewayRetirement {
 
     fn retire(&self, end: bool) -> io::Result<()> {
         // It may have been taken back a moment ago: then this process ends, and the next one must know.
-        if !self.mark.exists() {
-            write_private(&self.mark, TEXT.as_bytes())?;
-            if let Some(dir) = self.mark.parent() {
+        if !self.marker.exists() {
+            write_private(&self.marker, MARKER_TEXT.as_bytes())?;
+            if let Some(dir) = self.marker.parent() {
                 File::open(dir)?.sync_all()?;
             }
         }
-        if !self.asked.load(Ordering::Relaxed) {
+        if !self.is_retiring.load(Ordering::Relaxed) {
             let (notice, _) = self.drain;
             info!(
                 ?notice,
                 "retiring: accepts nothing more once balancers have noticed"
             );
-            self.begin(notice);
+            self.start_draining(notice);
         }
-        if !end || self.ends.swap(true, Ordering::Relaxed) {
+        if !end || self.exits_when_empty.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
-        let (journal, retired) = (Arc::clone(&self.journal), Arc::clone(&self.retired));
+        let (journal, is_drained) = (Arc::clone(&self.journal), Arc::clone(&self.is_drained));
         let stop = self.tasks.token();
         self.tasks.spawn("retirement: end", async move {
             let empty = async {
-                while !retired.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
+                while !is_drained.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
-                tokio::time::sleep(LAST_LOOK).await;
+                tokio::time::sleep(EXIT_DELAY).await;
             };
             if stop.run_until_cancelled(empty).await.is_some() {
                 info!("nothing waits in the journal any more: ending");
-                Self::end();
+                Self::terminate_process();
             }
         });
         Ok(())
     }
 
     fn undo(&self) -> io::Result<bool> {
-        let dir = self.mark.parent().unwrap_or_else(|| Path::new("."));
-        let was = forget(dir)? || self.asked.load(Ordering::Relaxed);
-        if was {
+        let dir = self.marker.parent().unwrap_or_else(|| Path::new("."));
+        let was_retired = forget(dir)? || self.is_retiring.load(Ordering::Relaxed);
+        if was_retired {
             // A gateway that has drained can't accept again in this process.
             info!("no longer retired: ending, to accept events after the next start");
-            Self::end();
+            Self::terminate_process();
         }
-        Ok(was)
+        Ok(was_retired)
     }
 }
 
@@ -189,7 +189,7 @@ impl Gateway for GatewayRetirement {
         let waits = self.readiness.waiting().into_iter();
         Status {
             gateway: self.gateway.url().to_owned(),
-            retired: self.asked.load(Ordering::Relaxed),
+            retired: self.is_retiring.load(Ordering::Relaxed),
             waits: waits.map(|(gate, why)| format!("{gate}: {why}")).collect(),
             waiting: stats.backlog,
             letters: stats.letters,

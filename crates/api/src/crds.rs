@@ -5,7 +5,7 @@ use kube::CustomResourceExt as _;
 
 use super::{
     Destination, Ingestor, Observation, RemediationRule, ShardMap, ZenAgentRemediation,
-    schema::tidy,
+    schema::remove_unsupported,
 };
 
 /// A `CustomResourceDefinition` as a file.
@@ -19,7 +19,7 @@ pub struct CrdFile {
 
 /// Returns every `CustomResourceDefinition`, in the order of the kinds' names.
 ///
-/// Use this and not the derive's own `crd()`: `schema::tidy` removes what API servers warn about.
+/// Use this and not the derive's own `crd()`: `schema::remove_unsupported` removes what API servers warn about.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
     vec![
@@ -37,10 +37,10 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
 /// # Errors
 /// A `CustomResourceDefinition` can't be written as YAML. This never happens with those of [`crds`].
 pub fn crd_files() -> Result<Vec<CrdFile>, serde_saphyr::ser::Error> {
-    crds().iter().map(file).collect()
+    crds().iter().map(to_file).collect()
 }
 
-fn file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Error> {
+fn to_file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Error> {
     let text = serde_saphyr::to_string(crd)?;
     Ok(CrdFile {
         name: format!("{}_{}.yaml", crd.spec.group, crd.spec.names.plural),
@@ -60,7 +60,7 @@ fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefi
             .into_iter()
             .flatten()
             .filter_map(|version| version.pointer_mut("/schema/openAPIV3Schema"));
-        schemas.for_each(tidy);
+        schemas.for_each(remove_unsupported);
         serde_json::from_value(value)
     });
     tidied.unwrap_or(crd)

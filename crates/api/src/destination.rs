@@ -15,16 +15,16 @@ use super::{
 };
 
 /// Maximum length of the URL to which a Destination sends, in characters. URLs from which keys are fetched have the same limit.
-const URL: usize = 2_048;
+const MAX_URL: usize = 2_048;
 
 /// Pattern of a URL without a user or a fragment.
-const HTTP: &str = "^https?://[^/?#@ ]+([/?][^# ]*)?$";
+const URL_PATTERN: &str = "^https?://[^/?#@ ]+([/?][^# ]*)?$";
 
 /// Maximum length of a receiver's answer in the status of a Destination, in characters. Longer answers are cut.
 pub const ANSWER: usize = 200;
 
 /// Maximum length of `namespace/name` of an Observation, in characters.
-const NAME: usize = 2 * SUBDOMAIN + 1;
+const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
 
 /// Receiver of a namespace's Observations, and a selection of the Observations that are sent to it.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -97,14 +97,14 @@ pub struct DestinationSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhook: Option<Receiver>,
     /// Lowest severity of the Observations that are sent.
-    #[serde(default = "info")]
+    #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
     /// CEL expression over `event`, the Observation's `spec`. Where it is false, the Observation isn't sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
     /// Shortest time between two messages to a chat, 1s to 24h. Each message covers all Observations since the previous one.
-    #[serde(default = "ten_seconds")]
+    #[serde(default = "default_interval")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
@@ -118,19 +118,19 @@ pub struct DestinationSpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all_namespaces: bool,
     /// Whether Observations are sent. While it is false, they wait.
-    #[serde(default = "yes")]
+    #[serde(default = "default_enabled")]
     pub enabled: bool,
 }
 
-const fn info() -> Severity {
+const fn default_min_severity() -> Severity {
     Severity::Info
 }
 
-fn ten_seconds() -> String {
+fn default_interval() -> String {
     "10s".to_owned()
 }
 
-const fn yes() -> bool {
+const fn default_enabled() -> bool {
     true
 }
 
@@ -170,12 +170,12 @@ pub struct PagerDuty {
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub resolve_if: Option<String>,
     /// The URL of the Events API; accounts in the EU have `https://events.eu.pagerduty.com/v2/enqueue`. The namespace's annotation `zen.io/deliver-to` must list other hosts.
-    #[serde(default = "events_api")]
-    #[schemars(length(min = 1, max = URL), regex(pattern = HTTP))]
+    #[serde(default = "default_pagerduty_url")]
+    #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]
     pub url: String,
 }
 
-fn events_api() -> String {
+fn default_pagerduty_url() -> String {
     "https://events.pagerduty.com/v2/enqueue".to_owned()
 }
 
@@ -190,7 +190,7 @@ fn events_api() -> String {
 pub struct Receiver {
     /// URL of the endpoint, with `https://`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = URL), regex(pattern = HTTP))]
+    #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]
     pub url: Option<String>,
     /// Secret with the URL, for an endpoint where everybody who knows the URL can send.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -218,7 +218,7 @@ pub struct DestinationStatus {
     pub observed_generation: Option<i64>,
     /// The receiver's host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = URL))]
+    #[schemars(length(max = MAX_URL))]
     pub to: Option<String>,
     /// Number of Observations that the receiver has accepted.
     #[serde(default)]
@@ -251,7 +251,7 @@ pub struct Refusals {
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub count: i64,
     /// Last refused Observation, as `namespace/name`.
-    #[schemars(length(max = NAME))]
+    #[schemars(length(max = MAX_OBSERVATION_NAME))]
     pub last: String,
     /// The receiver's answer to the last refused Observation.
     #[schemars(length(max = 2 * ANSWER))]

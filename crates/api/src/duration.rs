@@ -46,7 +46,7 @@ pub enum Error {
 /// # Errors
 /// The text is empty, or doesn't match [`PATTERN`] ([`Error::Grammar`]).
 pub fn parse(text: &str) -> Result<Duration, Error> {
-    let total = seconds(text).ok_or_else(|| Error::Grammar {
+    let total = parse_seconds(text).ok_or_else(|| Error::Grammar {
         text: text.chars().take(2 * MAX_LENGTH).collect(),
     })?;
     Ok(Duration::from_secs(total))
@@ -90,25 +90,25 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
-fn seconds(text: &str) -> Option<u64> {
+fn parse_seconds(text: &str) -> Option<u64> {
     // Each unit with its seconds and its most digits, in the order in which the units must come.
     let units = [('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
-    let mut rest = text;
+    let mut unparsed = text;
     let mut total = 0_u64;
-    for (unit, factor, most_digits) in units {
-        let Some((digits, after)) = rest.split_once(unit) else {
+    for (unit, factor, max_digits) in units {
+        let Some((digits, after)) = unparsed.split_once(unit) else {
             continue;
         };
-        let wellformed = (1..=most_digits).contains(&digits.len())
+        let is_number = (1..=max_digits).contains(&digits.len())
             && digits.bytes().all(|byte| byte.is_ascii_digit());
-        if !wellformed {
+        if !is_number {
             return None;
         }
         let amount: u64 = digits.parse().ok()?;
         total = total.checked_add(amount.checked_mul(factor)?)?;
-        rest = after;
+        unparsed = after;
     }
-    (rest.is_empty() && !text.is_empty()).then_some(total)
+    (unparsed.is_empty() && !text.is_empty()).then_some(total)
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ pub const GATEWAYS: usize = 256;
 pub const REFUSALS: usize = 64;
 
 /// Maximum length of a webhook endpoint's URL, in characters: a public base URL, two DNS labels and `/hooks/`.
-const URL: usize = 2_048;
+const MAX_URL: usize = 2_048;
 
 /// A source of events, and the rules that make Observations of them.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ const URL: usize = 2_048;
 #[serde(rename_all = "camelCase")]
 pub struct IngestorSpec {
     /// Whether events are accepted. The endpoint of a disabled Ingestor answers 404; events that were accepted before are still processed.
-    #[serde(default = "yes")]
+    #[serde(default = "default_enabled")]
     pub enabled: bool,
     /// Source of the events. Exactly one of its fields is set.
     pub source: Source,
@@ -178,7 +178,7 @@ pub struct IngestorSpec {
     pub placement: Option<Placement>,
 }
 
-const fn yes() -> bool {
+const fn default_enabled() -> bool {
     true
 }
 
@@ -211,7 +211,7 @@ pub struct IngestorStatus {
     pub observed_generation: Option<i64>,
     /// The URL to give to the sender.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = URL))]
+    #[schemars(length(max = MAX_URL))]
     pub endpoint: Option<String>,
     /// The core that processes the Ingestor's events and writes this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]

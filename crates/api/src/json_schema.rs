@@ -55,9 +55,11 @@ fn strip_kubernetes_keywords(schema: Value) -> Value {
     match schema {
         Value::Object(entries) => {
             let entries = entries.into_iter();
-            let is_foreign = |name: &str| name.starts_with("x-kubernetes-") || name == "nullable";
-            let ours = entries.filter(|(name, _)| !is_foreign(name));
-            ours.map(|(name, value)| (name, strip_kubernetes_keywords(value)))
+            let is_kubernetes_only =
+                |name: &str| name.starts_with("x-kubernetes-") || name == "nullable";
+            let standard = entries.filter(|(name, _)| !is_kubernetes_only(name));
+            standard
+                .map(|(name, value)| (name, strip_kubernetes_keywords(value)))
                 .collect()
         }
         Value::Array(items) => items.into_iter().map(strip_kubernetes_keywords).collect(),

@@ -169,7 +169,7 @@ pub struct ObservationSpec {
     #[schemars(schema_with = "details")]
     pub details: serde_json::Map<String, serde_json::Value>,
     /// Number of events that this Observation stands for: more than 1 if it is an aggregate. It never falls.
-    #[serde(default = "one")]
+    #[serde(default = "default_count")]
     #[schemars(
         range(min = 1, max = SAFE_INTEGER),
         extend("x-kubernetes-validations" = [rule("self >= oldSelf", "never falls")])
@@ -217,7 +217,7 @@ fn details(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     })
 }
 
-const fn one() -> i64 {
+const fn default_count() -> i64 {
     1
 }
 

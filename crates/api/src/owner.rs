@@ -18,7 +18,7 @@ pub struct Owner {
     #[schemars(length(min = 1, max = POD_UID))]
     pub pod_uid: String,
     /// Version of the `ShardMap` that assigned the object's bucket (shard) to the core.
-    #[schemars(schema_with = "schema::counting")]
+    #[schemars(schema_with = "schema::counter")]
     pub epoch: i64,
 }
 

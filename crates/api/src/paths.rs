@@ -117,12 +117,12 @@ const SHARED_CLAIMS: [&str; 40] = [
 #[must_use]
 pub fn accepts_strangers_of(ingestor: &Ingestor) -> Option<&str> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
-    let mut tokens = auth.iter().filter_map(|entry| entry.jwt.as_ref());
-    let open = tokens.find(|jwt| {
+    let mut jwt_entries = auth.iter().filter_map(|entry| entry.jwt.as_ref());
+    let open = jwt_entries.find(|jwt| {
         let claims = jwt.claims.iter().map(|claim| &claim.name);
         let mut claims = claims.chain(&jwt.tenant_claim);
-        let asks = claims.any(|name| !SHARED_CLAIMS.contains(&&**name));
-        !asks && OPEN_ISSUERS.contains(&jwt.issuer.as_str())
+        let checks_sender = claims.any(|name| !SHARED_CLAIMS.contains(&&**name));
+        !checks_sender && OPEN_ISSUERS.contains(&jwt.issuer.as_str())
     });
     open.map(|jwt| jwt.issuer.as_str())
 }
@@ -169,13 +169,13 @@ impl Claims {
     /// Adds an Ingestor. If it becomes the owner of its webhook path, returns the UIDs of the other Ingestors that
     /// use the path.
     pub fn add(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::for_ingestor(ingestor)) else {
+        let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
         };
         let claims = self.by_path.entry(path).or_default();
         claims.insert(owner.clone());
         if claims.first() == Some(&owner) {
-            others(claims, &owner)
+            other_uids(claims, &owner)
         } else {
             Vec::new()
         }
@@ -184,16 +184,16 @@ impl Claims {
     /// Removes an Ingestor, which must be the same as when it was added. If it owned its webhook path, returns the
     /// UIDs of the other Ingestors that use the path.
     pub fn remove(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (key_of(ingestor), Owner::for_ingestor(ingestor)) else {
+        let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
         };
         let Some(claims) = self.by_path.get_mut(&path) else {
             return Vec::new();
         };
-        let had_it = claims.first() == Some(&owner);
+        let was_owner = claims.first() == Some(&owner);
         claims.remove(&owner);
-        let message = if had_it {
-            others(claims, &owner)
+        let message = if was_owner {
+            other_uids(claims, &owner)
         } else {
             Vec::new()
         };
@@ -206,17 +206,17 @@ impl Claims {
     /// Returns the other Ingestor that owns the webhook path of `ingestor`; `None` if `ingestor` owns it itself.
     #[must_use]
     pub fn conflict(&self, ingestor: &Ingestor) -> Option<&Owner> {
-        let owner = self.by_path.get(&key_of(ingestor)?)?.first()?;
+        let owner = self.by_path.get(&path_key(ingestor)?)?.first()?;
         (Some(owner.uid.as_str()) != ingestor.metadata.uid.as_deref()).then_some(owner)
     }
 }
 
-fn key_of(ingestor: &Ingestor) -> Option<(String, String)> {
+fn path_key(ingestor: &Ingestor) -> Option<(String, String)> {
     path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
 }
 
-fn others(claims: &BTreeSet<Owner>, but: &Owner) -> Vec<String> {
-    let others = claims.iter().filter(|owner| *owner != but);
+fn other_uids(claims: &BTreeSet<Owner>, except: &Owner) -> Vec<String> {
+    let others = claims.iter().filter(|owner| *owner != except);
     others.map(|owner| owner.uid.clone()).collect()
 }
 

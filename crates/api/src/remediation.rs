@@ -38,14 +38,14 @@ pub(super) const VERSION: &str = "^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?v[0-9][a-z0
 pub(super) const KIND: &str = "^[A-Za-z][A-Za-z0-9]*$";
 
 /// CEL rule of the CRDs that allows the action `restart` only for a `Deployment`, `StatefulSet` or `DaemonSet`. If
-/// an object breaks the rule, the API server refuses it with the message `NOT_RESTARTED`.
-pub(super) const RESTARTED: &str = "!has(self.action.restart) || (self.target.apiVersion == 'apps/v1' && self.target.kind in ['Deployment', 'StatefulSet', 'DaemonSet'])";
-pub(super) const NOT_RESTARTED: &str =
+/// an object breaks the rule, the API server refuses it with the message `RESTART_MESSAGE`.
+pub(super) const RESTART_RULE: &str = "!has(self.action.restart) || (self.target.apiVersion == 'apps/v1' && self.target.kind in ['Deployment', 'StatefulSet', 'DaemonSet'])";
+pub(super) const RESTART_MESSAGE: &str =
     "restart is for a Deployment, StatefulSet or DaemonSet of apps/v1";
 /// CEL rule of the CRDs that allows no check of the changed object (`verify`) for the action `delete`. If an object
-/// breaks the rule, the API server refuses it with the message `NOT_DELETED`.
-pub(super) const DELETED: &str = "!has(self.action.delete) || !has(self.verify)";
-pub(super) const NOT_DELETED: &str =
+/// breaks the rule, the API server refuses it with the message `DELETE_MESSAGE`.
+pub(super) const DELETE_RULE: &str = "!has(self.action.delete) || !has(self.verify)";
+pub(super) const DELETE_MESSAGE: &str =
     "is not for delete, which has succeeded when the object is gone";
 
 /// One change of one object in the cluster, such as a restart of a Deployment.
@@ -99,15 +99,15 @@ pub(super) const NOT_DELETED: &str =
     immutable_optional("verify"),
     immutable_optional("rule"),
     immutable_optional("event"),
-    rule_at(".action", RESTARTED, NOT_RESTARTED),
-    rule_at(".verify", DELETED, NOT_DELETED),
+    rule_at(".action", RESTART_RULE, RESTART_MESSAGE),
+    rule_at(".verify", DELETE_RULE, DELETE_MESSAGE),
 ]))]
 pub struct ZenAgentRemediationSpec {
     /// The object that the remediation changes.
-    #[schemars(extend("x-kubernetes-validations" = [immutable(), allowed()]))]
+    #[schemars(extend("x-kubernetes-validations" = [immutable(), allowed_target_rule()]))]
     pub target: Target,
     /// The change that the remediation makes.
-    #[schemars(extend("x-kubernetes-validations" = [immutable(), one_action()]))]
+    #[schemars(extend("x-kubernetes-validations" = [immutable(), one_action_rule()]))]
     pub action: Action,
     /// Check whether the change has helped. Absent: the change is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,7 +131,7 @@ fn event(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
 }
 
 /// Returns the CEL rule that exactly one action must be set.
-pub(super) fn one_action() -> Value {
+pub(super) fn one_action_rule() -> Value {
     rule(
         "[has(self.restart), has(self.patch), has(self.delete)].filter(x, x).size() == 1",
         "exactly one action must be set: restart, patch, delete",
@@ -140,7 +140,7 @@ pub(super) fn one_action() -> Value {
 
 /// Returns the CEL rule for the objects that remediations may not change: Secrets, since a remediation's status
 /// shows values, and this project's own kinds.
-pub(super) fn allowed() -> Value {
+pub(super) fn allowed_target_rule() -> Value {
     rule(
         "!(self.apiVersion == 'v1' && self.kind == 'Secret') && !self.apiVersion.startsWith('zen.watcher.io/')",
         "must be neither a Secret nor of a kind of zen.watcher.io",
@@ -201,7 +201,7 @@ pub struct Verify {
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub expression: String,
     /// Time within which the expression must become true, at most 1h.
-    #[serde(default = "ten_minutes")]
+    #[serde(default = "default_within")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
@@ -213,7 +213,7 @@ pub struct Verify {
     pub within: String,
 }
 
-fn ten_minutes() -> String {
+fn default_within() -> String {
     "10m".to_owned()
 }
 

@@ -14,7 +14,8 @@ use super::{
     limits::{API_VERSION, EVENT_TYPE, EXPRESSION, LABEL, SAFE_INTEGER, SUBDOMAIN},
     owner::{FENCE, FENCED},
     remediation::{
-        Action, DELETED, KIND, NOT_DELETED, NOT_RESTARTED, RESTARTED, VERSION, Verify, allowed,
+        Action, DELETE_MESSAGE, DELETE_RULE, KIND, RESTART_MESSAGE, RESTART_RULE, VERSION, Verify,
+        allowed_target_rule,
     },
     schema::{self, DNS_LABEL, DNS_SUBDOMAIN, rule, rule_at},
 };
@@ -79,8 +80,8 @@ const RUN_NAME: &str = "the name of a rule with the action run can have at most 
 )]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
-    rule_at(".action", RESTARTED, NOT_RESTARTED),
-    rule_at(".verify", DELETED, NOT_DELETED),
+    rule_at(".action", RESTART_RULE, RESTART_MESSAGE),
+    rule_at(".verify", DELETE_RULE, DELETE_MESSAGE),
     rule_at(
         ".target",
         "!has(self.action.run) || (self.target.apiVersion == 'batch/v1' && self.target.kind == 'CronJob' && !has(self.target.namespaces))",
@@ -101,7 +102,7 @@ pub struct RemediationRuleSpec {
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
     /// The object that the rule's remediations change.
-    #[schemars(extend("x-kubernetes-validations" = [allowed()]))]
+    #[schemars(extend("x-kubernetes-validations" = [allowed_target_rule()]))]
     pub target: RuleTarget,
     /// The change that the rule's remediations make, or the Job that the rule starts.
     #[schemars(extend("x-kubernetes-validations" = [rule(
@@ -116,12 +117,12 @@ pub struct RemediationRuleSpec {
     #[serde(default)]
     pub approval: Mode,
     /// Maximum number of the rule's remediations that start without an approval within an hour. Further ones wait for an approval.
-    #[serde(default = "three")]
+    #[serde(default = "default_per_hour")]
     #[schemars(range(min = 1, max = 1_000))]
     pub per_hour: u32,
 }
 
-const fn three() -> u32 {
+const fn default_per_hour() -> u32 {
     3
 }
 
@@ -142,19 +143,19 @@ pub struct RuleAction {
 pub struct RunJob {
     /// Environment variables for all containers of the Job. Each value is a CEL expression over `event`, the Observation's `spec`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "variables")]
+    #[schemars(schema_with = "env_schema")]
     pub env: BTreeMap<String, String>,
     /// Maximum number of unfinished Jobs of the rule. Further Observations wait, at most a day.
-    #[serde(default = "ten")]
+    #[serde(default = "default_at_once")]
     #[schemars(range(min = 1, max = 1_000))]
     pub at_once: u32,
 }
 
-const fn ten() -> u32 {
+const fn default_at_once() -> u32 {
     10
 }
 
-fn variables(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+fn env_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object", "maxProperties": VARIABLES,
         "additionalProperties": { "type": "string", "minLength": 1, "maxLength": EXPRESSION },

@@ -81,8 +81,8 @@ pub(super) fn timestamp(_: &mut SchemaGenerator) -> Schema {
 
 /// Returns the schema of a status's list `conditions`, with the bounds that Kubernetes documents for the type
 /// `Condition`.
-pub(super) fn conditions(generate: &mut SchemaGenerator) -> Schema {
-    let time = timestamp(generate);
+pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
+    let time = timestamp(generator);
     json_schema!({
         "type": "array",
         "maxItems": 16,
@@ -162,12 +162,12 @@ pub(super) fn secret_key(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Returns the schema of the counters in a `ShardMap` that may be 0: terms, versions and epochs.
-pub(super) fn counting(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn counter(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "minimum": 0, "maximum": COUNTING })
 }
 
 /// Returns the schema of a replica's incarnation, which counts the runs of the replica from 1.
-pub(super) fn counting_from_one(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn incarnation(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "minimum": 1, "maximum": COUNTING })
 }
 
@@ -175,7 +175,7 @@ pub(super) fn counting_from_one(_: &mut SchemaGenerator) -> Schema {
 /// drops a `null` before it sets defaults, so that neither CEL rules nor programs that read the object ever see
 /// one. Also removes formats that the server warns about (`int64`, `uint32`, …), because the schemas have bounds
 /// instead.
-pub(super) fn tidy(schema: &mut Value) {
+pub(super) fn remove_unsupported(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
             // A property may itself be named `nullable` or `format`. Its value is then an object,
@@ -187,9 +187,9 @@ pub(super) fn tidy(schema: &mut Value) {
             if format.is_some_and(|format| format != "date-time") {
                 object.remove("format");
             }
-            object.values_mut().for_each(tidy);
+            object.values_mut().for_each(remove_unsupported);
         }
-        Value::Array(items) => items.iter_mut().for_each(tidy),
+        Value::Array(items) => items.iter_mut().for_each(remove_unsupported),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -80,16 +80,16 @@ const BUCKETS_PATTERN: &str = "^[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*$";
 )]))]
 pub struct ShardMapText {
     /// Number of the term in which the leader wrote the map. It never falls, and each term has only one leader.
-    #[schemars(schema_with = "schema::counting")]
+    #[schemars(schema_with = "schema::counter")]
     pub term: i64,
     /// Version of the map, which rises with every write, also across terms. It alone decides which of two maps is newer.
-    #[schemars(schema_with = "schema::counting")]
+    #[schemars(schema_with = "schema::counter")]
     pub version: i64,
     /// The leader that wrote the map, as `pod#incarnation`.
     #[schemars(schema_with = "schema::holder")]
     pub leader: String,
     /// Number of buckets (shards) into which the work is divided.
-    #[schemars(schema_with = "bucket_count")]
+    #[schemars(schema_with = "bucket_count_schema")]
     pub buckets: u16,
     /// All cores that share the work.
     #[schemars(length(max = MAP_MEMBERS), extend("x-kubernetes-list-type" = "atomic"))]
@@ -111,7 +111,7 @@ pub struct MemberText {
     #[schemars(length(min = 1, max = SUBDOMAIN), regex(pattern = schema::DNS_SUBDOMAIN))]
     pub name: String,
     /// Number of this run of the core. It rises each time the Pod joins the other cores anew.
-    #[schemars(schema_with = "schema::counting_from_one")]
+    #[schemars(schema_with = "schema::incarnation")]
     pub incarnation: i64,
     /// Zone of the core. Absent: unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -166,7 +166,7 @@ pub struct MoveText {
     #[schemars(schema_with = "schema::holder")]
     pub to: String,
     /// Version of the map that first listed the move.
-    #[schemars(schema_with = "schema::counting")]
+    #[schemars(schema_with = "schema::counter")]
     pub since: i64,
     /// Urgency of the move. Ask: the present owner has time to give the buckets up. Warn: it is late. Fence: the buckets are taken without its answer.
     pub stage: StageText,
@@ -185,7 +185,7 @@ pub enum StageText {
     Fence,
 }
 
-fn bucket_count(_: &mut SchemaGenerator) -> Schema {
+fn bucket_count_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "enum": [1024] })
 }
 

@@ -56,11 +56,11 @@ impl fmt::Display for Unusable {
 pub fn complaints(annotations: &BTreeMap<String, String>) -> Vec<Unusable> {
     // A burst alone is right where the flags have a rate.
     let rate = rate(1, 0);
-    let usual = Allowance {
+    let defaults = Allowance {
         rate,
         ..Allowance::default()
     };
-    usual.with(annotations).1
+    defaults.with(annotations).1
 }
 
 /// Returns a rate limit; a burst of 0 stands for twice `requests_per_second`. A rate of 0 gives `None`: no limit.
@@ -83,9 +83,9 @@ impl Allowance {
     #[must_use]
     pub fn with(mut self, annotations: &BTreeMap<String, String>) -> (Self, Vec<Unusable>) {
         let mut unusable = Vec::new();
-        let mut read = |annotation, most| {
+        let mut read = |annotation, max| {
             let text = annotations.get(annotation)?;
-            let read = number(text, most);
+            let read = parse_number(text, max);
             read.map_err(|why| unusable.push(Unusable { annotation, why }))
                 .ok()
         };
@@ -119,11 +119,11 @@ impl Allowance {
     }
 }
 
-fn number(text: &str, most: u32) -> Result<u32, String> {
-    let number = text.parse().ok().filter(|number| *number <= most);
+fn parse_number(text: &str, max: u32) -> Result<u32, String> {
+    let number = text.parse().ok().filter(|number| *number <= max);
     number.ok_or_else(|| {
         let excerpt: String = text.chars().take(EXCERPT_CHARS).collect();
-        format!("{excerpt:?} is not a whole number from 0 to {most}")
+        format!("{excerpt:?} is not a whole number from 0 to {max}")
     })
 }
 

@@ -11,20 +11,20 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 /// Time, in milliseconds, for which the page shows a bucket (shard) as newly taken over by another core.
-const NEW: i64 = 60_000;
+const HIGHLIGHT_MS: i64 = 60_000;
 
 /// Maximum number of takeovers between cores that the page lists.
-const LINES: usize = 50;
+const MAX_TAKEOVERS: usize = 50;
 
 /// Cores and their buckets (shards) as the web page on the admin port shows them, according to the `ShardMap`
 /// object.
 #[derive(Debug, Default)]
-pub struct Fleet(Mutex<Story>);
+pub struct Fleet(Mutex<History>);
 
 #[derive(Debug, Default)]
-struct Story {
+struct History {
     map: Option<Arc<ShardMapSpec>>,
-    taken: BTreeMap<Bucket, Millis>,
+    moved_at: BTreeMap<Bucket, Millis>,
     /// End of each takeover of buckets (shards) by another core, as a Unix time in milliseconds, with a sentence
     /// about it. The newest is first.
     takeovers: VecDeque<(i64, String)>,
@@ -33,13 +33,13 @@ struct Story {
 impl Fleet {
     /// Stores a new `ShardMap`, and records which buckets (shards) have another core as their owner than before.
     pub fn seen(&self, map: Arc<ShardMapSpec>, now: Millis) {
-        let mut story = self.0.lock();
-        if let Some(before) = story.map.replace(Arc::clone(&map)) {
+        let mut history = self.0.lock();
+        if let Some(previous) = history.map.replace(Arc::clone(&map)) {
             let owner = |map: &ShardMapSpec, bucket| Some(map.grants.get(bucket)?.owner.clone());
             let moved = map.grants.keys().filter(|bucket| {
-                owner(&before, *bucket).is_some_and(|old| Some(old) != owner(&map, *bucket))
+                owner(&previous, *bucket).is_some_and(|old| Some(old) != owner(&map, *bucket))
             });
-            story.taken.extend(moved.map(|bucket| (*bucket, now)));
+            history.moved_at.extend(moved.map(|bucket| (*bucket, now)));
         }
     }
 
@@ -48,17 +48,17 @@ impl Fleet {
     pub fn tell(&self, now: Millis, text: String) {
         let takeovers = &mut self.0.lock().takeovers;
         takeovers.push_front((now.0, text));
-        takeovers.truncate(LINES);
+        takeovers.truncate(MAX_TAKEOVERS);
     }
 
     /// Returns the cores, their buckets and the last takeovers as JSON. Before the first `ShardMap`, there are no
     /// cores.
     #[must_use]
-    pub fn picture(&self, now: Millis) -> Value {
-        let mut story = self.0.lock();
-        story.taken.retain(|_, at| now.0 - at.0 < NEW);
-        let takeovers = &story.takeovers;
-        let Some(map) = &story.map else {
+    pub fn to_json(&self, now: Millis) -> Value {
+        let mut history = self.0.lock();
+        history.moved_at.retain(|_, at| now.0 - at.0 < HIGHLIGHT_MS);
+        let takeovers = &history.takeovers;
+        let Some(map) = &history.map else {
             return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers });
         };
         let cores = map.members.iter().map(|(pod, member)| {
@@ -75,7 +75,7 @@ impl Fleet {
         json!({
             "buckets": map.buckets,
             "cores": cores.collect::<Vec<_>>(),
-            "taken": story.taken.keys().map(|bucket| bucket.0).collect::<Vec<_>>(),
+            "taken": history.moved_at.keys().map(|bucket| bucket.0).collect::<Vec<_>>(),
             "takeovers": takeovers,
         })
     }

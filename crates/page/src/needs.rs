@@ -9,13 +9,13 @@ use journal::{Tally, facts::RefusedRequests};
 use serde::Serialize;
 
 /// Maximum age, in milliseconds, at which the last refused request of an Ingestor is shown as urgent on the page.
-const FRESH: i64 = 10 * 60 * 1_000;
+const REFUSAL_MAX_AGE_MS: i64 = 10 * 60 * 1_000;
 
 /// Minimum age, in milliseconds, at which a backlog of unprocessed events is shown at the top of the page.
-const LASTING: i64 = 10 * 1_000;
+const BACKLOG_MIN_AGE_MS: i64 = 10 * 1_000;
 
 /// Maximum number of lines at the top of the page about problems that need a person.
-const LINES: usize = 3;
+const MAX_NEEDS: usize = 3;
 
 /// An Ingestor as this gateway knows it.
 #[derive(Clone, Debug, Default)]
@@ -25,13 +25,13 @@ pub struct Endpoint {
     pub tally: Tally,
     pub refused: Vec<RefusedRequests>,
     /// Time when the present backlog of unprocessed events began. `None`: there is no backlog.
-    pub waits_since: Option<Millis>,
+    pub backlog_since: Option<Millis>,
     /// Why a core can't write the events, as the Ingestor's status says.
     pub writes_held: Option<String>,
     /// Number of dead letters (events that could not be processed) that nobody has processed again.
-    pub letters: u64,
+    pub letter_count: u64,
     /// Time and reason of the failure to process the oldest dead letter.
-    pub first_letter: Option<(Millis, String)>,
+    pub oldest_letter: Option<(Millis, String)>,
 }
 
 /// A line at the top of the page about a problem that needs a person.
@@ -60,8 +60,12 @@ pub enum Urgency {
 #[must_use]
 pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (String, Vec<Need>) {
     let lines = endpoints.iter().flat_map(|endpoint| {
-        let unprocessed = unprocessed(endpoint, letter_age);
-        [refused(endpoint, now), unprocessed, waiting(endpoint, now)]
+        let unprocessed = dead_letters_need(endpoint, letter_age);
+        [
+            refused(endpoint, now),
+            unprocessed,
+            backlog_need(endpoint, now),
+        ]
     });
     let mut needs: Vec<Need> = lines.flatten().collect();
     needs.sort_by_key(|need| need.urgency);
@@ -72,16 +76,19 @@ pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (Stri
         (1, Some(first)) => format!("Requests to {} are refused.", first.ingestor),
         (count, Some(_)) => format!("Requests to {count} Ingestors are refused."),
     };
-    needs.truncate(LINES);
+    needs.truncate(MAX_NEEDS);
     (headline, needs)
 }
 
 /// Returns a line about refused requests, if the endpoint has accepted some before. An endpoint that never accepted
 /// an event is being connected, which isn't urgent.
 fn refused(endpoint: &Endpoint, now: Millis) -> Option<Need> {
-    let accepted = endpoint.tally.last_accepted_at?;
-    let last = endpoint.refused.iter().max_by_key(|one| one.last_at)?;
-    if last.last_at < accepted || now.0 - last.last_at.0 > FRESH {
+    let accepted_at = endpoint.tally.last_accepted_at?;
+    let last = endpoint
+        .refused
+        .iter()
+        .max_by_key(|requests| requests.last_at)?;
+    if last.last_at < accepted_at || now.0 - last.last_at.0 > REFUSAL_MAX_AGE_MS {
         return None;
     }
     Some(Need {
@@ -91,30 +98,33 @@ fn refused(endpoint: &Endpoint, now: Millis) -> Option<Need> {
         title: format!("requests are refused: {}", last.detail),
         detail: format!(
             "No event was accepted since {}. Refused: {}, the last from {}. These events are lost, unless the sender tries again.",
-            shown(accepted, "%-d %B, %H:%M UTC"),
-            count(last.count, "request"),
+            format_utc(accepted_at, "%-d %B, %H:%M UTC"),
+            pluralize(last.count, "request"),
             last.client
         ),
     })
 }
 
-fn unprocessed(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> {
-    let (at, message) = endpoint.first_letter.as_ref()?;
+fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> {
+    let (failed_at, message) = endpoint.oldest_letter.as_ref()?;
     let age = i64::try_from(letter_age.as_millis()).unwrap_or(i64::MAX);
-    let end = Millis(at.0.saturating_add(age));
+    let expires_at = Millis(failed_at.0.saturating_add(age));
     Some(Need {
         urgency: Urgency::Date,
-        label: format!("By {}", shown(end, "%-d %B")),
+        label: format!("By {}", format_utc(expires_at, "%-d %B")),
         ingestor: endpoint.name.clone(),
-        title: format!("couldn't process {}", count(endpoint.letters, "event")),
+        title: format!(
+            "couldn't process {}",
+            pluralize(endpoint.letter_count, "event")
+        ),
         detail: format!("{message}. Until that day you can process them again."),
     })
 }
 
-fn waiting(endpoint: &Endpoint, now: Millis) -> Option<Need> {
-    let lasts = |since: &Millis| now.0 - since.0 >= LASTING;
-    let since = endpoint.waits_since.filter(lasts)?;
-    let (label, rest) = match &endpoint.writes_held {
+fn backlog_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
+    let is_old = |since: &Millis| now.0 - since.0 >= BACKLOG_MIN_AGE_MS;
+    let since = endpoint.backlog_since.filter(is_old)?;
+    let (label, cause) = match &endpoint.writes_held {
         Some(why) => ("Waits", format!(": {why}")),
         None => (
             "Waits by itself",
@@ -125,20 +135,20 @@ fn waiting(endpoint: &Endpoint, now: Millis) -> Option<Need> {
         urgency: Urgency::Waits,
         label: label.to_owned(),
         ingestor: endpoint.name.clone(),
-        title: format!("backlog of {}", count(endpoint.tally.backlog, "event")),
+        title: format!("backlog of {}", pluralize(endpoint.tally.backlog, "event")),
         detail: format!(
-            "It lasts since {}. Events are safe on disk{rest}",
-            shown(since, "%-d %B, %H:%M UTC"),
+            "It lasts since {}. Events are safe on disk{cause}",
+            format_utc(since, "%-d %B, %H:%M UTC"),
         ),
     })
 }
 
-fn count(number: impl Into<u128> + Copy, what: &str) -> String {
+fn pluralize(number: impl Into<u128> + Copy, noun: &str) -> String {
     let number = number.into();
-    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-fn shown(at: Millis, format: &str) -> String {
+fn format_utc(at: Millis, format: &str) -> String {
     let time = Timestamp::from_millisecond(at.0).unwrap_or_default();
     time.to_zoned(TimeZone::UTC).strftime(format).to_string()
 }

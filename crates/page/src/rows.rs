@@ -10,7 +10,7 @@ pub enum Progress {
     Waits,
     Ended(End),
     /// The event was processed, but the journal doesn't keep the result any more.
-    Forgotten,
+    ResultExpired,
     /// The request repeated a delivery that came before.
     Repeated,
 }
@@ -19,20 +19,20 @@ pub enum Progress {
 /// of the event. `None`: its payload wasn't kept, or the rules have changed since it was accepted.
 #[must_use]
 pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
-    let (mut made, mut dead, mut filter) = (Vec::new(), None, None);
+    let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
-            Verdict::Write(item) => made.push(&item.spec),
-            Verdict::Dead(letter) => dead = dead.or(Some(&letter.message)),
+            Verdict::Write(item) => observations.push(&item.spec),
+            Verdict::Dead(letter) => failure = failure.or(Some(&letter.message)),
             Verdict::Filtered { filter: name } => filter = filter.or(Some(name)),
         }
     }
     let end = match progress {
         Progress::Ended(end) => Some(end),
-        Progress::Forgotten if !made.is_empty() => Some(End::Observed),
-        Progress::Forgotten if dead.is_some() => Some(End::DeadLettered),
-        Progress::Forgotten if filter.is_some() => Some(End::Filtered),
-        Progress::Waits | Progress::Forgotten | Progress::Repeated => None,
+        Progress::ResultExpired if !observations.is_empty() => Some(End::Observed),
+        Progress::ResultExpired if failure.is_some() => Some(End::DeadLettered),
+        Progress::ResultExpired if filter.is_some() => Some(End::Filtered),
+        Progress::Waits | Progress::ResultExpired | Progress::Repeated => None,
     };
     let (kind, word, rest) = match end {
         None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".to_owned()),
@@ -40,7 +40,7 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
             (Kind::None, "Repeated", "this delivery came before".into())
         }
         None => (Kind::None, "Processed", String::new()),
-        Some(End::Observed) => (Kind::Made, "Observation", about(&made)),
+        Some(End::Observed) => (Kind::Made, "Observation", summarize(&observations)),
         Some(End::Filtered) => {
             let rest = filter.map(|filter| format!("by {filter}"));
             (Kind::None, "Filtered", rest.unwrap_or_default())
@@ -52,11 +52,11 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
         Some(End::DeadLettered) => (
             Kind::Bad,
             "Not processed",
-            dead.cloned().unwrap_or_default(),
+            failure.cloned().unwrap_or_default(),
         ),
     };
     Row {
-        event: made
+        event: observations
             .first()
             .map(|spec| spec.event_type.clone())
             .unwrap_or_default(),
@@ -68,8 +68,8 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
 
 /// Returns severity and resource of the first Observation that an event became, and how many more Observations it
 /// became.
-fn about(made: &[&api::ObservationSpec]) -> String {
-    let Some(first) = made.first() else {
+fn summarize(observations: &[&api::ObservationSpec]) -> String {
+    let Some(first) = observations.first() else {
         return String::new();
     };
     let severity = serde_json::to_value(first.severity).unwrap_or_default();
@@ -80,8 +80,8 @@ fn about(made: &[&api::ObservationSpec]) -> String {
             .as_ref()
             .and_then(|resource| resource.name.clone()),
     );
-    if made.len() > 1 {
-        parts.push(format!("and {} more", made.len() - 1));
+    if observations.len() > 1 {
+        parts.push(format!("and {} more", observations.len() - 1));
     }
     parts.join(", ")
 }

@@ -33,22 +33,22 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
-    letters::{self, Letters, Reading},
+    letters::{self, Letters, Scan},
     needs::{self, Endpoint},
     rows::{self, Progress},
 };
 
 /// Maximum number of events that the web page gets in one response. The same limit applies to the dead letters in
 /// it.
-const ROWS: usize = 200;
+const MAX_ROWS: usize = 200;
 
 /// Maximum number of Ingestors whose mappings (rules for events) the page's server remembers. Beyond it, all are
 /// forgotten and read again.
-const MAPPINGS: usize = 4_096;
+const MAX_MAPPINGS: usize = 4_096;
 
 /// Maximum size, in bytes, of the text that users can try as an Ingestor's new mapping: the rules by which its
 /// events become Observations.
-const TEXT: usize = 64 * 1_024;
+const MAX_MAPPING_BYTES: usize = 64 * 1_024;
 
 /// Content security policy of the page. Scripts and styles come only from the server, and no text can become
 /// markup.
@@ -78,16 +78,16 @@ pub struct Page {
 /// Ingestors and the list of dead letters.
 #[derive(Debug, Default)]
 pub struct Memory {
-    known: Mutex<Remembered>,
+    cache: Mutex<Cache>,
     /// Locked while a request reads dead letters.
-    reading: tokio::sync::Mutex<Reading>,
+    letter_scan: tokio::sync::Mutex<Scan>,
     /// Locked while a user of the page tries changed rules by which events become Observations, so that only one
     /// attempt runs at a time.
-    attempt: tokio::sync::Mutex<()>,
+    attempt_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Remembered {
+struct Cache {
     mappings: HashMap<IngestorUid, Mapping>,
     /// For each Ingestor with unprocessed events: a time, and the total number of processed events at which all
     /// events that waited at that time are done. Once the Ingestor has reached this number, both are set again for
@@ -107,7 +107,7 @@ struct Mapping {
 
 /// Row of the page's list of events, in the form in which the browser receives it.
 #[derive(Serialize)]
-struct Shown {
+struct ListRow {
     id: String,
     at: i64,
     ingestor: String,
@@ -140,7 +140,7 @@ pub fn routes(page: Arc<Page>) -> Router {
         .route("/page/events/{id}", get(event::event))
         .route("/page/try", post(attempt::attempt))
         .route("/page/fleet", get(fleet))
-        .layer(DefaultBodyLimit::max(TEXT + 4_096))
+        .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
         .with_state(page)
 }
 
@@ -159,11 +159,11 @@ pub async fn safe(mut response: Response) -> Response {
 }
 
 async fn fleet(State(page): State<Arc<Page>>) -> Json<Value> {
-    Json(page.fleet.picture(page.clock.now()))
+    Json(page.fleet.to_json(page.clock.now()))
 }
 
 #[derive(Deserialize)]
-struct Asked {
+struct EventsQuery {
     /// Name of the Ingestor whose events the response lists. Empty: all Ingestors.
     #[serde(default)]
     ingestor: String,
@@ -172,10 +172,10 @@ struct Asked {
     event: String,
 }
 
-async fn events(State(page): State<Arc<Page>>, Query(asked): Query<Asked>) -> Response {
-    page.read_letters().await;
+async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
+    page.scan_letters().await;
     // An expression may take long, and other requests wait for this thread.
-    let events = tokio::task::spawn_blocking(move || page.events(&asked));
+    let events = tokio::task::spawn_blocking(move || page.events_json(&query));
     match events.await {
         Ok(events) => Json(events).into_response(),
         Err(error) => {
@@ -186,35 +186,38 @@ async fn events(State(page): State<Arc<Page>>, Query(asked): Query<Asked>) -> Re
 }
 
 impl Page {
-    fn events(&self, asked: &Asked) -> Value {
-        let ingestor = asked.ingestor.as_str();
+    fn events_json(&self, query: &EventsQuery) -> Value {
+        let ingestor = query.ingestor.as_str();
         let facts = self.facts.all();
         let endpoints = self.endpoints();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
-        let letters = self.memory.known.lock().letters.all();
-        let dead: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
-        let mut newest = self.recent.newest(ingestor, ROWS);
+        let letters = self.memory.cache.lock().letters.all();
+        let dead_ids: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
+        let mut newest = self.recent.newest(ingestor, MAX_ROWS);
         // If the payload was too large to be kept, the dead letter's own row leads to it: the journal has it.
         newest.retain(|Entry { kept, .. }| {
-            kept.has_payload || kept.is_repeat || !dead.contains(&kept.record.id)
+            kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
         });
         // The row of a repeated delivery doesn't tell what became of the event.
         let kept = newest.iter().filter(|entry| !entry.kept.is_repeat);
         let kept: HashSet<_> = kept.map(|entry| entry.kept.record.id).collect();
-        let mut rows: Vec<_> = newest.into_iter().map(|entry| self.shown(entry)).collect();
+        let mut rows: Vec<_> = newest
+            .into_iter()
+            .map(|entry| self.list_row(entry))
+            .collect();
         for endpoint in endpoints.iter().filter(|one| is_wanted(&one.name)) {
-            rows.extend(refused(endpoint));
+            rows.extend(refusal_rows(endpoint));
         }
         let letters = letters.into_iter().rev().filter_map(|letter| {
-            let name = self.name(&letter.ingestor);
+            let name = self.ingestor_name(&letter.ingestor);
             (is_wanted(&name) && !kept.contains(&letter.id.record))
-                .then(|| unprocessed(name, letter))
+                .then(|| dead_letter_row(name, letter))
         });
-        rows.extend(letters.take(ROWS));
+        rows.extend(letters.take(MAX_ROWS));
         let (headline, needs) = needs::needs(&endpoints, self.clock.now(), self.letter_age);
         let urls = facts
             .into_iter()
-            .map(|(uid, facts)| (self.name(&uid), facts.endpoint));
+            .map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
         json!({
             "gateway": self.gateway,
             "since": self.since.0,
@@ -225,60 +228,63 @@ impl Page {
             "stored": *self.stored.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
-            "opened": self.opened(&asked.event),
+            "opened": self.opened_row(&query.event),
         })
     }
 
     /// Returns the row of the event that the user has opened. The list may not have it: it may show another
     /// Ingestor, or only newer events.
-    fn opened(&self, id: &str) -> Option<Shown> {
+    fn opened_row(&self, id: &str) -> Option<ListRow> {
         if let Ok(number) = id.parse::<u64>() {
-            return self.recent.get(number).map(|entry| self.shown(entry));
+            return self.recent.get(number).map(|entry| self.list_row(entry));
         }
         let name = id.parse::<LetterName>().ok()?;
-        let letters = self.memory.known.lock().letters.all();
+        let letters = self.memory.cache.lock().letters.all();
         let letter = letters.into_iter().find(|letter| letter.id == name.0)?;
-        Some(unprocessed(self.name(&letter.ingestor), letter))
+        Some(dead_letter_row(
+            self.ingestor_name(&letter.ingestor),
+            letter,
+        ))
     }
 
     /// Returns the rules by which an Ingestor's events become Observations at present (its mapping). They are read
     /// and compiled again only when they have changed.
     fn mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
         let spec = self.journal.spec_in_force(uid)?;
-        let mut known = self.memory.known.lock();
-        let before = known.mappings.get(uid);
-        if let Some(same) = before.filter(|mapping| mapping.digest == spec.digest) {
-            return Some(same.clone());
+        let mut cache = self.memory.cache.lock();
+        let cached = cache.mappings.get(uid);
+        if let Some(current) = cached.filter(|mapping| mapping.digest == spec.digest) {
+            return Some(current.clone());
         }
         let parsed: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
-        if known.mappings.len() >= MAPPINGS {
-            known.mappings.clear();
+        if cache.mappings.len() >= MAX_MAPPINGS {
+            cache.mappings.clear();
         }
         let mapping = Mapping {
             digest: spec.digest,
             name: format!("{}/{}", parsed.ingestor.namespace, parsed.ingestor.name).into(),
             compiled: Compiled::new(parsed).ok(),
         };
-        known.mappings.insert(uid.clone(), mapping.clone());
+        cache.mappings.insert(uid.clone(), mapping.clone());
         Some(mapping)
     }
 
     /// Returns `namespace/name` of an Ingestor. If the journal has no settings of the Ingestor, which contain its
     /// name, returns its UID.
-    fn name(&self, uid: &IngestorUid) -> String {
+    fn ingestor_name(&self, uid: &IngestorUid) -> String {
         let mapping = self.mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
     }
 
     /// Computes again what becomes of an event. `None`: the rules under which it was accepted aren't the Ingestor's
     /// present ones any more.
-    fn decision(&self, record: &Record) -> Option<Decision> {
+    fn decide_again(&self, record: &Record) -> Option<Decision> {
         let mapping = self.mapping(&record.event.ingestor)?;
         let is_same = mapping.digest == record.event.spec;
         Some(mapping.compiled.filter(|_| is_same)?.decide(record))
     }
 
-    fn row(&self, entry: &Entry) -> Row {
+    fn result_row(&self, entry: &Entry) -> Row {
         let record = &entry.kept.record;
         let progress = match &entry.row {
             Some((row, true)) => return row.clone(),
@@ -287,7 +293,7 @@ impl Page {
             _ => match self.journal.ended(record.id).now_or_never() {
                 None => Progress::Waits,
                 Some(Some(ended)) => Progress::Ended(ended.end),
-                Some(None) => Progress::Forgotten,
+                Some(None) => Progress::ResultExpired,
             },
         };
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
@@ -296,7 +302,7 @@ impl Page {
         let decision = entry
             .kept
             .has_payload
-            .then(|| self.decision(record))
+            .then(|| self.decide_again(record))
             .flatten();
         let row = rows::row(progress, decision.as_ref());
         self.recent
@@ -304,13 +310,13 @@ impl Page {
         row
     }
 
-    fn shown(&self, entry: Entry) -> Shown {
-        let mut row = self.row(&entry);
+    fn list_row(&self, entry: Entry) -> ListRow {
+        let mut row = self.result_row(&entry);
         if !entry.kept.is_repeat {
-            let known = self.memory.known.lock();
-            known.letters.correct(&mut row, entry.kept.record.id);
+            let cache = self.memory.cache.lock();
+            cache.letters.correct_row(&mut row, entry.kept.record.id);
         }
-        Shown {
+        ListRow {
             id: entry.id.to_string(),
             at: entry.kept.record.event.accepted_at.0,
             ingestor: entry.kept.ingestor.to_string(),
@@ -321,22 +327,24 @@ impl Page {
 
     /// Reads dead letters from the journal, unless all were read a short time ago. If there are many, the next
     /// requests read on. While a request reads them, others get those that were read before.
-    async fn read_letters(&self) {
-        let Ok(mut reading) = self.memory.reading.try_lock() else {
+    async fn scan_letters(&self) {
+        let Ok(mut scan) = self.memory.letter_scan.try_lock() else {
             return;
         };
-        let begun = self.clock.instant();
-        if !reading.is_due(begun) {
+        let request_start = self.clock.instant();
+        if !scan.is_due(request_start) {
             return;
         }
         let letters = loop {
-            let next = self.journal.letters(reading.after, letters::AT_ONCE).await;
-            if let ControlFlow::Break(letters) = reading.add(next, begun, self.clock.instant()) {
+            let batch = self.journal.letters(scan.cursor, letters::BATCH_SIZE).await;
+            if let ControlFlow::Break(letters) =
+                scan.add_batch(batch, request_start, self.clock.instant())
+            {
                 break letters;
             }
         };
         if let Some(letters) = letters {
-            self.memory.known.lock().letters = letters;
+            self.memory.cache.lock().letters = letters;
         }
     }
 
@@ -344,22 +352,22 @@ impl Page {
         let now = self.clock.now();
         let tallies: HashMap<_, _> = self.journal.tallies().into_iter().collect();
         let facts: HashMap<_, _> = self.facts.all().into_iter().collect();
-        let all: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
+        let uids: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
         let mut endpoints = Vec::new();
         let mut backlogs = HashMap::new();
-        for uid in all {
-            let name = self.name(uid);
+        for uid in uids {
+            let name = self.ingestor_name(uid);
             let tally = tallies.get(uid).copied().unwrap_or_default();
-            let known = self.memory.known.lock();
+            let cache = self.memory.cache.lock();
             if tally.backlog > 0 {
-                let before = known.backlogs.get(uid).copied();
-                let lasts = before.filter(|(_, until)| ended(&tally) < *until);
+                let previous = cache.backlogs.get(uid).copied();
+                let ongoing = previous.filter(|(_, until)| processed_count(&tally) < *until);
                 backlogs.insert(
                     uid.clone(),
-                    lasts.unwrap_or_else(|| (now, ended(&tally) + tally.backlog)),
+                    ongoing.unwrap_or_else(|| (now, processed_count(&tally) + tally.backlog)),
                 );
             }
-            let letters = known.letters.of(uid);
+            let letters = cache.letters.count_and_oldest(uid);
             endpoints.push(Endpoint {
                 name,
                 tally,
@@ -367,26 +375,26 @@ impl Page {
                     .get(uid)
                     .map(|facts| facts.refused_requests.clone())
                     .unwrap_or_default(),
-                waits_since: backlogs.get(uid).map(|(since, _)| *since),
+                backlog_since: backlogs.get(uid).map(|(since, _)| *since),
                 writes_held: facts.get(uid).and_then(|facts| facts.writes_held.clone()),
-                letters: letters.map_or(0, |(count, _)| *count),
-                first_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
+                letter_count: letters.map_or(0, |(count, _)| *count),
+                oldest_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
             });
         }
-        self.memory.known.lock().backlogs = backlogs;
+        self.memory.cache.lock().backlogs = backlogs;
         endpoints
     }
 }
 
 /// Returns the number of an Ingestor's processed events, whatever the result.
-const fn ended(tally: &Tally) -> u64 {
+const fn processed_count(tally: &Tally) -> u64 {
     tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered + tally.damaged
 }
 
 /// Returns lines for the web page's list of events: one for each reason for which an Ingestor's endpoint has
 /// refused requests.
-fn refused(endpoint: &Endpoint) -> impl Iterator<Item = Shown> {
-    endpoint.refused.iter().map(|refused| Shown {
+fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
+    endpoint.refused.iter().map(|refused| ListRow {
         id: format!("refused/{}/{}", endpoint.name, refused.reason),
         at: refused.last_at.0,
         ingestor: endpoint.name.clone(),
@@ -407,8 +415,8 @@ fn refused(endpoint: &Endpoint) -> impl Iterator<Item = Shown> {
 /// Returns a line for the web page's list of events, about an event that couldn't be processed (dead letter). It is
 /// for events that are too old for the server's memory of the latest ones, or too large for it, so that fewer details
 /// are known.
-fn unprocessed(ingestor: String, letter: LetterSummary) -> Shown {
-    Shown {
+fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
+    ListRow {
         id: LetterName(letter.id).to_string(),
         at: letter.accepted_at.0,
         ingestor,

@@ -14,10 +14,10 @@ use ops::recent::{Kind, Recent, RecentEvent};
 use serde_json::json;
 
 use crate::{
-    letters::{AT_ONCE, Letters, Reading},
+    letters::{BATCH_SIZE, Letters, Scan},
     needs::{Endpoint, Urgency, needs},
     rows::{Progress, row},
-    trial::{attempt, text_of},
+    trial::{attempt, mapping_text},
 };
 
 const NOON: Millis = Millis(1_797_854_400_000);
@@ -143,7 +143,7 @@ fn a_row_says_what_became_of_the_event() {
     assert!(dead.rest.contains("category"), "{}", dead.rest);
     // Without a decision nobody knows the end.
     assert_eq!(
-        super::rows::row(Progress::Forgotten, None).word,
+        super::rows::row(Progress::ResultExpired, None).word,
         "Processed"
     );
 }
@@ -181,33 +181,37 @@ fn of_many_dead_letters_those_of_a_quiet_ingestor_and_the_newest_are_known() {
     let first: Vec<_> = (0..=40).map(id).collect();
     assert_eq!(positions[..41], first);
     assert_eq!((positions.len(), positions.last()), (502, Some(&id(1_999))));
-    let (count, oldest) = letters.of(&IngestorUid("busy".into())).unwrap();
+    let (count, oldest) = letters
+        .count_and_oldest(&IngestorUid("busy".into()))
+        .unwrap();
     assert_eq!((*count, oldest.id.record), (1_960, id(40)));
 }
 
 #[test]
 fn a_request_leaves_the_rest_of_many_dead_letters_to_the_next_one() {
     let clock = ManualClock::at(NOON);
-    let mut reading = Reading::default();
+    let mut reading = Scan::default();
     let next = |from: u64| -> Vec<_> {
-        let positions = (from..).take(AT_ONCE);
+        let positions = (from..).take(BATCH_SIZE);
         positions.map(|at| letter("a", at, false)).collect()
     };
     let begun = clock.instant();
-    assert!(reading.add(next(0), begun, begun).is_continue());
+    assert!(reading.add_batch(next(0), begun, begun).is_continue());
     clock.advance(Duration::from_secs(2));
-    let ControlFlow::Break(Some(known)) = reading.add(next(1_000), begun, clock.instant()) else {
+    let ControlFlow::Break(Some(known)) = reading.add_batch(next(1_000), begun, clock.instant())
+    else {
         panic!("the request reads on, or the page shows nothing");
     };
-    assert_eq!(known.all().len(), 2 * AT_ONCE);
+    assert_eq!(known.all().len(), 2 * BATCH_SIZE);
 
     let begun = clock.instant();
-    assert!(reading.is_due(begun) && reading.after > Some(letter("a", 1_000, false).id));
-    let ControlFlow::Break(Some(all)) = reading.add(next(2_000)[..1].to_vec(), begun, begun) else {
+    assert!(reading.is_due(begun) && reading.cursor > Some(letter("a", 1_000, false).id));
+    let ControlFlow::Break(Some(all)) = reading.add_batch(next(2_000)[..1].to_vec(), begun, begun)
+    else {
         panic!("the reading doesn't end");
     };
-    assert_eq!(all.all().len(), 2 * AT_ONCE + 1);
-    assert!(reading.after.is_none() && !reading.is_due(begun + Duration::from_secs(19)));
+    assert_eq!(all.all().len(), 2 * BATCH_SIZE + 1);
+    assert!(reading.cursor.is_none() && !reading.is_due(begun + Duration::from_secs(19)));
     assert!(reading.is_due(begun + Duration::from_secs(20)));
 }
 
@@ -219,8 +223,8 @@ fn the_row_of_a_dead_letter_has_its_reason() {
     let decision = mapping().decide(&events()[1].1);
     let corrected = |position| {
         // The rules make an Observation of the event, but the API server has refused it.
-        let mut row = row(Progress::Forgotten, Some(&decision));
-        letters.correct(&mut row, id(position));
+        let mut row = row(Progress::ResultExpired, Some(&decision));
+        letters.correct_row(&mut row, id(position));
         (row.kind, row.word, row.rest)
     };
     let reason = "refused 1".to_owned();
@@ -254,7 +258,7 @@ fn the_most_urgent_line_comes_first_and_an_endpoint_that_is_being_connected_has_
         Endpoint {
             name: "demo/slow".to_owned(),
             tally: tally(None),
-            waits_since: Some(Millis(NOON.0 - 20_000)),
+            backlog_since: Some(Millis(NOON.0 - 20_000)),
             writes_held: Some("the cluster has 500 Observations".to_owned()),
             ..Endpoint::default()
         },
@@ -290,7 +294,7 @@ fn the_most_urgent_line_comes_first_and_an_endpoint_that_is_being_connected_has_
 fn a_changed_mapping_is_tried_on_events_and_shows_each_value_beside_its_line() {
     let (mapping, events) = (mapping(), events());
     let clock = ManualClock::at(NOON);
-    let text = text_of(mapping.spec());
+    let text = mapping_text(mapping.spec());
     let same = attempt(&text, &mapping, &events, "", &clock);
     assert!(same.is_in_force, "{text}\n{same:?}");
     let words: Vec<_> = same.cases.iter().map(|case| case.after).collect();
@@ -331,7 +335,7 @@ fn a_changed_mapping_is_tried_on_events_and_shows_each_value_beside_its_line() {
 fn a_mistake_is_told_with_its_line() {
     let mapping = mapping();
     let clock = Arc::new(ManualClock::at(NOON));
-    let text = text_of(mapping.spec());
+    let text = mapping_text(mapping.spec());
     let mistakes = |text: &str| attempt(text, &mapping, &[], "", &*clock).mistakes;
     let misspelt = mistakes(&text.replace("filters:", "filtres:"));
     assert!(

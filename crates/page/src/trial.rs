@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 
 /// Longest time for trying a user's changed rules, by which events become Observations, on an Ingestor's events.
 /// Events that weren't tried by then are left out.
-const LONGEST: Duration = Duration::from_millis(500);
+const TIME_LIMIT: Duration = Duration::from_millis(500);
 
 /// Parts of an Ingestor's `spec` that users can change on the page to try them.
 const PARTS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
@@ -32,7 +32,7 @@ pub struct Mistake {
 /// value for a field of the Observation, or an error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Given {
+pub struct LineValue {
     pub line: u64,
     pub text: String,
     pub is_error: bool,
@@ -60,7 +60,7 @@ pub struct Outcome {
     pub cases: Vec<Case>,
     /// Number of events on which the user's rules were not tried because the time for the attempt was over.
     pub left_out: usize,
-    pub values: Vec<Given>,
+    pub values: Vec<LineValue>,
     /// The chosen event's Observation as YAML, or why there is none.
     pub observation: String,
     pub has_observation: bool,
@@ -68,10 +68,10 @@ pub struct Outcome {
 
 /// Returns the mapping in `spec` as the text that users change on the page.
 #[must_use]
-pub fn text_of(spec: &DecisionSpec) -> String {
-    let whole = serde_saphyr::to_string(spec).unwrap_or_default();
+pub fn mapping_text(spec: &DecisionSpec) -> String {
+    let yaml = serde_saphyr::to_string(spec).unwrap_or_default();
     let (mut text, mut is_part) = (String::new(), false);
-    for line in whole.lines() {
+    for line in yaml.lines() {
         // Whatever is within a part is indented, or begins with a dash.
         if line.starts_with(|first: char| first.is_ascii_alphabetic()) {
             let name = line.split(':').next().unwrap_or_default();
@@ -96,7 +96,7 @@ pub fn attempt(
     chosen: &str,
     clock: &dyn Clock,
 ) -> Outcome {
-    let (document, changed) = match read(text, in_force.spec()) {
+    let (document, changed) = match compile(text, in_force.spec()) {
         Ok(read) => read,
         Err(mistakes) => {
             return Outcome {
@@ -109,14 +109,14 @@ pub fn attempt(
         is_in_force: changed.spec() == in_force.spec(),
         ..Outcome::default()
     };
-    let begun = clock.instant();
-    let wanted = events
+    let started_at = clock.instant();
+    let chosen_index = events
         .iter()
         .position(|(id, _)| id == chosen)
         .unwrap_or_default();
-    for (tried, (id, record)) in events.iter().enumerate() {
-        if clock.instant().saturating_duration_since(begun) > LONGEST {
-            outcome.left_out = events.len() - tried;
+    for (index, (id, record)) in events.iter().enumerate() {
+        if clock.instant().saturating_duration_since(started_at) > TIME_LIMIT {
+            outcome.left_out = events.len() - index;
             break;
         }
         let (before, after) = (in_force.decide(record), changed.decide(record));
@@ -130,11 +130,11 @@ pub fn attempt(
         outcome.cases.push(Case {
             id: id.clone(),
             event: made.into_iter().next().unwrap_or_default(),
-            before: word(&before),
-            after: word(&after),
+            before: result_word(&before),
+            after: result_word(&after),
         });
-        if tried == wanted {
-            show(&mut outcome, &document, &after);
+        if index == chosen_index {
+            explain_event(&mut outcome, &document, &after);
         }
     }
     outcome
@@ -147,7 +147,7 @@ fn object(spec: &DecisionSpec) -> Map<String, Value> {
 
 /// Reads and compiles the text of a changed mapping, the rules by which events become Observations. A part that the
 /// text doesn't contain has its default.
-fn read(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
+fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
     let mistake = |line, message| vec![Mistake { line, message }];
     let input = Input {
         name: "the mapping".to_owned(),
@@ -160,15 +160,15 @@ fn read(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec
             format!("the text has {} mappings, not one", found.len()),
         )
     })?;
-    let written = document.object.as_object().cloned().unwrap_or_default();
-    if let Some(name) = written.keys().find(|name| !PARTS.contains(&name.as_str())) {
+    let parts = document.object.as_object().cloned().unwrap_or_default();
+    if let Some(name) = parts.keys().find(|name| !PARTS.contains(&name.as_str())) {
         let why = format!("{name} is no part of a mapping: {}", PARTS.join(", "));
         return Err(mistake(document.line(&format!(".{name}")), why));
     }
     let mut spec = object(in_force);
     spec.retain(|name, _| !PARTS.contains(&name.as_str()));
     spec.insert("dedup".to_owned(), Value::Object(Map::new()));
-    spec.extend(written);
+    spec.extend(parts);
     let spec = serde_json::from_value(Value::Object(spec));
     let spec = spec.map_err(|error| mistake(None, error.to_string()))?;
     let compiled = Compiled::new(spec).map_err(|errors| {
@@ -181,7 +181,7 @@ fn read(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec
     Ok((document, compiled))
 }
 
-fn word(decision: &Decision) -> &'static str {
+fn result_word(decision: &Decision) -> &'static str {
     let mut word = "filtered";
     for item in &decision.items {
         match item {
@@ -196,10 +196,10 @@ fn word(decision: &Decision) -> &'static str {
 /// Adds to `outcome` what the changed rules that a user tries make of the event that the user chose: the
 /// Observation, and a value or error for each line of the rules' YAML. If the event is split into several parts,
 /// this is about the first one that fails, or else the first that becomes an Observation.
-fn show(outcome: &mut Outcome, document: &Document, decision: &Decision) {
+fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision) {
     let mut add = |path: &str, text: String, is_error| {
         let line = document.line(path);
-        outcome.values.extend(line.map(|line| Given {
+        outcome.values.extend(line.map(|line| LineValue {
             line,
             text,
             is_error,
@@ -218,11 +218,15 @@ fn show(outcome: &mut Outcome, document: &Document, decision: &Decision) {
         Some(Verdict::Filtered { filter }) => format!("None: the filter {filter} drops the event."),
         Some(Verdict::Dead(letter)) => letter.message.clone(),
         Some(Verdict::Write(item)) => {
-            let made = serde_json::to_value(&item.spec).unwrap_or_default();
-            for (name, value) in made.as_object().into_iter().flatten() {
-                add(&format!("normalize.{name}"), plain(value), false);
+            let fields = serde_json::to_value(&item.spec).unwrap_or_default();
+            for (name, value) in fields.as_object().into_iter().flatten() {
+                add(&format!("normalize.{name}"), display_value(value), false);
                 for (inner, value) in value.as_object().into_iter().flatten() {
-                    add(&format!("normalize.{name}.{inner}"), plain(value), false);
+                    add(
+                        &format!("normalize.{name}.{inner}"),
+                        display_value(value),
+                        false,
+                    );
                 }
             }
             serde_saphyr::to_string(&item.spec).unwrap_or_default()
@@ -231,7 +235,7 @@ fn show(outcome: &mut Outcome, document: &Document, decision: &Decision) {
     outcome.has_observation = matches!(item, Some(Verdict::Write(_)));
 }
 
-fn plain(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned)

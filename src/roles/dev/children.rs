@@ -37,14 +37,14 @@ use coordination::names::PodName;
 
 /// Pause between the end of a core's process and its next start. It is long enough to see other cores take over its
 /// buckets.
-const AWAY: Duration = Duration::from_secs(2);
+const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// Interval at which `dev` looks for the ready file of a core that it has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of messages about ended and restarted cores that may wait to be printed; further ones are
 /// dropped.
-const NOTICES: usize = 64;
+const MAX_NOTICES: usize = 64;
 
 /// Settings that all child processes of `dev` have in common.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ pub(super) struct World {
 
 /// A child process of `zen-fabric dev`, as `dev` lists it in the JSON file that its flag `--ready-file` names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Listed {
+pub(super) struct ChildInfo {
     pub(super) role: &'static str,
     /// Name of the simulated Pod in which the child process runs, such as `core-0`.
     pub(super) name: String,
@@ -82,7 +82,7 @@ pub(super) enum Notice {
         at: Instant,
     },
     /// A child process has been started again after its end, and is ready to process events.
-    Works {
+    Restarted {
         /// Name of the core that runs in the child process, as `pod#incarnation`.
         holder: String,
         pid: u32,
@@ -92,8 +92,8 @@ pub(super) enum Notice {
 /// The child processes of `dev`.
 #[derive(Debug)]
 pub(super) struct Children {
-    list: Arc<watch::Sender<Vec<Option<Listed>>>>,
-    seen: tokio::sync::Mutex<watch::Receiver<Vec<Option<Listed>>>>,
+    list: Arc<watch::Sender<Vec<Option<ChildInfo>>>>,
+    list_changes: tokio::sync::Mutex<watch::Receiver<Vec<Option<ChildInfo>>>>,
     notices: tokio::sync::Mutex<mpsc::Receiver<Notice>>,
     /// Indices of the child processes that have been ready at least once.
     ready: Arc<watch::Sender<BTreeSet<usize>>>,
@@ -106,9 +106,9 @@ struct Pod {
     name: PodName,
     index: usize,
     dir: PathBuf,
-    command: Vec<String>,
+    flags: Vec<String>,
     world: World,
-    list: Arc<watch::Sender<Vec<Option<Listed>>>>,
+    list: Arc<watch::Sender<Vec<Option<ChildInfo>>>>,
     notices: mpsc::Sender<Notice>,
     ready: Arc<watch::Sender<BTreeSet<usize>>>,
     tasks: Tasks,
@@ -122,27 +122,27 @@ struct Ready {
 }
 
 impl Children {
-    /// Starts `count` child processes. `own` returns the flags that one of them gets beside [`World::flags`].
+    /// Starts `count` child processes. `own_flags` returns the flags that one of them gets beside [`World::flags`].
     ///
     /// # Errors
     /// A folder or file for a child process can't be created. No child process runs then.
     pub(super) fn start(
         world: &World,
         count: u16,
-        own: impl Fn(&PodName) -> Result<Vec<String>, Error>,
+        own_flags: impl Fn(&PodName) -> Result<Vec<String>, Error>,
     ) -> Result<Self, Error> {
         let count = usize::from(count);
         let tasks = Tasks::new();
         let list = Arc::new(watch::Sender::new(vec![None; count]));
-        let (notices, notice_receiver) = mpsc::channel(NOTICES);
+        let (notices, notice_receiver) = mpsc::channel(MAX_NOTICES);
         let ready = Arc::new(watch::Sender::new(BTreeSet::new()));
         let mut pods = Vec::with_capacity(count);
         for index in 0..count {
             let name = PodName(format!("{}-{index}", world.prefix).into());
             let dir = world.dir.join(&*name.0);
-            let uid = uid(&dir)?;
-            let mut command = own(&name)?;
-            command.extend([
+            let uid = pod_uid(&dir)?;
+            let mut flags = own_flags(&name)?;
+            flags.extend([
                 format!("--pod-name={name}"),
                 format!("--pod-uid={uid}"),
                 format!("--data-dir={}", dir.display()),
@@ -156,7 +156,7 @@ impl Children {
                 name,
                 index,
                 dir,
-                command,
+                flags,
                 world: world.clone(),
                 list: Arc::clone(&list),
                 notices: notices.clone(),
@@ -168,7 +168,7 @@ impl Children {
             tasks.spawn("child", pod.run());
         }
         Ok(Self {
-            seen: tokio::sync::Mutex::new(list.subscribe()),
+            list_changes: tokio::sync::Mutex::new(list.subscribe()),
             list,
             notices: tokio::sync::Mutex::new(notice_receiver),
             ready,
@@ -185,15 +185,15 @@ impl Children {
     }
 
     /// Returns the child processes that run.
-    pub(super) fn list(&self) -> Vec<Listed> {
+    pub(super) fn list(&self) -> Vec<ChildInfo> {
         self.list.borrow().iter().flatten().cloned().collect()
     }
 
     /// Waits until a child process starts or ends.
     pub(super) async fn changed(&self) {
-        let mut seen = self.seen.lock().await;
+        let mut changes = self.list_changes.lock().await;
         // This can't fail: the sender is a field of this object.
-        seen.changed().await.ok();
+        changes.changed().await.ok();
     }
 
     /// Returns the next message about an ended or restarted child process; waits for ever when all have stopped.
@@ -228,7 +228,7 @@ impl Pod {
                 Ok(mut child) => {
                     let pid = child.id().unwrap_or_default();
                     self.publish_pid(Some(pid));
-                    let how = self.follow(&mut child, pid).await;
+                    let how = self.supervise(&mut child, pid).await;
                     self.publish_pid(None);
                     if let Some(how) = how {
                         let notice = Notice::Died {
@@ -247,7 +247,7 @@ impl Pod {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = tokio::time::sleep(AWAY) => {}
+                () = tokio::time::sleep(RESTART_DELAY) => {}
             }
         }
     }
@@ -265,7 +265,7 @@ impl Pod {
         Command::new(&self.world.program)
             .arg("core")
             .args(&self.world.flags)
-            .args(&self.command)
+            .args(&self.flags)
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -276,18 +276,18 @@ impl Pod {
     }
 
     /// Waits for the end of a child process. Returns `None` if `dev` has stopped it.
-    async fn follow(&self, child: &mut Child, pid: u32) -> Option<ExitStatus> {
+    async fn supervise(&self, child: &mut Child, pid: u32) -> Option<ExitStatus> {
         let stop = self.tasks.token();
         // Held open as long as the child lives; `wait` would close it.
         let _input = child.stdin.take();
-        let mut looking = true;
+        let mut is_starting = true;
         loop {
             tokio::select! {
                 ended = child.wait() => return ended.ok(),
                 () = stop.cancelled() => break,
-                () = tokio::time::sleep(POLL_INTERVAL), if looking => {
+                () = tokio::time::sleep(POLL_INTERVAL), if is_starting => {
                     if let Some(holder) = self.holder(pid) {
-                        looking = false;
+                        is_starting = false;
                         self.report_recovery(holder, pid);
                     }
                 }
@@ -316,12 +316,14 @@ impl Pod {
             .ready
             .send_if_modified(|ready| ready.insert(self.index))
         {
-            self.notices.try_send(Notice::Works { holder, pid }).ok();
+            self.notices
+                .try_send(Notice::Restarted { holder, pid })
+                .ok();
         }
     }
 
     fn publish_pid(&self, pid: Option<u32>) {
-        let listed = pid.map(|pid| Listed {
+        let listed = pid.map(|pid| ChildInfo {
             role: core::ROLE,
             name: self.name.to_string(),
             pid,
@@ -348,7 +350,7 @@ fn terminate(child: &Child) {
 
 /// Returns the UID of the simulated Pod whose data directory is `dir`. The UID is made at the Pod's first start,
 /// and stored in this directory.
-pub(super) fn uid(dir: &Path) -> Result<String, Error> {
+pub(super) fn pod_uid(dir: &Path) -> Result<String, Error> {
     make_dir(dir).map_err(write_failed(dir))?;
     let path = dir.join("pod-uid");
     match fs::read_to_string(&path) {

@@ -6,14 +6,14 @@ use axum::Router;
 
 use super::{
     api::ApiServer,
-    children::{self, Children, Listed, Notice, World},
+    children::{self, ChildInfo, Children, Notice, World},
     takeover::Takeovers,
 };
 use crate::roles::{
     base::Base,
     error::{Error, peer_failed, write_failed},
     ingress::{self, Ingress},
-    map::Newest,
+    map::MapWatch,
     replica::{self, Replica},
 };
 use base::time::Clock;
@@ -33,7 +33,7 @@ const GATE: &str = "cores";
 /// The cores that `dev` runs, in its own process or as child processes.
 pub(super) enum Cores {
     /// The only core, which runs in the same process as the command `zen-fabric dev` itself.
-    Within(Box<Replica>),
+    InProcess(Box<Replica>),
     Children(Box<ChildCores>),
 }
 
@@ -48,7 +48,7 @@ pub(super) struct ChildCores {
 /// Data for the terminal's messages about restarted cores and their buckets.
 struct TakeoverMessages {
     takeovers: Takeovers,
-    map: Newest,
+    map: MapWatch,
     fleet: Arc<page::Fleet>,
     lines: VecDeque<String>,
 }
@@ -80,19 +80,19 @@ impl Cores {
             authority.issue(&identity).map_err(peer_failed)
         };
         let dir = config.data_dir.join(config::CORES_DIR);
-        forget_addresses(&dir)?;
+        remove_admin_urls(&dir)?;
         if config.fleet.replicas == 1 {
             let pod = format!("{PREFIX}-0");
-            let uid = children::uid(&dir.join(&pod))?;
+            let uid = children::pod_uid(&dir.join(&pod))?;
             let files = issue(Role::Core, Some(&pod))?;
             let (client, pod) = (api.client.clone(), (&*pod, &*uid));
             let replica =
                 Replica::start_in_process(config, base, client, pod, files, ingress).await?;
-            return Ok(Self::Within(Box::new(replica)));
+            return Ok(Self::InProcess(Box::new(replica)));
         }
         let gate = base.readiness.gate(GATE);
         gate.shut("waiting for each core to become a member of the fleet");
-        let credentials = ingress::credentials(issue(Role::Gateway, None)?, base).await?;
+        let credentials = ingress::load_credentials(issue(Role::Gateway, None)?, base).await?;
         let (journal, map) = ingress
             .serve_journal(config, credentials, api.client.clone(), base)
             .await?;
@@ -136,7 +136,7 @@ impl Cores {
     /// an admin port of its own.
     pub(super) fn routes(&self, token: Token) -> Option<Router> {
         match self {
-            Self::Within(replica) => Some(replica.routes(token)),
+            Self::InProcess(replica) => Some(replica.routes(token)),
             Self::Children(_) => None,
         }
     }
@@ -145,35 +145,35 @@ impl Cores {
     pub(super) async fn ready(&self) {
         match self {
             // Its gates are among those of this process, for which the caller waits, too.
-            Self::Within(_) => {}
-            Self::Children(family) => {
-                family.children.ready().await;
-                family.gate.open();
+            Self::InProcess(_) => {}
+            Self::Children(cores) => {
+                cores.children.ready().await;
+                cores.gate.open();
             }
         }
     }
 
     /// Returns the cores that run as child processes.
-    pub(super) fn list(&self) -> Vec<Listed> {
+    pub(super) fn list(&self) -> Vec<ChildInfo> {
         match self {
-            Self::Within(_) => Vec::new(),
-            Self::Children(family) => family.children.list(),
+            Self::InProcess(_) => Vec::new(),
+            Self::Children(cores) => cores.children.list(),
         }
     }
 
     /// Waits until a core's child process starts or ends.
     pub(super) async fn changed(&self) {
         match self {
-            Self::Within(_) => std::future::pending().await,
-            Self::Children(family) => family.children.changed().await,
+            Self::InProcess(_) => std::future::pending().await,
+            Self::Children(cores) => cores.children.changed().await,
         }
     }
 
     /// Returns the next message about the cores for the terminal.
-    pub(super) async fn line(&self) -> String {
+    pub(super) async fn next_message(&self) -> String {
         match self {
-            Self::Within(_) => std::future::pending().await,
-            Self::Children(family) => family.line().await,
+            Self::InProcess(_) => std::future::pending().await,
+            Self::Children(cores) => cores.next_message().await,
         }
     }
 
@@ -181,23 +181,23 @@ impl Cores {
     /// returns why.
     pub(super) async fn broken(&self) -> Error {
         match self {
-            Self::Within(replica) => replica.broken().await,
-            Self::Children(family) => Error::Panicked(family.children.broken().await),
+            Self::InProcess(replica) => replica.broken().await,
+            Self::Children(cores) => Error::Panicked(cores.children.broken().await),
         }
     }
 
     /// Lets the cores finish the events that they process, and ends them within `grace`.
     pub(super) async fn stop(&self, grace: Duration) {
         match self {
-            Self::Within(replica) => replica.stop(grace).await,
-            Self::Children(family) => family.children.stop(grace).await,
+            Self::InProcess(replica) => replica.stop(grace).await,
+            Self::Children(cores) => cores.children.stop(grace).await,
         }
     }
 }
 
 /// Removes the files with the addresses of earlier cores' admin ports. The command line would otherwise send its
 /// requests there.
-fn forget_addresses(dir: &Path) -> Result<(), Error> {
+fn remove_admin_urls(dir: &Path) -> Result<(), Error> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Ok(());
     };
@@ -214,7 +214,7 @@ fn forget_addresses(dir: &Path) -> Result<(), Error> {
 }
 
 impl ChildCores {
-    async fn line(&self) -> String {
+    async fn next_message(&self) -> String {
         let mut messages = self.messages.lock().await;
         loop {
             if let Some(line) = messages.lines.pop_front() {
@@ -229,16 +229,16 @@ impl ChildCores {
             tokio::select! {
                 notice = self.children.notice() => lines.push_back(match notice {
                     Notice::Died { pod, pid, how, at } => {
-                        takeovers.died(&pod, at);
+                        takeovers.record_death(&pod, at);
                         format!("{pod} (pid {pid}) ended: {how}")
                     }
-                    Notice::Works { holder, pid } => format!("{holder} (pid {pid}) works"),
+                    Notice::Restarted { holder, pid } => format!("{holder} (pid {pid}) works"),
                 }),
                 Ok(()) = map.changed() => {
                     let now = self.clock.instant();
-                    let seen = map.borrow_and_update();
-                    let done = seen.as_ref().map(|map| takeovers.observe_map(map, now));
-                    for takeover in done.iter().flatten() {
+                    let newest = map.borrow_and_update();
+                    let completed = newest.as_ref().map(|map| takeovers.observe_map(map, now));
+                    for takeover in completed.iter().flatten() {
                         fleet.tell(self.clock.now(), takeover.to_string());
                         lines.push_back(takeover.to_string());
                     }

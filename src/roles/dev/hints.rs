@@ -3,7 +3,7 @@
 
 use std::{fmt, path::Path};
 
-use super::{children::Listed, sample};
+use super::{children::ChildInfo, sample};
 use verify::sign;
 
 /// The text that `dev` prints for a new user: addresses, and commands to paste.
@@ -19,21 +19,21 @@ pub(super) struct Hints<'a> {
     pub(super) program: &'a str,
     /// URL and secret of the sample Ingestor's endpoint; absent if the sample was deleted.
     pub(super) sample: Option<Sample<'a>>,
-    /// True if the sample files of the repository ([`FOLLOWER`] and [`REMEDIATION`]) are in the current folder. If not,
+    /// True if the sample files of the repository ([`INFORMER_EXAMPLE`] and [`REMEDIATION_EXAMPLE`]) are in the current folder. If not,
     /// the printed text doesn't mention them.
     pub(super) has_examples: bool,
     /// True if `dev` runs an API server of its own. In a real cluster, a remediation needs rights that an admin has to
     /// grant first, so that the printed commands would fail.
-    pub(super) owns_api: bool,
+    pub(super) is_api_embedded: bool,
     /// The cores that run as child processes.
-    pub(super) cores: &'a [Listed],
+    pub(super) cores: &'a [ChildInfo],
 }
 
 /// Path in the repository of a sample Ingestor that follows objects of the cluster.
-pub(super) const FOLLOWER: &str = "examples/cluster/config-changes.yaml";
+pub(super) const INFORMER_EXAMPLE: &str = "examples/cluster/config-changes.yaml";
 
 /// Path in the repository of a sample remediation that a new user can approve.
-pub(super) const REMEDIATION: &str = "examples/remediation/configmap.yaml";
+pub(super) const REMEDIATION_EXAMPLE: &str = "examples/remediation/configmap.yaml";
 
 /// URL and secret of the sample Ingestor's endpoint, for the printed commands.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl fmt::Display for Hints<'_> {
         writeln!(out, "  admin       {admin}   (/livez /readyz /metrics)")?;
         writeln!(out, "  API         {api}")?;
         writeln!(out, "  data        {}", data_dir.display())?;
-        for Listed { role, name, pid } in self.cores {
+        for ChildInfo { role, name, pid } in self.cores {
             writeln!(out, "  {role}        {name}   (pid {pid})")?;
         }
         writeln!(out)?;
@@ -105,7 +105,7 @@ impl fmt::Display for Hints<'_> {
         writeln!(out, "  {kubectl} get observations -A\n")?;
         if self.has_examples {
             writeln!(out, "Follow changes of ConfigMaps:\n")?;
-            writeln!(out, "  {kubectl} apply -f {FOLLOWER}")?;
+            writeln!(out, "  {kubectl} apply -f {INFORMER_EXAMPLE}")?;
             writeln!(
                 out,
                 "  {kubectl} -n demo wait --for=condition=Ready ingestor/config-changes"
@@ -115,9 +115,9 @@ impl fmt::Display for Hints<'_> {
                 "  {kubectl} -n demo create configmap shop --from-literal=color=blue\n"
             )?;
         }
-        if self.has_examples && self.owns_api {
+        if self.has_examples && self.is_api_embedded {
             writeln!(out, "Approve a change of an object:\n")?;
-            writeln!(out, "  {kubectl} apply -f {REMEDIATION}")?;
+            writeln!(out, "  {kubectl} apply -f {REMEDIATION_EXAMPLE}")?;
             writeln!(
                 out,
                 "  {program} approve --kubeconfig {kubeconfig} demo/paint-it-green\n"

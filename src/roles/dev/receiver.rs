@@ -14,10 +14,10 @@ use base::tasks::Tasks;
 
 /// Maximum number of the sample Destination's messages that wait to be printed on the terminal. Further ones are
 /// refused, and sent again later.
-const WAITING: usize = 16;
+const MAX_MESSAGES: usize = 16;
 
 /// Text before each line of a message from the sample Destination on the terminal.
-const MARK: &str = "  │ ";
+const LINE_PREFIX: &str = "  │ ";
 
 pub(super) struct Receiver {
     pub(super) url: String,
@@ -26,7 +26,7 @@ pub(super) struct Receiver {
 
 /// Returns the networks to which the Destinations of `dev` may send although they aren't public: those of this
 /// machine.
-pub(super) fn networks() -> Vec<IpNet> {
+pub(super) fn loopback_networks() -> Vec<IpNet> {
     let networks = ["127.0.0.0/8", "::1/128"];
     networks
         .iter()
@@ -39,10 +39,10 @@ impl Receiver {
     pub(super) async fn start(tasks: &Tasks) -> std::io::Result<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let url = format!("http://{}/", listener.local_addr()?);
-        let (to, messages) = mpsc::channel(WAITING);
+        let (sender, messages) = mpsc::channel(MAX_MESSAGES);
         let router = Router::new()
             .route("/", post(receive_message))
-            .with_state(to);
+            .with_state(sender);
         let stop = tasks.token();
         tasks.spawn("dev: chat", async move {
             let serving = axum::serve(listener, router);
@@ -57,7 +57,7 @@ impl Receiver {
     }
 
     /// Returns the next message from the sample Destination, as text for the terminal.
-    pub(super) async fn message(&self) -> String {
+    pub(super) async fn next_message(&self) -> String {
         match self.messages.lock().await.recv().await {
             Some(message) => message,
             None => std::future::pending().await,
@@ -66,10 +66,10 @@ impl Receiver {
 }
 
 async fn receive_message(
-    State(to): State<mpsc::Sender<String>>,
+    State(sender): State<mpsc::Sender<String>>,
     Json(message): Json<Value>,
 ) -> http::StatusCode {
-    match to.try_send(terminal_text(&message)) {
+    match sender.try_send(terminal_text(&message)) {
         Ok(()) => http::StatusCode::OK,
         Err(_full) => http::StatusCode::SERVICE_UNAVAILABLE,
     }
@@ -85,7 +85,7 @@ fn terminal_text(message: &Value) -> String {
         let plain = line
             .chars()
             .map(|char| if char.is_control() { ' ' } else { char });
-        format!("\n{MARK}{}", plain.collect::<String>())
+        format!("\n{LINE_PREFIX}{}", plain.collect::<String>())
     });
     format!(
         "the Destination terminal sends:{}",

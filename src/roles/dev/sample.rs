@@ -145,27 +145,27 @@ const DIGEST: &str = "zen.io/dev-sample-sha256";
 
 /// Creates the sample objects if the namespace `demo` does not exist yet, or was left half-made. A sample that was
 /// changed or deleted stays as it is. Returns the value of the sample's Secret, if it exists and `dev` has
-/// generated it. The sample Destination sends to the URL `chat`.
+/// generated it. The sample Destination sends to the URL `chat_url`.
 pub(super) fn seed<'a>(
     client: &'a Client,
-    chat: &'a str,
+    chat_url: &'a str,
 ) -> BoxFuture<'a, Result<Option<String>, Error>> {
     // Boxed, since it calls the API for many kinds of objects, whose futures take 17 KiB together.
-    Box::pin(create_sample(client, chat))
+    Box::pin(create_sample(client, chat_url))
 }
 
-async fn create_sample(client: &Client, chat: &str) -> Result<Option<String>, Error> {
+async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let found = namespaces
         .get_opt(NAMESPACE)
         .await
-        .map_err(failed("read the namespace", NAMESPACE))?;
+        .map_err(sample_error("read the namespace", NAMESPACE))?;
     let namespace = match found {
         Some(namespace) => namespace,
         None => namespaces
             .create(&PostParams::default(), &new_namespace())
             .await
-            .map_err(failed("create the namespace", NAMESPACE))?,
+            .map_err(sample_error("create the namespace", NAMESPACE))?,
     };
     let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
     let ingestors: Api<Ingestor> = Api::namespaced(client.clone(), NAMESPACE);
@@ -173,50 +173,50 @@ async fn create_sample(client: &Client, chat: &str) -> Result<Option<String>, Er
     match namespace.annotations().get(PROGRESS).map(String::as_str) {
         Some(MADE) => {}
         Some(BEGUN) => {
-            ensure(&secrets, SECRET, new_secret()).await?;
-            ensure(&ingestors, NAME, ingestor()?).await?;
-            ensure(&destinations, CHAT, destination()?).await?;
+            create_if_missing(&secrets, SECRET, new_secret()).await?;
+            create_if_missing(&ingestors, NAME, new_ingestor()?).await?;
+            create_if_missing(&destinations, CHAT, new_destination()?).await?;
             let made = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
             namespaces
                 .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(made))
                 .await
-                .map_err(failed("annotate the namespace", NAMESPACE))?;
+                .map_err(sample_error("annotate the namespace", NAMESPACE))?;
         }
         // The namespace is somebody else's, whose Secret must not be printed.
         Some(_) | None => return Ok(None),
     }
-    point_destination_at(&destinations, &secrets, chat).await?;
-    let sample = ingestors.get_opt(NAME).await;
-    let Some(sample) = sample.map_err(failed("read the Ingestor", NAME))? else {
+    point_destination_at(&destinations, &secrets, chat_url).await?;
+    let stored = ingestors.get_opt(NAME).await;
+    let Some(stored) = stored.map_err(sample_error("read the Ingestor", NAME))? else {
         return Ok(None);
     };
-    let newest = ingestor()?;
-    if is_unchanged_older_sample(&sample, &newest) {
+    let newest = new_ingestor()?;
+    if is_unchanged_older_sample(&stored, &newest) {
         let annotations = json!({ LAST_APPLIED: last_applied()? });
-        let today = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
         ingestors
-            .patch(NAME, &PatchParams::default(), &Patch::Merge(today))
+            .patch(NAME, &PatchParams::default(), &Patch::Merge(patch))
             .await
-            .map_err(failed("bring up to date the Ingestor", NAME))?;
+            .map_err(sample_error("bring up to date the Ingestor", NAME))?;
     }
     let secret = secrets.get_opt(SECRET).await;
-    let secret = secret.map_err(failed("read the Secret", SECRET))?;
+    let secret = secret.map_err(sample_error("read the Secret", SECRET))?;
     Ok(secret.and_then(generated_secret_value))
 }
 
-/// Writes the URL `chat`, at which this process receives the messages of the sample Destination, into the
+/// Writes the URL `chat_url`, at which this process receives the messages of the sample Destination, into the
 /// Destination's Secret. The URL's port changes with each start.
 async fn point_destination_at(
     destinations: &Api<Destination>,
     secrets: &Api<Secret>,
-    chat: &str,
+    chat_url: &str,
 ) -> Result<(), Error> {
     let found = destinations.get_opt(CHAT).await;
     if found
-        .map_err(failed("read the Destination", CHAT))?
+        .map_err(sample_error("read the Destination", CHAT))?
         .is_some()
     {
-        ensure(
+        create_if_missing(
             secrets,
             CHAT,
             Secret {
@@ -228,9 +228,9 @@ async fn point_destination_at(
             },
         )
         .await?;
-        let url = Patch::Merge(json!({ "stringData": { "url": chat } }));
+        let url = Patch::Merge(json!({ "stringData": { "url": chat_url } }));
         let written = secrets.patch(CHAT, &PatchParams::default(), &url).await;
-        written.map_err(failed("write the Secret", CHAT))?;
+        written.map_err(sample_error("write the Secret", CHAT))?;
     }
     Ok(())
 }
@@ -244,23 +244,23 @@ pub(super) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), 
         },
         ..Namespace::default()
     };
-    ensure(&Api::all(client.clone()), name, namespace).await
+    create_if_missing(&Api::all(client.clone()), name, namespace).await
 }
 
 /// Creates an object, unless one of its name exists.
-async fn ensure<K>(api: &Api<K>, name: &str, object: K) -> Result<(), Error>
+async fn create_if_missing<K>(api: &Api<K>, name: &str, object: K) -> Result<(), Error>
 where
     K: Resource + Clone + std::fmt::Debug + Serialize + DeserializeOwned,
 {
     let found = api.get_opt(name).await;
-    if found.map_err(failed("read", name))?.is_none() {
+    if found.map_err(sample_error("read", name))?.is_none() {
         let created = api.create(&PostParams::default(), &object).await;
-        created.map_err(failed("create", name))?;
+        created.map_err(sample_error("create", name))?;
     }
     Ok(())
 }
 
-fn failed(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error) -> Error {
+fn sample_error(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error) -> Error {
     let object = format!("{object} of the sample in {NAMESPACE}");
     move |source| Error::Sample {
         attempt,
@@ -301,14 +301,14 @@ fn digest_of(value: &str) -> String {
 }
 
 /// Returns the sample Ingestor, with the annotation that `kubectl apply` would have left.
-fn ingestor() -> Result<Ingestor, Error> {
-    let mut ingestor: Ingestor = read(INGESTOR)?;
+fn new_ingestor() -> Result<Ingestor, Error> {
+    let mut ingestor: Ingestor = parse_yaml(INGESTOR)?;
     let annotations = ingestor.annotations_mut();
     annotations.insert(LAST_APPLIED.to_owned(), last_applied()?);
     Ok(ingestor)
 }
 
-fn destination() -> Result<Destination, Error> {
+fn new_destination() -> Result<Destination, Error> {
     let destination = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": CHAT },
         "spec": { "slack": { "secretRef": { "name": CHAT } }, "every": "1s" },
@@ -318,23 +318,23 @@ fn destination() -> Result<Destination, Error> {
 
 /// Returns the sample Ingestor's manifest in the form in which `kubectl apply` stores it.
 fn last_applied() -> Result<String, Error> {
-    read::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
+    parse_yaml::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
 }
 
-fn read<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
+fn parse_yaml<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
     serde_saphyr::from_str(file).map_err(|error| Error::Malformed(error.to_string()))
 }
 
-/// Returns whether an earlier build has created the sample Ingestor `found`, and no user has changed it since.
+/// Returns whether an earlier build has created the sample Ingestor `stored`, and no user has changed it since.
 /// Earlier builds didn't set the annotation of `kubectl apply`, and left the endpoint's media type and maximum size
 /// at their defaults.
-fn is_unchanged_older_sample(found: &Ingestor, sample: &Ingestor) -> bool {
+fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
     let mut earlier = sample.spec.clone();
     if let Some(webhook) = &mut earlier.source.webhook {
         webhook.content_types = vec!["application/json".to_owned()];
         webhook.max_body_bytes = 1_048_576;
     }
-    !found.annotations().contains_key(LAST_APPLIED) && found.spec == earlier
+    !stored.annotations().contains_key(LAST_APPLIED) && stored.spec == earlier
 }
 
 /// Creates a Secret with 160 random bits, as hexadecimal text.

@@ -21,16 +21,16 @@ use coordination::{
 pub(super) struct Takeovers {
     /// Owner of each bucket in the newest `ShardMap`.
     owners: BTreeMap<Bucket, Holder>,
-    waiting: Vec<Death>,
+    pending: Vec<Death>,
 }
 
 #[derive(Debug)]
 struct Death {
     pod: PodName,
-    at: Instant,
+    noticed_at: Instant,
     /// Buckets that the dead core owned, each with the name of the owner at that time, `pod#incarnation`. A restarted
     /// core has the same Pod name and another incarnation.
-    had: Vec<(Bucket, Holder)>,
+    buckets: Vec<(Bucket, Holder)>,
 }
 
 /// A completed takeover: all buckets of a core that died have new owners, which are other cores or the same core after
@@ -42,27 +42,27 @@ pub(super) struct Takeover {
     /// Number of buckets that the dead core owned.
     pub(super) buckets: usize,
     /// The new owners, each with the number of the dead core's buckets that it has.
-    pub(super) heirs: BTreeMap<Holder, usize>,
+    pub(super) new_owners: BTreeMap<Holder, usize>,
     /// Time from the death of the core until all its buckets had new owners.
-    pub(super) after: Duration,
+    pub(super) duration: Duration,
 }
 
 impl Takeovers {
     /// Records that a core died, and which buckets are to be taken over.
-    pub(super) fn died(&mut self, pod: &PodName, now: Instant) {
-        let had: Vec<(Bucket, Holder)> = self
+    pub(super) fn record_death(&mut self, pod: &PodName, now: Instant) {
+        let buckets: Vec<(Bucket, Holder)> = self
             .owners
             .iter()
             .filter(|(_, owner)| owner.pod == *pod)
             .map(|(bucket, owner)| (*bucket, owner.clone()))
             .collect();
         // When a pod dies again before its buckets have other owners, its first death counts.
-        let waits = self.waiting.iter().any(|death| death.pod == *pod);
-        if !had.is_empty() && !waits {
-            self.waiting.push(Death {
+        let is_pending = self.pending.iter().any(|death| death.pod == *pod);
+        if !buckets.is_empty() && !is_pending {
+            self.pending.push(Death {
                 pod: pod.clone(),
-                at: now,
-                had,
+                noticed_at: now,
+                buckets,
             });
         }
     }
@@ -75,31 +75,33 @@ impl Takeovers {
             .map(|(bucket, grant)| (*bucket, grant.owner.clone()))
             .collect();
         let owners = &self.owners;
-        let mut done = Vec::new();
-        self.waiting.retain(|death| {
-            let mut heirs: BTreeMap<Holder, usize> = BTreeMap::new();
-            for (bucket, before) in &death.had {
+        let mut completed = Vec::new();
+        self.pending.retain(|death| {
+            let mut new_owners: BTreeMap<Holder, usize> = BTreeMap::new();
+            for (bucket, dead_owner) in &death.buckets {
                 match owners.get(bucket) {
-                    Some(owner) if owner != before => *heirs.entry(owner.clone()).or_default() += 1,
+                    Some(owner) if owner != dead_owner => {
+                        *new_owners.entry(owner.clone()).or_default() += 1
+                    }
                     Some(_) | None => return true,
                 }
             }
-            done.push(Takeover {
+            completed.push(Takeover {
                 pod: death.pod.clone(),
-                buckets: death.had.len(),
-                heirs,
-                after: now.saturating_duration_since(death.at),
+                buckets: death.buckets.len(),
+                new_owners,
+                duration: now.saturating_duration_since(death.noticed_at),
             });
             false
         });
-        done
+        completed
     }
 }
 
 impl fmt::Display for Takeover {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let heirs: Vec<String> = self
-            .heirs
+            .new_owners
             .iter()
             .map(|(heir, count)| format!("{heir} ({count})"))
             .collect();
@@ -109,7 +111,7 @@ impl fmt::Display for Takeover {
             self.buckets,
             self.pod,
             heirs.join(" and "),
-            self.after.as_millis()
+            self.duration.as_millis()
         )
     }
 }
@@ -158,7 +160,7 @@ mod tests {
             takeovers.observe_map(&map(1, &["a#1", "b#1", "b#1"]), at(0)),
             []
         );
-        takeovers.died(&PodName(Arc::from("b")), at(10));
+        takeovers.record_death(&PodName(Arc::from("b")), at(10));
         // Half of it is no takeover.
         assert_eq!(
             takeovers.observe_map(&map(2, &["a#1", "a#1", "b#1"]), at(50)),
@@ -180,10 +182,10 @@ mod tests {
         let start = SystemClock.instant();
         let mut takeovers = Takeovers::default();
         takeovers.observe_map(&map(1, &["b#1"]), start);
-        takeovers.died(&PodName(Arc::from("c")), start);
-        takeovers.died(&PodName(Arc::from("b")), start);
+        takeovers.record_death(&PodName(Arc::from("c")), start);
+        takeovers.record_death(&PodName(Arc::from("b")), start);
         let done = takeovers.observe_map(&map(2, &["b#2"]), start);
         assert_eq!(done.len(), 1);
-        assert_eq!(done[0].heirs, BTreeMap::from([(holder("b#2"), 1)]));
+        assert_eq!(done[0].new_owners, BTreeMap::from([(holder("b#2"), 1)]));
     }
 }

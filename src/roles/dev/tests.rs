@@ -31,7 +31,7 @@ async fn panic_or_stopped_engine_ends_process() {
     tokio::select! {
         biased;
         broken = running.broken() => panic!("{broken}"),
-        () = running.base.ready() => {}
+        () = running.base.wait_until_ready() => {}
     }
     running.cores.stop(Duration::from_secs(60)).await;
     assert!(matches!(running.broken().await, Error::EngineStopped));
@@ -51,7 +51,7 @@ async fn panic_or_stopped_engine_ends_process() {
 async fn failed_api_log_ends_process() {
     let dir = tempfile::tempdir().unwrap();
     let running = Box::pin(running(dir.path())).await;
-    running.base.ready().await;
+    running.base.wait_until_ready().await;
     running.api.embedded.as_ref().unwrap().broken().cancel();
     assert!(matches!(running.broken().await, Error::ApiFailed(_)));
     let waiting = running.base.readiness.waiting();

@@ -19,14 +19,14 @@ use coordination::{
 pub(super) struct Follower {
     newest: Option<(Arc<str>, Arc<ShardMapSpec>)>,
     /// UIDs of earlier `ShardMap` objects: an API server that lags may show them again.
-    before: VecDeque<Arc<str>>,
+    deleted_uids: VecDeque<Arc<str>>,
     /// Reason why the last received `ShardMap` was refused; `None` if it was not refused.
     last_rejection: Option<MapRejection>,
 }
 
 /// Maximum number of deleted `ShardMap` objects whose UIDs are remembered. The gateway refuses these objects if an
 /// API server that lags still shows them; none lags so far that it shows an older one.
-const FORMER: usize = 16;
+const MAX_DELETED_UIDS: usize = 16;
 
 /// Reason why a received `ShardMap` is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +53,7 @@ pub(super) enum MapNews {
         message: Arc<str>,
         /// True if the refusal is to be logged. It is false if the last received `ShardMap` was refused for the same
         /// reason, so that the log does not repeat it.
-        first: bool,
+        is_first: bool,
     },
 }
 
@@ -82,7 +82,7 @@ impl Follower {
             let why = "its version, its term or its buckets are out of bounds";
             return self.refuse(MapRejection::Unreadable, why.into());
         }
-        if self.before.contains(&stored.uid) {
+        if self.deleted_uids.contains(&stored.uid) {
             let why = format!("version {} is of an object that was deleted", map.version);
             return self.refuse(MapRejection::Older, why.into());
         }
@@ -99,9 +99,9 @@ impl Follower {
                 }
             }
             Some((uid, _)) => {
-                self.before.push_back(Arc::clone(uid));
-                if self.before.len() > FORMER {
-                    self.before.pop_front();
+                self.deleted_uids.push_back(Arc::clone(uid));
+                if self.deleted_uids.len() > MAX_DELETED_UIDS {
+                    self.deleted_uids.pop_front();
                 }
             }
             None => {}
@@ -112,11 +112,11 @@ impl Follower {
     }
 
     fn refuse(&mut self, why: MapRejection, message: Arc<str>) -> MapNews {
-        let first = self.last_rejection.replace(why) != Some(why);
+        let is_first = self.last_rejection.replace(why) != Some(why);
         MapNews::Refused {
             why,
             message,
-            first,
+            is_first,
         }
     }
 }
@@ -141,7 +141,11 @@ mod tests {
 
     fn refused(news: MapNews) -> Option<(MapRejection, bool)> {
         match news {
-            MapNews::Refused { why, first, .. } => Some((why, first)),
+            MapNews::Refused {
+                why,
+                is_first: first,
+                ..
+            } => Some((why, first)),
             MapNews::Newer(_) | MapNews::Same => None,
         }
     }
@@ -188,10 +192,10 @@ mod tests {
             Some((MapRejection::Older, false))
         );
         assert_eq!(observe("b", 2), newer(2));
-        for n in 0..2 * u64::try_from(FORMER).unwrap() {
+        for n in 0..2 * u64::try_from(MAX_DELETED_UIDS).unwrap() {
             assert_eq!(observe(&format!("c{n}"), 3), newer(3));
         }
-        assert!(follower.before.len() <= FORMER);
+        assert!(follower.deleted_uids.len() <= MAX_DELETED_UIDS);
     }
 
     #[test]

@@ -73,7 +73,7 @@ async fn follows_recreated_map_and_counts_rejections() {
         let counted = tokio::time::timeout(Duration::from_secs(60), counted).await;
         counted.unwrap_or_else(|_| panic!("not counted: {series}"));
     };
-    let version = |newest: &Newest| newest.borrow().as_ref().map(|map| map.version);
+    let version = |newest: &MapWatch| newest.borrow().as_ref().map(|map| map.version);
 
     create(&maps, 5).await;
     newest.wait_for(Option::is_some).await.unwrap();

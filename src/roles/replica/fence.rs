@@ -10,7 +10,7 @@ use ops::kube::fence;
 
 /// Interval at which the API server is asked again, until it answers, whether it has the admission policy for
 /// statuses. This policy lets a core write only the statuses that it owns.
-const ASK_EVERY: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) async fn warn_if_missing(client: Client) {
     loop {
@@ -27,7 +27,7 @@ pub(super) async fn warn_if_missing(client: Client) {
             }
             Err(failure) => {
                 debug!(%failure, "asks again for the admission policy");
-                tokio::time::sleep(ASK_EVERY).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
     }

@@ -22,12 +22,12 @@ pub(super) const JOINING: &str = "waiting to become a member of the fleet";
 /// readiness gate `gate` opens when this replica is in the `ShardMap`, and shuts again when another process has
 /// taken its name.
 pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate) {
-    let prepared = AtomicBool::new(false);
+    let is_prepared = AtomicBool::new(false);
     let preparing = async {
         engine.listed().await;
         engine.connect().await;
         fleet.input(Input::Ready);
-        prepared.store(true, Ordering::Relaxed);
+        is_prepared.store(true, Ordering::Relaxed);
     };
     let updating_gate = async {
         let mut namesake = fleet.namesake();
@@ -35,7 +35,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
             let other = namesake.borrow_and_update().clone();
             if let Some(other) = other {
                 gate.shut(other.to_string());
-            } else if prepared.load(Ordering::Relaxed) && is_member(&fleet) {
+            } else if is_prepared.load(Ordering::Relaxed) && is_member(&fleet) {
                 gate.open();
                 if namesake.changed().await.is_err() {
                     return;

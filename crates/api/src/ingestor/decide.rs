@@ -38,7 +38,7 @@ pub struct Field {
     pub expression: Option<String>,
     /// Replacements for the expression's result: a result that equals a key becomes its value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "replacements")]
+    #[schemars(schema_with = "replacements_schema")]
     pub map: BTreeMap<String, String>,
     /// Value that is used if the expression fails, or gives null or nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ pub struct Field {
     pub default: Option<String>,
 }
 
-fn replacements(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+fn replacements_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",
         "maxProperties": MAP_ENTRIES,
@@ -197,7 +197,7 @@ pub struct ObservationOutput {
     pub ttl_seconds_after_creation: Option<u32>,
     /// Labels of every Observation. The prefix `zen.io/` is reserved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "labels")]
+    #[schemars(schema_with = "labels_schema")]
     pub labels: BTreeMap<String, String>,
     /// Maximum number of Observations that are created or updated per minute; further events wait in the journal. Absent: no limit. 0: nothing is written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -205,7 +205,7 @@ pub struct ObservationOutput {
     pub max_per_minute: Option<u32>,
 }
 
-fn labels(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+fn labels_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",
         "maxProperties": LABELS,

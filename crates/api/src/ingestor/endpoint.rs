@@ -54,17 +54,17 @@ impl Endpoint {
 
 fn state(status: &IngestorStatus) -> State {
     let condition = |kind: ConditionType| {
-        let mut all = status.conditions.iter();
-        all.find(|one| one.type_ == kind.as_str())
+        let mut conditions = status.conditions.iter();
+        conditions.find(|one| one.type_ == kind.as_str())
     };
     let ready = condition(ConditionType::Ready);
     let is_full = |reason: &str| reason == Reason::BacklogFull.as_str();
     let full = condition(ConditionType::Degraded).filter(|one| is_full(&one.reason));
     let closed = ready.filter(|one| one.status == "False").or(full);
     match closed {
-        Some(why) => State::Closed {
-            reason: why.reason.clone(),
-            message: why.message.clone(),
+        Some(cause) => State::Closed {
+            reason: cause.reason.clone(),
+            message: cause.message.clone(),
         },
         None if ready.is_some_and(|one| one.status == "True") => State::Open,
         None => State::Pending,
@@ -74,12 +74,14 @@ fn state(status: &IngestorStatus) -> State {
 /// Returns the webhook endpoints that refuse all events and need attention. If any endpoint accepts events, a
 /// refusing one that has never accepted an event is left out: perhaps its setup isn't finished.
 #[must_use]
-pub fn shut_out(mut all: Vec<Endpoint>) -> Vec<Endpoint> {
-    let is_any_open = all.iter().any(|one| one.state == State::Open);
-    all.retain(|one| {
-        matches!(one.state, State::Closed { .. }) && (one.has_accepted || !is_any_open)
+pub fn shut_out(mut endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
+    let is_any_open = endpoints
+        .iter()
+        .any(|endpoint| endpoint.state == State::Open);
+    endpoints.retain(|endpoint| {
+        matches!(endpoint.state, State::Closed { .. }) && (endpoint.has_accepted || !is_any_open)
     });
-    all
+    endpoints
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::{Gap, Ingestor, Missed};
 
 /// Maximum number of Ingestors that `zen-fabric status` lists by name, among those that follow objects or logs of
 /// the cluster: as many as fit on a screen.
-const NAMED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// Summary of the Ingestors that follow objects or logs.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -53,25 +53,25 @@ impl Follower {
         Some(Self {
             namespace: meta.namespace.clone().unwrap_or_default(),
             ingestor: meta.name.clone().unwrap_or_default(),
-            seen: followed.map_or(0, |one| one.seen),
-            behind_since: followed.and_then(|one| one.behind_since.clone()),
-            last_gap: followed.and_then(|one| one.last_gap.clone()),
+            seen: followed.map_or(0, |progress| progress.seen),
+            behind_since: followed.and_then(|progress| progress.behind_since.clone()),
+            last_gap: followed.and_then(|progress| progress.last_gap.clone()),
         })
     }
 
     /// Returns a sort key by which the Ingestors that need attention come first: those that have been behind the
     /// cluster for longest, and then those that missed changes last. All times have the same format, so that their
     /// texts sort like the times.
-    fn rank(&self) -> impl Ord + use<> {
-        let behind = self.behind_since.clone();
+    fn urgency_key(&self) -> impl Ord + use<> {
+        let behind_since = self.behind_since.clone();
         // A gap of replaced versions doesn't count: the newest version of each object was told.
         let gap = self.last_gap.as_ref();
         let gap = gap.filter(|gap| gap.missed != Missed::Replaced);
-        let missed = gap.map(|gap| gap.until.clone());
+        let gap_end = gap.map(|gap| gap.until.clone());
         (
-            behind.is_none(),
-            behind,
-            Reverse(missed),
+            behind_since.is_none(),
+            behind_since,
+            Reverse(gap_end),
             Reverse(self.seen),
         )
     }
@@ -83,15 +83,15 @@ impl Follower {
 pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Followers {
     let all = ingestors.into_iter().filter_map(Follower::for_ingestor);
     let mut first: Vec<Follower> = all.collect();
-    first.sort_by_cached_key(Follower::rank);
+    first.sort_by_cached_key(Follower::urgency_key);
     let (count, behind) = (
         first.len(),
         first
             .iter()
-            .filter(|one| one.behind_since.is_some())
+            .filter(|follower| follower.behind_since.is_some())
             .count(),
     );
-    first.truncate(NAMED);
+    first.truncate(MAX_LISTED);
     Followers {
         count,
         behind,
@@ -150,6 +150,6 @@ mod tests {
         assert_eq!((found.count, found.behind), (35, 2));
         let first: Vec<&str> = found.first.iter().map(|one| &*one.ingestor).collect();
         assert_eq!(first[..5], ["later", "late", "missed", "n29", "n28"]);
-        assert_eq!(first.len(), NAMED);
+        assert_eq!(first.len(), MAX_LISTED);
     }
 }

@@ -71,11 +71,11 @@ fn group(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
 }
 
 /// Maximum length of an object's `resourceVersion`, in characters: the digits of 2^64.
-const VERSION: usize = 20;
+const MAX_VERSION: usize = 20;
 
 /// Maximum length of a list's continue token, in characters. The token has the key at which the next page begins,
 /// as base64.
-const TOKEN: usize = 4_096;
+const MAX_TOKEN: usize = 4_096;
 
 /// Progress in following objects or logs of the cluster. It starts anew when the settings of what is followed change.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub struct Followed {
     pub of: String,
     /// Resource version up to which all changes are processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = VERSION), regex(pattern = "^[0-9]+$"))]
+    #[schemars(length(max = MAX_VERSION), regex(pattern = "^[0-9]+$"))]
     pub version: Option<String>,
     /// Time at which this progress was reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,11 +125,11 @@ pub struct Followed {
 pub struct Listed {
     /// `resourceVersion` of the list's first page. After the last page, all changes since this version are watched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = VERSION), regex(pattern = "^[0-9]+$"))]
+    #[schemars(length(max = MAX_VERSION), regex(pattern = "^[0-9]+$"))]
     pub version: Option<String>,
     /// The API server's continue token for the next page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = TOKEN))]
+    #[schemars(length(max = MAX_TOKEN))]
     pub token: Option<String>,
 }
 

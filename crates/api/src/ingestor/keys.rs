@@ -11,17 +11,17 @@ use crate::{
 };
 
 /// Maximum length of a URL of keys, of a token's issuer, and of a claim's value, in characters.
-const URL: usize = 2_048;
+const MAX_URL: usize = 2_048;
 
 /// Maximum length of the name of a token's claim, in characters. Some names are URLs.
-const CLAIM: usize = 253;
+const MAX_CLAIM: usize = 253;
 
 /// Maximum number of values in one list of an `auth` entry: audiences, claims and their values (JWT), signed parts
 /// of a request (HTTP signatures), or topics (Amazon SNS). An endpoint has one or a few senders.
-const FEW: usize = 16;
+const MAX_ITEMS: usize = 16;
 
 /// Maximum number of names that an entry of `auth` accepts in client certificates: a service mesh has many workloads.
-const NAMES: usize = 64;
+const MAX_NAMES: usize = 64;
 
 /// A reference to a `ConfigMap` of the Ingestor's namespace.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct ConfigMapRef {
 pub struct KeySource {
     /// URL of a JSON Web Key Set (JWKS), with `https://`. The gateway fetches it every 10 minutes, and when a request names an unknown key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 9, max = URL), regex(pattern = "^https://[!-~]+$"))]
+    #[schemars(length(min = 9, max = MAX_URL), regex(pattern = "^https://[!-~]+$"))]
     pub url: Option<String>,
     /// A `ConfigMap` with public keys: as a JWKS, or each in PEM under its key id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,30 +81,30 @@ pub struct CaSource {
 )]))]
 pub struct JwtAuth {
     /// Issuer of the token. The token's claim `iss` must be equal, byte by byte.
-    #[schemars(length(min = 1, max = URL))]
+    #[schemars(length(min = 1, max = MAX_URL))]
     pub issuer: String,
     /// Accepted audiences. The token's claim `aud` must have one of them.
     #[schemars(
-        length(min = 1, max = FEW),
-        inner(length(min = 1, max = URL)),
+        length(min = 1, max = MAX_ITEMS),
+        inner(length(min = 1, max = MAX_URL)),
         extend("x-kubernetes-list-type" = "set")
     )]
     pub audiences: Vec<String>,
     /// Public keys of the issuer, or the secret that it shares with you.
     pub keys: KeySource,
     /// Allowed signature algorithms, the preferred one first. A key that names no algorithm is used with the first that fits it.
-    #[serde(default = "usual")]
+    #[serde(default = "default_algorithms")]
     #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "set"))]
     pub algorithms: Vec<JwtAlgorithm>,
     /// Claims that the token must have, each with one of the listed values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = FEW), extend(
+    #[schemars(length(max = MAX_ITEMS), extend(
         "x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"],
     ))]
     pub claims: Vec<Claim>,
     /// The claim that names the tenant. A token whose tenant is not the Ingestor's namespace gets 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = CLAIM))]
+    #[schemars(length(min = 1, max = MAX_CLAIM))]
     pub tenant_claim: Option<String>,
     /// Type that the token's header `typ` must name, such as `at+jwt`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
@@ -118,12 +118,12 @@ pub struct JwtAuth {
     #[schemars(length(min = 1, max = HEADER_NAME), regex(pattern = TOKEN))]
     pub header: Option<String>,
     /// Largest tolerated difference between the issuer's clock and the gateway's, in seconds.
-    #[serde(default = "two_minutes")]
+    #[serde(default = "default_skew_seconds")]
     #[schemars(range(min = 0, max = 600))]
     pub skew_seconds: u32,
 }
 
-fn usual() -> Vec<JwtAlgorithm> {
+fn default_algorithms() -> Vec<JwtAlgorithm> {
     vec![
         JwtAlgorithm::Rs256,
         JwtAlgorithm::Es256,
@@ -131,7 +131,7 @@ fn usual() -> Vec<JwtAlgorithm> {
     ]
 }
 
-const fn two_minutes() -> u32 {
+const fn default_skew_seconds() -> u32 {
     120
 }
 
@@ -175,12 +175,12 @@ pub enum JwtAlgorithm {
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
     /// The claim's name, such as `repository`.
-    #[schemars(length(min = 1, max = CLAIM))]
+    #[schemars(length(min = 1, max = MAX_CLAIM))]
     pub name: String,
     /// Accepted values. The token's claim must be one of them, or a list with one of them. Numbers and booleans are compared as they are written, such as `true`.
     #[schemars(
-        length(min = 1, max = FEW),
-        inner(length(max = URL)),
+        length(min = 1, max = MAX_ITEMS),
+        inner(length(max = MAX_URL)),
         extend("x-kubernetes-list-type" = "set")
     )]
     pub values: Vec<String>,
@@ -193,9 +193,9 @@ pub struct HttpSignatureAuth {
     /// Keys of the senders.
     pub keys: KeySource,
     /// Parts of the request that the signature must cover besides `content-digest`. `@target-uri` may be covered in parts: `@authority`, `@path` and `@query`.
-    #[serde(default = "whole_request")]
+    #[serde(default = "default_components")]
     #[schemars(
-        length(max = FEW),
+        length(max = MAX_ITEMS),
         inner(length(min = 1, max = HEADER_NAME), regex(pattern = "^@?[-!#$%&'*+.^_`|~0-9a-z]+$")),
         extend("x-kubernetes-list-type" = "set")
     )]
@@ -205,7 +205,7 @@ pub struct HttpSignatureAuth {
     #[schemars(length(max = 6), extend("x-kubernetes-list-type" = "set"))]
     pub algorithms: Vec<HttpAlgorithm>,
     /// Largest age of the signature, in seconds: the difference between its parameter `created` and the current time.
-    #[serde(default = "five_minutes")]
+    #[serde(default = "default_signature_age_seconds")]
     #[schemars(range(min = 1, max = 3600))]
     pub max_age_seconds: u32,
     /// Value that the signature's parameter `tag` must have.
@@ -214,11 +214,11 @@ pub struct HttpSignatureAuth {
     pub tag: Option<String>,
 }
 
-fn whole_request() -> Vec<String> {
+fn default_components() -> Vec<String> {
     ["@method", "@target-uri"].map(str::to_owned).to_vec()
 }
 
-const fn five_minutes() -> u32 {
+const fn default_signature_age_seconds() -> u32 {
     300
 }
 
@@ -254,7 +254,7 @@ pub struct MtlsAuth {
     /// Accepted DNS names of the certificate, compared without case. If `dnsNames`, `uris` or `emailAddresses` has entries, the certificate must match one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
-        length(max = NAMES),
+        length(max = MAX_NAMES),
         inner(length(min = 1, max = SUBDOMAIN)),
         extend("x-kubernetes-list-type" = "set")
     )]
@@ -262,15 +262,15 @@ pub struct MtlsAuth {
     /// Accepted URIs of the certificate, such as SPIFFE ids. One match in `dnsNames`, `uris` or `emailAddresses` is enough.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
-        length(max = NAMES),
-        inner(length(min = 1, max = URL)),
+        length(max = MAX_NAMES),
+        inner(length(min = 1, max = MAX_URL)),
         extend("x-kubernetes-list-type" = "set")
     )]
     pub uris: Vec<String>,
     /// Accepted email addresses of the certificate. One match in `dnsNames`, `uris` or `emailAddresses` is enough.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
-        length(max = NAMES),
+        length(max = MAX_NAMES),
         inner(length(min = 3, max = 320)),
         extend("x-kubernetes-list-type" = "set")
     )]
@@ -283,7 +283,7 @@ pub struct MtlsAuth {
 pub struct SnsAuth {
     /// ARNs of the accepted topics, such as `arn:aws:sns:eu-west-1:123456789012:alerts`.
     #[schemars(
-        length(min = 1, max = FEW),
+        length(min = 1, max = MAX_ITEMS),
         inner(
             length(min = 20, max = 512),
             regex(pattern = "^arn:(aws|aws-cn|aws-eusc|aws-us-gov):sns:[-a-z0-9]+:[0-9]{12}:[-_.A-Za-z0-9]+$")
@@ -292,11 +292,11 @@ pub struct SnsAuth {
     )]
     pub topic_arns: Vec<String>,
     /// Largest age of a notification, in seconds. SNS can be told to retry for an hour.
-    #[serde(default = "one_hour")]
+    #[serde(default = "default_notification_age_seconds")]
     #[schemars(range(min = 60, max = 86_400))]
     pub max_age_seconds: u32,
 }
 
-const fn one_hour() -> u32 {
+const fn default_notification_age_seconds() -> u32 {
     3_600
 }

@@ -31,12 +31,12 @@ pub struct Placement {
     )]
     pub regions: Vec<String>,
     /// Number of regions that store an event before its sender gets an answer. With 2, an event survives the loss of a region, and becomes an Observation in both.
-    #[serde(default = "one")]
+    #[serde(default = "default_copies")]
     #[schemars(range(min = 1, max = 2))]
     pub copies: u32,
 }
 
-const fn one() -> u32 {
+const fn default_copies() -> u32 {
     1
 }
 
@@ -44,6 +44,6 @@ impl Placement {
     /// Returns whether the region named `region` may store the Ingestor's events.
     #[must_use]
     pub fn names(&self, region: &str) -> bool {
-        self.regions.is_empty() || self.regions.iter().any(|named| named == region)
+        self.regions.is_empty() || self.regions.iter().any(|name| name == region)
     }
 }

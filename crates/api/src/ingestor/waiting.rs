@@ -44,23 +44,25 @@ pub struct Missing {
 /// those of the Ingestors.
 #[must_use]
 pub fn missing<'a>(statuses: impl IntoIterator<Item = &'a IngestorStatus>) -> Vec<Missing> {
-    let mut all: BTreeMap<&str, Missing> = BTreeMap::new();
+    let mut by_gateway: BTreeMap<&str, Missing> = BTreeMap::new();
     for waiting in statuses.into_iter().flat_map(|status| &status.waiting) {
         let Some(since) = &waiting.missing_since else {
             continue;
         };
-        let missing = all.entry(&waiting.gateway).or_insert_with(|| Missing {
-            gateway: waiting.gateway.clone(),
-            since: since.clone(),
-            events: 0,
-        });
+        let missing = by_gateway
+            .entry(&waiting.gateway)
+            .or_insert_with(|| Missing {
+                gateway: waiting.gateway.clone(),
+                since: since.clone(),
+                events: 0,
+            });
         missing.events = missing.events.saturating_add(waiting.events);
         // Times of one form: their order as texts is their order.
         if *since < missing.since {
             missing.since.clone_from(since);
         }
     }
-    all.into_values().collect()
+    by_gateway.into_values().collect()
 }
 
 #[cfg(test)]

@@ -36,11 +36,11 @@ pub struct Webhook {
     #[schemars(length(min = 1, max = LABEL), regex(pattern = DNS_LABEL))]
     pub path: Option<String>,
     /// HTTP methods that the endpoint accepts; others get 405.
-    #[serde(default = "post")]
+    #[serde(default = "default_methods")]
     #[schemars(length(min = 1, max = 3), extend("x-kubernetes-list-type" = "set"))]
     pub methods: Vec<Method>,
     /// Media types that are accepted, in lower case and without parameters; others get 415.
-    #[serde(default = "json_only")]
+    #[serde(default = "default_content_types")]
     #[schemars(
         length(min = 1, max = CONTENT_TYPES),
         inner(length(min = 3, max = CONTENT_TYPE), regex(pattern = MEDIA_TYPE)),
@@ -48,7 +48,7 @@ pub struct Webhook {
     )]
     pub content_types: Vec<String>,
     /// The largest body in bytes; larger ones get 413.
-    #[serde(default = "one_mebibyte")]
+    #[serde(default = "default_max_body_bytes")]
     #[schemars(range(min = 1, max = BODY_BYTES))]
     pub max_body_bytes: u32,
     /// Client networks that may send, such as `192.0.2.0/24` or `2001:db8::/32`; empty: any.
@@ -116,15 +116,15 @@ pub enum Handshake {
     EventGrid,
 }
 
-fn post() -> Vec<Method> {
+fn default_methods() -> Vec<Method> {
     vec![Method::Post]
 }
 
-fn json_only() -> Vec<String> {
+fn default_content_types() -> Vec<String> {
     vec!["application/json".to_owned()]
 }
 
-const fn one_mebibyte() -> u32 {
+const fn default_max_body_bytes() -> u32 {
     1_048_576
 }
 
@@ -172,7 +172,7 @@ impl Default for RateLimit {
 }
 
 /// Headers that can't identify a delivery. Every delivery has the same value in them, so that all but the first would be refused or taken for repeated ones.
-const NO_IDS: [&str; 10] = [
+const CONSTANT_HEADERS: [&str; 10] = [
     "accept",
     "content-encoding",
     "content-length",
@@ -195,7 +195,7 @@ pub struct Idempotency {
         length(min = 1, max = 128),
         regex(pattern = TOKEN),
         extend("x-kubernetes-validations" = [rule(
-            &format!("!(self.lowerAscii() in {NO_IDS:?})"),
+            &format!("!(self.lowerAscii() in {CONSTANT_HEADERS:?})"),
             "many deliveries have the same value of this header: it names none of them",
         )])
     )]

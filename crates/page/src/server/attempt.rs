@@ -12,15 +12,15 @@ use base::Record;
 use ops::admin::wire::LetterName;
 use serde::{Deserialize, Serialize};
 
-use super::{Page, TEXT};
+use super::{MAX_MAPPING_BYTES, Page};
 use crate::trial;
 
 /// Maximum number of events on which the web page tries changed rules for an Ingestor's events (its mapping).
-const TRIED: usize = 50;
+const MAX_SAMPLES: usize = 50;
 
 /// Maximum size, in bytes, of a dead letter that is read from disk to try a changed mapping on. The one that the user
 /// chose may be larger.
-const LETTER: usize = 64 * 1_024;
+const MAX_LETTER_BYTES: usize = 64 * 1_024;
 
 #[derive(Deserialize)]
 pub(super) struct Attempt {
@@ -34,7 +34,7 @@ pub(super) struct Attempt {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Tried {
+struct AttemptResult {
     /// Text of the rules by which the Ingestor's events become Observations at present (its mapping).
     in_force: String,
     /// Ids of the Ingestor's dead letters that nobody has processed again.
@@ -43,31 +43,38 @@ struct Tried {
     outcome: trial::Outcome,
 }
 
-pub(super) async fn attempt(State(page): State<Arc<Page>>, Json(asked): Json<Attempt>) -> Response {
-    if asked.text.as_ref().is_some_and(|text| text.len() > TEXT) {
-        let why = format!("the mapping has more than {TEXT} bytes\n");
+pub(super) async fn attempt(
+    State(page): State<Arc<Page>>,
+    Json(request): Json<Attempt>,
+) -> Response {
+    if request
+        .text
+        .as_ref()
+        .is_some_and(|text| text.len() > MAX_MAPPING_BYTES)
+    {
+        let why = format!("the mapping has more than {MAX_MAPPING_BYTES} bytes\n");
         return (StatusCode::PAYLOAD_TOO_LARGE, why).into_response();
     }
-    let _turn = page.memory.attempt.lock().await;
+    let _turn = page.memory.attempt_lock.lock().await;
     let mappings = page.journal.tallies().into_iter();
     let mut mappings = mappings.filter_map(|(uid, _)| page.mapping(&uid));
-    let wanted = mappings.find(|mapping| *mapping.name == *asked.ingestor);
+    let wanted = mappings.find(|mapping| *mapping.name == *request.ingestor);
     let Some(in_force) = wanted.and_then(|mapping| mapping.compiled) else {
         let why = format!(
             "no mapping of an Ingestor {} is in force here\n",
-            asked.ingestor
+            request.ingestor
         );
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     drop(mappings);
-    let chosen = page.with_payload(asked.chosen.unwrap_or_default());
-    let (letters, events) = page.samples(&asked.ingestor, &chosen).await;
-    let current = trial::text_of(in_force.spec());
-    let text = asked.text.unwrap_or_else(|| current.clone());
+    let chosen = page.id_with_payload(request.chosen.unwrap_or_default());
+    let (letters, events) = page.sample_events(&request.ingestor, &chosen).await;
+    let current = trial::mapping_text(in_force.spec());
+    let text = request.text.unwrap_or_else(|| current.clone());
     let clock = Arc::clone(&page.clock);
     let trying = move || trial::attempt(&text, &in_force, &events, &chosen, &*clock);
     match tokio::task::spawn_blocking(trying).await {
-        Ok(outcome) => Json(Tried {
+        Ok(outcome) => Json(AttemptResult {
             in_force: current,
             letters,
             outcome,
@@ -83,7 +90,7 @@ pub(super) async fn attempt(State(page): State<Arc<Page>>, Json(asked): Json<Att
 impl Page {
     /// Returns the id under which the payload of the event that the user chose is found. If the payload was too large
     /// to be kept with the recent events, that is the id of the event's dead letter, if it has one.
-    fn with_payload(&self, chosen: String) -> String {
+    fn id_with_payload(&self, chosen: String) -> String {
         let recent = chosen.parse().ok().and_then(|id| self.recent.get(id));
         let large = recent.filter(|entry| !entry.kept.has_payload);
         let letters = large.map(|entry| self.journal.unsettled(entry.kept.record.id));
@@ -94,15 +101,19 @@ impl Page {
     /// Returns events on which to try changed rules for an Ingestor's events: the one that the user chose, those
     /// that couldn't be processed (dead letters), because somebody wants to fix them, and the newest ones. Also
     /// returns the ids of all dead letters of the Ingestor.
-    async fn samples(&self, ingestor: &str, chosen: &str) -> (Vec<String>, Vec<(String, Record)>) {
-        self.read_letters().await;
-        let letters = self.memory.known.lock().letters.all().into_iter();
+    async fn sample_events(
+        &self,
+        ingestor: &str,
+        chosen: &str,
+    ) -> (Vec<String>, Vec<(String, Record)>) {
+        self.scan_letters().await;
+        let letters = self.memory.cache.lock().letters.all().into_iter();
         let letters: Vec<_> = letters
-            .filter(|one| self.name(&one.ingestor) == ingestor)
+            .filter(|one| self.ingestor_name(&one.ingestor) == ingestor)
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);
         recent.retain(|entry| entry.kept.has_payload);
-        let wanted = chosen.parse::<LetterName>().ok().map(|name| name.0);
+        let chosen_letter = chosen.parse::<LetterName>().ok().map(|name| name.0);
         // The sort keeps the order of the others.
         recent.sort_by_key(|entry| entry.id.to_string() != chosen);
         let chosen = recent
@@ -111,25 +122,31 @@ impl Page {
         let chosen = chosen.map(|entry| entry.kept.record.id);
         let mut events = Vec::new();
         let others = letters.iter().filter(|one| {
-            one.body_bytes <= LETTER && Some(one.id.record) != chosen && Some(one.id) != wanted
+            one.body_bytes <= MAX_LETTER_BYTES
+                && Some(one.id.record) != chosen
+                && Some(one.id) != chosen_letter
         });
         let others = others.map(|one| one.id);
-        let mut tried: Vec<_> = wanted.into_iter().chain(others).take(TRIED / 2).collect();
+        let mut letter_ids: Vec<_> = chosen_letter
+            .into_iter()
+            .chain(others)
+            .take(MAX_SAMPLES / 2)
+            .collect();
         // The list on the page keeps its order, whichever event is chosen.
-        tried.sort_unstable();
-        for id in tried {
+        letter_ids.sort_unstable();
+        for id in letter_ids {
             let letter = self.journal.letter(id).await;
             // The user may have chosen an event of another Ingestor before.
-            let letter = letter.filter(|one| self.name(&one.event.ingestor) == ingestor);
+            let letter = letter.filter(|one| self.ingestor_name(&one.event.ingestor) == ingestor);
             if let Some(letter) = letter {
                 let (name, event) = (LetterName(id).to_string(), letter.event);
                 let id = id.record;
                 events.push((name, Record { id, event }));
             }
         }
-        let dead: Vec<_> = events.iter().map(|(_, record)| record.id).collect();
-        recent.retain(|entry| !dead.contains(&entry.kept.record.id));
-        recent.truncate(TRIED - events.len());
+        let dead_ids: Vec<_> = events.iter().map(|(_, record)| record.id).collect();
+        recent.retain(|entry| !dead_ids.contains(&entry.kept.record.id));
+        recent.truncate(MAX_SAMPLES - events.len());
         events.extend(
             recent
                 .into_iter()

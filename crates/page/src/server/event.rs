@@ -13,7 +13,7 @@ use serde_json::json;
 use super::Page;
 
 /// Maximum number of bytes that the page shows of a payload that isn't text.
-const HEXADECIMAL: usize = 1_024;
+const MAX_HEX_BYTES: usize = 1_024;
 
 pub(super) async fn event(State(page): State<Arc<Page>>, Path(id): Path<u64>) -> Response {
     let Some(entry) = page.recent.get(id) else {
@@ -25,7 +25,7 @@ pub(super) async fn event(State(page): State<Arc<Page>>, Path(id): Path<u64>) ->
         _ if !kept.has_payload => "The payload was too large to be kept.".to_owned(),
         Ok(text) => text.to_owned(),
         Err(_) => {
-            let first = event.body.iter().take(HEXADECIMAL);
+            let first = event.body.iter().take(MAX_HEX_BYTES);
             let first: String = first.map(|byte| format!("{byte:02x} ")).collect();
             format!("{} bytes, beginning with:\n{first}", event.body.len())
         }

@@ -103,7 +103,7 @@ async fn foreign_namespace_is_left_alone() {
     assert!(world.secrets().get_opt(SECRET).await.unwrap().is_none());
     assert!(world.ingestors().get_opt(NAME).await.unwrap().is_none());
     world.secrets().create(&post, &new_secret()).await.unwrap();
-    let theirs = ingestor().unwrap();
+    let theirs = new_ingestor().unwrap();
     world.ingestors().create(&post, &theirs).await.unwrap();
     assert_eq!(world.seed().await, None);
 }
@@ -113,7 +113,7 @@ async fn older_sample_is_updated() {
     let world = World::new().await;
     world.seed().await;
     let earlier = |path: Option<&str>| {
-        let mut found = ingestor().unwrap();
+        let mut found = new_ingestor().unwrap();
         let webhook = found.spec.source.webhook.as_mut().unwrap();
         webhook.content_types = vec!["application/json".to_owned()];
         webhook.max_body_bytes = 1_048_576;
@@ -129,7 +129,11 @@ async fn older_sample_is_updated() {
         world.ingestors().create(&post, &found).await.unwrap();
         world.seed().await;
         let now = world.ingestors().get(NAME).await.unwrap();
-        let wanted = if is_ours { ingestor().unwrap() } else { found };
+        let wanted = if is_ours {
+            new_ingestor().unwrap()
+        } else {
+            found
+        };
         assert_eq!(now.spec, wanted.spec);
         assert_eq!(now.annotations().contains_key(LAST_APPLIED), is_ours);
     }
