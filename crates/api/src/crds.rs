@@ -22,14 +22,15 @@ pub struct CrdFile {
 /// Use this and not the derive's own `crd()`: `schema::remove_unsupported` removes what API servers warn about.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![
-        without_unknown_keywords(Destination::crd()),
-        without_unknown_keywords(Ingestor::crd()),
-        without_unknown_keywords(Observation::crd()),
-        without_unknown_keywords(RemediationRule::crd()),
-        without_unknown_keywords(ShardMap::crd()),
-        without_unknown_keywords(ZenAgentRemediation::crd()),
-    ]
+    let derived = [
+        Destination::crd(),
+        Ingestor::crd(),
+        Observation::crd(),
+        RemediationRule::crd(),
+        ShardMap::crd(),
+        ZenAgentRemediation::crd(),
+    ];
+    derived.into_iter().map(without_unknown_keywords).collect()
 }
 
 /// Returns the files with the `CustomResourceDefinition`s, as the repository's folder `crds/` has them.
@@ -54,13 +55,10 @@ fn to_file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser:
 /// back is returned unchanged; a test shows that this never happens.
 fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let tidied = serde_json::to_value(&crd).and_then(|mut value| {
-        let schemas = value
-            .pointer_mut("/spec/versions")
-            .and_then(serde_json::Value::as_array_mut)
-            .into_iter()
-            .flatten()
-            .filter_map(|version| version.pointer_mut("/schema/openAPIV3Schema"));
-        schemas.for_each(remove_unsupported);
+        // Each kind has one version.
+        if let Some(schema) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
+            remove_unsupported(schema);
+        }
         serde_json::from_value(value)
     });
     tidied.unwrap_or(crd)

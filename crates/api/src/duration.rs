@@ -46,10 +46,10 @@ pub enum Error {
 /// # Errors
 /// The text is empty, or doesn't match [`PATTERN`] ([`Error::Grammar`]).
 pub fn parse(text: &str) -> Result<Duration, Error> {
-    let total = parse_seconds(text).ok_or_else(|| Error::Grammar {
+    let seconds = parse_seconds(text).ok_or_else(|| Error::Grammar {
         text: text.chars().take(2 * MAX_LENGTH).collect(),
     })?;
-    Ok(Duration::from_secs(total))
+    Ok(Duration::from_secs(seconds))
 }
 
 /// Reads a duration that must lie within `bounds`.
@@ -90,6 +90,7 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
+/// Returns the seconds of a duration such as `1h30m`; `None` if the text is malformed.
 fn parse_seconds(text: &str) -> Option<u64> {
     // Each unit with its seconds and its most digits, in the order in which the units must come.
     let units = [('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
@@ -134,30 +135,13 @@ mod tests {
 
     #[test]
     fn refuses_ambiguous_durations() {
-        for text in [
-            "",
-            "10",
-            "s",
-            "h",
-            "1d",
-            "1.5h",
-            "-1h",
-            "+1h",
-            "10 m",
-            "10ms",
-            "1m1h",
-            "1h1h",
-            "1H",
-            "10000h",
-            "\u{0661}s",
-            "1s ",
-            " 1s",
-            "999999999999999999999s",
-        ] {
-            assert!(
-                matches!(parse(text), Err(Error::Grammar { .. })),
-                "{text:?}"
-            );
+        let malformed = ["", "10", "s", "h", "1.5h", "-1h", "+1h", "1m1h", "1h1h"];
+        let other_units = ["1d", "10ms", "1H"];
+        let foreign_characters = ["10 m", "1s ", " 1s", "\u{0661}s"];
+        let too_long = ["10000h", "999999999999999999999s"];
+        for text in [&malformed[..], &other_units, &foreign_characters, &too_long].concat() {
+            let is_refused = matches!(parse(text), Err(Error::Grammar { .. }));
+            assert!(is_refused, "{text:?}");
         }
     }
 

@@ -274,3 +274,22 @@ pub struct Counters {
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub damaged: i64,
 }
+
+#[cfg(test)]
+pub(crate) fn test_ingestor(
+    name: &str,
+    source: &serde_json::Value,
+    status: &serde_json::Value,
+) -> Ingestor {
+    let constant = serde_json::json!({ "value": "x" });
+    let manifest = serde_json::json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
+        "metadata": { "namespace": "team", "name": name, "uid": format!("uid-{name}") },
+        "spec": {
+            "source": source,
+            "normalize": { "category": constant, "severity": constant, "eventType": constant },
+        },
+        "status": status,
+    });
+    serde_json::from_value(manifest).unwrap()
+}

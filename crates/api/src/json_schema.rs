@@ -8,6 +8,8 @@ use super::{GROUP, Observation};
 /// Name of the Observation's JSON Schema, for its `$id` and for `dataschema` of each `CloudEvent` with an Observation. A change that breaks receivers gets another name.
 pub const OBSERVATION_SCHEMA: &str = "urn:zen-fabric:schema:observation:v1";
 
+const DRAFT: &str = "https://json-schema.org/draft/2020-12/schema";
+
 /// Returns the JSON Schema of an Observation as a Destination sends it: that of the CRD without keywords that only
 /// an API server understands.
 #[must_use]
@@ -27,26 +29,19 @@ pub fn observation_schema() -> Value {
             "creationTimestamp": { "type": "string", "format": "date-time" },
         },
     });
-    if let Some(object) = schema.as_object_mut() {
-        object.insert(
-            "$schema".to_owned(),
-            "https://json-schema.org/draft/2020-12/schema".into(),
-        );
-        object.insert("$id".to_owned(), OBSERVATION_SCHEMA.into());
-        let required = ["apiVersion", "kind", "metadata", "spec"];
-        object.insert("required".to_owned(), required.as_slice().into());
-    }
-    if let Some(fields) = schema
-        .pointer_mut("/properties")
-        .and_then(Value::as_object_mut)
-    {
-        fields.insert(
-            "apiVersion".to_owned(),
-            json!({ "const": format!("{GROUP}/v1") }),
-        );
-        fields.insert("kind".to_owned(), json!({ "const": "Observation" }));
-        fields.insert("metadata".to_owned(), metadata);
-    }
+    let mut insert = |pointer: &str, name: &str, value: Value| {
+        if let Some(Value::Object(object)) = schema.pointer_mut(pointer) {
+            object.insert(name.to_owned(), value);
+        }
+    };
+    insert("", "$schema", json!(DRAFT));
+    insert("", "$id", json!(OBSERVATION_SCHEMA));
+    let required = ["apiVersion", "kind", "metadata", "spec"];
+    insert("", "required", json!(required));
+    let api_version = format!("{GROUP}/v1");
+    insert("/properties", "apiVersion", json!({ "const": api_version }));
+    insert("/properties", "kind", json!({ "const": "Observation" }));
+    insert("/properties", "metadata", metadata);
     schema
 }
 

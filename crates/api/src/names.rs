@@ -10,13 +10,11 @@ pub fn is_subdomain(text: &str) -> bool {
     text.len() <= SUBDOMAIN && text.split('.').all(is_label)
 }
 
+/// Returns whether `text` has only lower-case letters, digits and inner dashes.
 fn is_label(text: &str) -> bool {
-    let end = |byte: Option<&u8>| {
-        byte.is_some_and(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
-    };
-    let bytes = text.as_bytes();
-    let inside = |byte: &u8| *byte == b'-' || end(Some(byte));
-    end(bytes.first()) && end(bytes.last()) && bytes.iter().all(inside)
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let has_outer_dash = text.starts_with('-') || text.ends_with('-');
+    !text.is_empty() && !has_outer_dash && text.bytes().all(is_allowed)
 }
 
 #[cfg(test)]

@@ -37,11 +37,8 @@ pub struct Owners {
 pub fn path_of(ingestor: &Ingestor) -> Option<(&str, &str)> {
     let webhook = ingestor.spec.source.webhook.as_ref()?;
     let namespace = ingestor.metadata.namespace.as_deref()?;
-    let path = webhook
-        .path
-        .as_deref()
-        .or(ingestor.metadata.name.as_deref())?;
-    Some((namespace, path))
+    let name = ingestor.metadata.name.as_deref();
+    Some((namespace, webhook.path.as_deref().or(name)?))
 }
 
 /// Returns whether the Ingestor's endpoint accepts unverified requests (`auth` has an entry `none`).
@@ -133,20 +130,16 @@ pub fn accepts_strangers_of(ingestor: &Ingestor) -> Option<&str> {
 pub fn owners<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Owners {
     let mut by_path: BTreeMap<(String, String), Owner> = BTreeMap::new();
     for ingestor in ingestors {
-        let Some((namespace, path)) = path_of(ingestor) else {
+        let (Some(path), Some(candidate)) = (path_key(ingestor), Owner::for_ingestor(ingestor))
+        else {
             continue;
         };
-        let Some(candidate) = Owner::for_ingestor(ingestor) else {
-            continue;
-        };
-        by_path
-            .entry((namespace.to_owned(), path.to_owned()))
-            .and_modify(|owner| {
-                if candidate.precedes(owner) {
-                    *owner = candidate.clone();
-                }
-            })
-            .or_insert(candidate);
+        if by_path
+            .get(&path)
+            .is_none_or(|owner| candidate.precedes(owner))
+        {
+            by_path.insert(path, candidate);
+        }
     }
     Owners { by_path }
 }
@@ -174,11 +167,7 @@ impl Claims {
         };
         let claims = self.by_path.entry(path).or_default();
         claims.insert(owner.clone());
-        if claims.first() == Some(&owner) {
-            other_uids(claims, &owner)
-        } else {
-            Vec::new()
-        }
+        rivals_if_owner(claims, &owner)
     }
 
     /// Removes an Ingestor, which must be the same as when it was added. If it owned its webhook path, returns the
@@ -190,17 +179,12 @@ impl Claims {
         let Some(claims) = self.by_path.get_mut(&path) else {
             return Vec::new();
         };
-        let was_owner = claims.first() == Some(&owner);
+        let rivals = rivals_if_owner(claims, &owner);
         claims.remove(&owner);
-        let message = if was_owner {
-            other_uids(claims, &owner)
-        } else {
-            Vec::new()
-        };
         if claims.is_empty() {
             self.by_path.remove(&path);
         }
-        message
+        rivals
     }
 
     /// Returns the other Ingestor that owns the webhook path of `ingestor`; `None` if `ingestor` owns it itself.
@@ -215,9 +199,13 @@ fn path_key(ingestor: &Ingestor) -> Option<(String, String)> {
     path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
 }
 
-fn other_uids(claims: &BTreeSet<Owner>, except: &Owner) -> Vec<String> {
-    let others = claims.iter().filter(|owner| *owner != except);
-    others.map(|owner| owner.uid.clone()).collect()
+/// Returns the UIDs of the other Ingestors that claim a path, if `claimant` owns it; else none.
+fn rivals_if_owner(claims: &BTreeSet<Owner>, claimant: &Owner) -> Vec<String> {
+    if claims.first() != Some(claimant) {
+        return Vec::new();
+    }
+    let rivals = claims.iter().skip(1);
+    rivals.map(|rival| rival.uid.clone()).collect()
 }
 
 impl Owners {
@@ -231,8 +219,7 @@ impl Owners {
     /// Returns the other Ingestor that owns the webhook path of `ingestor`; `None` if `ingestor` owns it itself.
     #[must_use]
     pub fn conflict(&self, ingestor: &Ingestor) -> Option<&Owner> {
-        let (namespace, path) = path_of(ingestor)?;
-        let owner = self.by_path.get(&(namespace.to_owned(), path.to_owned()))?;
+        let owner = self.by_path.get(&path_key(ingestor)?)?;
         (Some(owner.uid.as_str()) != ingestor.metadata.uid.as_deref()).then_some(owner)
     }
 }
@@ -242,32 +229,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::ingestor::test_ingestor;
 
-    fn ingestor(name: &str, namespace: &str, created: &str, path: Option<&str>) -> Ingestor {
-        serde_json::from_value(json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": {
-                "name": name, "namespace": namespace, "uid": format!("uid-{namespace}-{name}"),
-                "creationTimestamp": created,
-            },
-            "spec": {
-                "source": { "webhook": { "path": path, "auth": [{ "none": {} }] } },
-                "normalize": {
-                    "category": { "value": "security" }, "severity": { "value": "info" },
-                    "eventType": { "value": "x" },
-                },
-            },
-        }))
-        .unwrap()
+    fn ingestor(name: &str, created_second: i64, path: Option<&str>) -> Ingestor {
+        let source = json!({ "webhook": { "path": path, "auth": [{ "none": {} }] } });
+        let mut ingestor = test_ingestor(name, &source, &json!(null));
+        let created = Timestamp::from_second(created_second).unwrap();
+        ingestor.metadata.creation_timestamp = Some(created.into());
+        ingestor
     }
 
     #[test]
     fn oldest_ingestor_owns_the_path() {
-        let old = ingestor("b", "team", "2026-01-01T00:00:00Z", Some("hook"));
-        let young = ingestor("a", "team", "2026-01-02T00:00:00Z", Some("hook"));
+        let old = ingestor("b", 1, Some("hook"));
+        let young = ingestor("a", 2, Some("hook"));
         for order in [[&old, &young], [&young, &old]] {
             let owners = owners(order);
-            assert_eq!(owners.owner("team", "hook"), Some("uid-team-b"));
+            assert_eq!(owners.owner("team", "hook"), Some("uid-b"));
             assert_eq!(owners.conflict(&old), None);
             assert_eq!(owners.conflict(&young).unwrap().name, "b");
         }
@@ -275,18 +253,19 @@ mod tests {
 
     #[test]
     fn name_breaks_ties() {
-        let a = ingestor("a", "team", "2026-01-01T00:00:00Z", Some("hook"));
-        let b = ingestor("b", "team", "2026-01-01T00:00:00Z", Some("hook"));
-        assert_eq!(owners([&b, &a]).owner("team", "hook"), Some("uid-team-a"));
+        let a = ingestor("a", 1, Some("hook"));
+        let b = ingestor("b", 1, Some("hook"));
+        assert_eq!(owners([&b, &a]).owner("team", "hook"), Some("uid-a"));
     }
 
     #[test]
     fn path_defaults_to_name_per_namespace() {
-        let a = ingestor("hook", "one", "2026-01-01T00:00:00Z", None);
-        let b = ingestor("x", "two", "2026-01-01T00:00:00Z", Some("hook"));
+        let a = ingestor("hook", 1, None);
+        let mut b = ingestor("x", 1, Some("hook"));
+        b.metadata.namespace = Some("other".to_owned());
         let owners = owners([&a, &b]);
-        assert_eq!(owners.owner("one", "hook"), Some("uid-one-hook"));
-        assert_eq!(owners.owner("two", "hook"), Some("uid-two-x"));
+        assert_eq!(owners.owner("team", "hook"), Some("uid-hook"));
+        assert_eq!(owners.owner("other", "hook"), Some("uid-x"));
         assert!(accepts_unsigned(&a));
     }
 
@@ -294,16 +273,15 @@ mod tests {
     fn common_claims_restrict_nobody() {
         const GITHUB: &str = "https://token.actions.githubusercontent.com";
         const GOOGLE: &str = "https://accounts.google.com";
-        let asks = |issuer: &str, claims: &[&str]| {
+        let open_issuer = |issuer: &str, claims: &[&str]| {
             let claims = claims.iter();
             let claims = claims.map(|name| json!({ "name": name, "values": ["x"] }));
             let jwt = json!({
                 "issuer": issuer, "audiences": ["us"], "claims": claims.collect::<Vec<_>>(),
                 "keys": { "url": "https://keys.example.test" },
             });
-            let mut ingestor = ingestor("a", "one", "2026-01-01T00:00:00Z", None);
-            let webhook = ingestor.spec.source.webhook.as_mut().unwrap();
-            webhook.auth = vec![serde_json::from_value(json!({ "jwt": jwt })).unwrap()];
+            let source = json!({ "webhook": { "auth": [{ "jwt": jwt }] } });
+            let ingestor = test_ingestor("a", &source, &json!(null));
             accepts_strangers_of(&ingestor).map(str::to_owned)
         };
         for (issuer, claims) in [
@@ -311,10 +289,14 @@ mod tests {
             (GITHUB, &["ref", "event_name"]),
             ("https://agent.buildkite.com", &[]),
         ] {
-            assert_eq!(asks(issuer, claims).as_deref(), Some(issuer), "{claims:?}");
+            assert_eq!(
+                open_issuer(issuer, claims).as_deref(),
+                Some(issuer),
+                "{claims:?}"
+            );
         }
-        assert_eq!(asks(GOOGLE, &["email_verified", "email"]), None);
-        assert_eq!(asks(GITHUB, &["repository", "ref"]), None);
-        assert_eq!(asks("https://issuer.example.test", &[]), None);
+        assert_eq!(open_issuer(GOOGLE, &["email_verified", "email"]), None);
+        assert_eq!(open_issuer(GITHUB, &["repository", "ref"]), None);
+        assert_eq!(open_issuer("https://issuer.example.test", &[]), None);
     }
 }

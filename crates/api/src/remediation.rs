@@ -37,13 +37,11 @@ pub(super) const VERSION: &str = "^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?v[0-9][a-z0
 
 pub(super) const KIND: &str = "^[A-Za-z][A-Za-z0-9]*$";
 
-/// CEL rule of the CRDs that allows the action `restart` only for a `Deployment`, `StatefulSet` or `DaemonSet`. If
-/// an object breaks the rule, the API server refuses it with the message `RESTART_MESSAGE`.
+/// CEL rule that allows the action `restart` only for workloads.
 pub(super) const RESTART_RULE: &str = "!has(self.action.restart) || (self.target.apiVersion == 'apps/v1' && self.target.kind in ['Deployment', 'StatefulSet', 'DaemonSet'])";
 pub(super) const RESTART_MESSAGE: &str =
     "restart is for a Deployment, StatefulSet or DaemonSet of apps/v1";
-/// CEL rule of the CRDs that allows no check of the changed object (`verify`) for the action `delete`. If an object
-/// breaks the rule, the API server refuses it with the message `DELETE_MESSAGE`.
+/// CEL rule that allows no `verify` for the action `delete`.
 pub(super) const DELETE_RULE: &str = "!has(self.action.delete) || !has(self.verify)";
 pub(super) const DELETE_MESSAGE: &str =
     "is not for delete, which has succeeded when the object is gone";
@@ -107,7 +105,10 @@ pub struct ZenAgentRemediationSpec {
     #[schemars(extend("x-kubernetes-validations" = [immutable(), allowed_target_rule()]))]
     pub target: Target,
     /// The change that the remediation makes.
-    #[schemars(extend("x-kubernetes-validations" = [immutable(), one_action_rule()]))]
+    #[schemars(extend("x-kubernetes-validations" = [immutable(), rule(
+        "[has(self.restart), has(self.patch), has(self.delete)].filter(x, x).size() == 1",
+        "exactly one action must be set: restart, patch, delete",
+    )]))]
     pub action: Action,
     /// Check whether the change has helped. Absent: the change is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -128,14 +129,6 @@ fn event(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object", "maxProperties": 64, "x-kubernetes-preserve-unknown-fields": true,
     })
-}
-
-/// Returns the CEL rule that exactly one action must be set.
-pub(super) fn one_action_rule() -> Value {
-    rule(
-        "[has(self.restart), has(self.patch), has(self.delete)].filter(x, x).size() == 1",
-        "exactly one action must be set: restart, patch, delete",
-    )
 }
 
 /// Returns the CEL rule for the objects that remediations may not change: Secrets, since a remediation's status
@@ -257,38 +250,24 @@ pub struct MadeBy {
     pub generation: i64,
 }
 
-/// Phase of a remediation.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// The remediation waits for a decision.
-    Proposed,
-    /// The change is being made, or verified.
-    Running,
-    /// The change is made and verified.
-    Succeeded,
-    /// The change can't be made, or hasn't helped.
-    Failed,
-    /// A user has denied the remediation.
-    Denied,
-    /// Nobody has decided within 24 hours.
-    Expired,
-    /// The values from before the change are restored.
-    Undone,
-}
-
-impl Phase {
-    /// Returns the phase as it stands in the object.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Proposed => "Proposed",
-            Self::Running => "Running",
-            Self::Succeeded => "Succeeded",
-            Self::Failed => "Failed",
-            Self::Denied => "Denied",
-            Self::Expired => "Expired",
-            Self::Undone => "Undone",
-        }
+base::with_names! {
+    /// Phase of a remediation.
+    #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Phase: as_str {
+        /// The remediation waits for a decision.
+        Proposed,
+        /// The change is being made, or verified.
+        Running,
+        /// The change is made and verified.
+        Succeeded,
+        /// The change can't be made, or hasn't helped.
+        Failed,
+        /// A user has denied the remediation.
+        Denied,
+        /// Nobody has decided within 24 hours.
+        Expired,
+        /// The values from before the change are restored.
+        Undone,
     }
 }
 
@@ -374,13 +353,8 @@ pub use FieldChange as Change;
 
 impl std::fmt::Display for FieldChange {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "none".to_owned());
-        write!(
-            f,
-            "{}: {} → {}",
-            self.path,
-            value(&self.before),
-            value(&self.after)
-        )
+        let before = self.before.as_deref().unwrap_or("none");
+        let after = self.after.as_deref().unwrap_or("none");
+        write!(f, "{}: {before} → {after}", self.path)
     }
 }

@@ -26,7 +26,6 @@ const TIMESTAMP: &str = r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9
 /// Maximum length of a time's text, in characters: that of the longest text that the pattern [`TIMESTAMP`] matches.
 const TIMESTAMP_LENGTH: usize = 35;
 
-/// Returns a CEL rule for `x-kubernetes-validations`.
 pub(super) fn rule(expression: &str, message: &str) -> Value {
     json!({ "rule": expression, "message": message })
 }
@@ -40,14 +39,10 @@ pub(super) fn rule_at(field_path: &str, expression: &str, message: &str) -> Valu
 /// Adds a CEL rule to an object's schema: exactly one of its fields must be set.
 pub(super) fn exactly_one(schema: &mut Schema) {
     let fields = schema.get("properties").and_then(Value::as_object);
-    let names: Vec<&str> = fields
-        .into_iter()
-        .flat_map(|fields| fields.keys().map(String::as_str))
-        .collect();
-    let has: Vec<String> = names
-        .iter()
-        .map(|name| format!("has(self.{name})"))
-        .collect();
+    let names = fields.into_iter().flatten().map(|(name, _)| name.as_str());
+    let names: Vec<&str> = names.collect();
+    let has = names.iter().map(|name| format!("has(self.{name})"));
+    let has: Vec<String> = has.collect();
     let rule = rule(
         &format!("[{}].filter(x, x).size() == 1", has.join(", ")),
         &format!("exactly one scheme must be set: {}", names.join(", ")),
@@ -82,7 +77,9 @@ pub(super) fn timestamp(_: &mut SchemaGenerator) -> Schema {
 /// Returns the schema of a status's list `conditions`, with the bounds that Kubernetes documents for the type
 /// `Condition`.
 pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
-    let time = timestamp(generator);
+    let mut time = timestamp(generator);
+    let description = "When `status` last changed.";
+    time.insert("description".to_owned(), description.into());
     json_schema!({
         "type": "array",
         "maxItems": 16,
@@ -109,7 +106,7 @@ pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
                     "minimum": 0,
                     "description": "The generation of the spec that this is about.",
                 },
-                "lastTransitionTime": with_description(time, "When `status` last changed."),
+                "lastTransitionTime": time,
                 "reason": {
                     "type": "string",
                     "description": "Why, in one word for programs.",
@@ -127,17 +124,11 @@ pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
     })
 }
 
-fn with_description(mut schema: Schema, description: &str) -> Schema {
-    schema.insert("description".to_owned(), description.into());
-    schema
-}
-
 /// Returns the schema of the status code with which an endpoint answers accepted events.
 pub(super) fn response_status(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "enum": [200, 202, 204] })
 }
 
-/// Pattern of a replica's name `pod#incarnation`, whose second part counts the starts of the replica.
 const HOLDER_PATTERN: &str =
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*#[1-9][0-9]*$";
 

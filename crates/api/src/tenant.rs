@@ -1,7 +1,7 @@
 //! Reads the limits that an operator sets for a tenant. A tenant is a namespace, and the limits are annotations of
 //! the Namespace.
 
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     duration::{self, IDEMPOTENCY_WINDOW},
@@ -36,18 +36,13 @@ pub struct Allowance {
 }
 
 /// An annotation of a Namespace with an invalid value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{annotation}: {why}")]
 pub struct Unusable {
     /// Name of the annotation whose value is invalid.
     pub annotation: &'static str,
     /// Fault in the value of this annotation of the Namespace, and the values that are expected.
     pub why: String,
-}
-
-impl fmt::Display for Unusable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.annotation, self.why)
-    }
 }
 
 /// Returns the annotations of a Namespace that set limits and have invalid values. They are invalid for every
@@ -83,36 +78,24 @@ impl Allowance {
     #[must_use]
     pub fn with(mut self, annotations: &BTreeMap<String, String>) -> (Self, Vec<Unusable>) {
         let mut unusable = Vec::new();
-        let mut read = |annotation, max| {
-            let text = annotations.get(annotation)?;
-            let read = parse_number(text, max);
-            read.map_err(|why| unusable.push(Unusable { annotation, why }))
-                .ok()
+        let mut reject = |annotation, why| unusable.push(Unusable { annotation, why });
+        let mut number = |annotation, max| {
+            let parsed = parse_number(annotations.get(annotation)?, max);
+            parsed.map_err(|why| reject(annotation, why)).ok()
         };
-        let per_second = read(RATE, MOST.requests_per_second);
-        let burst = read(BURST, MOST.burst);
-        if let Some(per_second) = per_second {
+        if let Some(per_second) = number(RATE, MOST.requests_per_second) {
             self.rate = rate(per_second, 0);
         }
-        match (burst, &mut self.rate) {
-            (Some(burst), Some(rate)) if burst > 0 => rate.burst = burst,
-            (Some(0), _) => unusable.push(Unusable {
-                annotation: BURST,
-                why: "must be at least 1".to_owned(),
-            }),
-            (Some(_), _) => unusable.push(Unusable {
-                annotation: BURST,
-                why: format!("says nothing without {RATE}"),
-            }),
+        match (number(BURST, MOST.burst), &mut self.rate) {
+            (Some(0), _) => reject(BURST, "must be at least 1".to_owned()),
+            (Some(burst), Some(rate)) => rate.burst = burst,
+            (Some(_), None) => reject(BURST, format!("says nothing without {RATE}")),
             (None, _) => {}
         }
         if let Some(text) = annotations.get(WINDOW) {
             match duration::parse_within(text, &IDEMPOTENCY_WINDOW) {
                 Ok(window) => self.window = window,
-                Err(error) => unusable.push(Unusable {
-                    annotation: WINDOW,
-                    why: error.to_string(),
-                }),
+                Err(error) => reject(WINDOW, error.to_string()),
             }
         }
         (self, unusable)
@@ -144,10 +127,8 @@ mod tests {
         let annotations =
             annotations.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let (allowance, unusable) = usual.with(&annotations.collect());
-        (
-            allowance,
-            unusable.iter().map(ToString::to_string).collect(),
-        )
+        let messages = unusable.iter().map(ToString::to_string);
+        (allowance, messages.collect())
     }
 
     #[test]

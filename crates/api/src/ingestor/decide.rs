@@ -120,14 +120,13 @@ pub struct Filter {
 
 /// Rules by which events count as duplicates.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [rule(
     "(self.strategy == 'event') == (!has(self.fields) || self.fields.size() == 0)",
     "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none",
 )]))]
 pub struct Dedup {
     /// How many Observations the events make. `event`: one for each event id; `fingerprint`: one for each fingerprint and window; `aggregate`: the same, and it counts its events. A delivery that two gateways accepted counts once, with the exceptions in docs/contract.md.
-    #[serde(default)]
     pub strategy: Strategy,
     /// Values that make up the fingerprint: names of fields of the Observation, or CEL expressions. Within a window, events with equal values are duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -138,7 +137,6 @@ pub struct Dedup {
     )]
     pub fields: Vec<String>,
     /// Length of the dedup window, 10s to 24h. Only events within one window can be duplicates. Windows follow one another without overlap, and the time of acceptance decides to which one an event belongs.
-    #[serde(default = "ten_minutes")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
@@ -150,16 +148,12 @@ pub struct Dedup {
     pub window: String,
 }
 
-fn ten_minutes() -> String {
-    "10m".to_owned()
-}
-
 impl Default for Dedup {
     fn default() -> Self {
         Self {
             strategy: Strategy::Event,
             fields: Vec::new(),
-            window: ten_minutes(),
+            window: "10m".to_owned(),
         }
     }
 }

@@ -47,26 +47,26 @@ impl Endpoint {
             namespace: ingestor.namespace().unwrap_or_default(),
             ingestor: ingestor.name_any(),
             has_accepted: counters.is_some_and(|counters| counters.accepted > 0),
-            state: status.map_or(State::Pending, state),
+            state: status.map_or(State::Pending, endpoint_state),
         })
     }
 }
 
-fn state(status: &IngestorStatus) -> State {
-    let condition = |kind: ConditionType| {
+/// Derives the endpoint's state from the Ingestor's conditions: it is closed if it isn't ready, or its backlog is full.
+fn endpoint_state(status: &IngestorStatus) -> State {
+    let find = |kind: ConditionType| {
         let mut conditions = status.conditions.iter();
-        conditions.find(|one| one.type_ == kind.as_str())
+        conditions.find(|condition| condition.type_ == kind.as_str())
     };
-    let ready = condition(ConditionType::Ready);
-    let is_full = |reason: &str| reason == Reason::BacklogFull.as_str();
-    let full = condition(ConditionType::Degraded).filter(|one| is_full(&one.reason));
-    let closed = ready.filter(|one| one.status == "False").or(full);
-    match closed {
+    let ready = find(ConditionType::Ready);
+    let degraded = find(ConditionType::Degraded);
+    let full = degraded.filter(|degraded| degraded.reason == Reason::BacklogFull.as_str());
+    match ready.filter(|ready| ready.status == "False").or(full) {
         Some(cause) => State::Closed {
             reason: cause.reason.clone(),
             message: cause.message.clone(),
         },
-        None if ready.is_some_and(|one| one.status == "True") => State::Open,
+        None if ready.is_some_and(|ready| ready.status == "True") => State::Open,
         None => State::Pending,
     }
 }
@@ -74,40 +74,34 @@ fn state(status: &IngestorStatus) -> State {
 /// Returns the webhook endpoints that refuse all events and need attention. If any endpoint accepts events, a
 /// refusing one that has never accepted an event is left out: perhaps its setup isn't finished.
 #[must_use]
-pub fn shut_out(mut endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
-    let is_any_open = endpoints
-        .iter()
-        .any(|endpoint| endpoint.state == State::Open);
-    endpoints.retain(|endpoint| {
+pub fn shut_out(mut all: Vec<Endpoint>) -> Vec<Endpoint> {
+    let is_any_open = all.iter().any(|endpoint| endpoint.state == State::Open);
+    all.retain(|endpoint| {
         matches!(endpoint.state, State::Closed { .. }) && (endpoint.has_accepted || !is_any_open)
     });
-    endpoints
+    all
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::ingestor::test_ingestor;
 
     fn endpoint(name: &str, accepted: i64, ready: (&str, &str), degraded: &str) -> Endpoint {
         let condition = |kind: &str, status: &str, reason: &str| {
-            serde_json::json!({
+            json!({
                 "type": kind, "status": status, "reason": reason, "message": "because",
                 "lastTransitionTime": "2026-01-01T00:00:00Z",
             })
         };
-        let ingestor = serde_json::json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": { "namespace": "team", "name": name },
-            "spec": {
-                "source": { "webhook": { "auth": [{ "none": {} }] } },
-                "normalize": { "category": { "value": "cost" }, "severity": { "value": "low" }, "eventType": { "value": "bill" } },
-            },
-            "status": {
-                "counters": { "accepted": accepted, "observed": 0, "filtered": 0, "deduplicated": 0, "deadLettered": 0 },
-                "conditions": [condition("Ready", ready.0, ready.1), condition("Degraded", "True", degraded)],
-            },
+        let status = json!({
+            "counters": { "accepted": accepted, "observed": 0, "filtered": 0, "deduplicated": 0, "deadLettered": 0 },
+            "conditions": [condition("Ready", ready.0, ready.1), condition("Degraded", "True", degraded)],
         });
-        Endpoint::of(&serde_json::from_value(ingestor).unwrap()).unwrap()
+        let source = json!({ "webhook": { "auth": [] } });
+        Endpoint::of(&test_ingestor(name, &source, &status)).unwrap()
     }
 
     fn names(all: &[Endpoint]) -> Vec<&str> {

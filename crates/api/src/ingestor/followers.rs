@@ -42,20 +42,21 @@ pub struct Follower {
 }
 
 impl Follower {
+    /// Returns the progress of an Ingestor that follows objects or logs; `None` if it has a webhook, or is disabled.
     fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         ingestor.spec.source.inside()?;
         if !ingestor.spec.enabled {
             return None;
         }
         let status = ingestor.status.as_ref();
-        let followed = status.and_then(|status| status.source.as_ref());
+        let source = status.and_then(|status| status.source.as_ref());
         let meta = &ingestor.metadata;
         Some(Self {
             namespace: meta.namespace.clone().unwrap_or_default(),
             ingestor: meta.name.clone().unwrap_or_default(),
-            seen: followed.map_or(0, |progress| progress.seen),
-            behind_since: followed.and_then(|progress| progress.behind_since.clone()),
-            last_gap: followed.and_then(|progress| progress.last_gap.clone()),
+            seen: source.map_or(0, |source| source.seen),
+            behind_since: source.and_then(|source| source.behind_since.clone()),
+            last_gap: source.and_then(|source| source.last_gap.clone()),
         })
     }
 
@@ -84,13 +85,9 @@ pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Follo
     let all = ingestors.into_iter().filter_map(Follower::for_ingestor);
     let mut first: Vec<Follower> = all.collect();
     first.sort_by_cached_key(Follower::urgency_key);
-    let (count, behind) = (
-        first.len(),
-        first
-            .iter()
-            .filter(|follower| follower.behind_since.is_some())
-            .count(),
-    );
+    let count = first.len();
+    let is_behind = |follower: &&Follower| follower.behind_since.is_some();
+    let behind = first.iter().filter(is_behind).count();
     first.truncate(MAX_LISTED);
     Followers {
         count,
@@ -104,33 +101,17 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-
-    fn ingestor(name: &str, source: &Value, followed: &Value) -> Ingestor {
-        let value = |text: &str| json!({ "value": text });
-        let normalize = json!({
-            "category": value("operations"), "severity": value("info"), "eventType": value("change"),
-        });
-        let object = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": { "name": name, "namespace": "team" },
-            "spec": { "source": source, "normalize": normalize },
-            "status": { "source": followed },
-        });
-        serde_json::from_value(object).unwrap()
-    }
+    use crate::ingestor::test_ingestor;
 
     #[test]
     fn sources_in_trouble_come_first() {
         let (one, two) = ("2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z");
         let informer = json!({ "informer": { "version": "v1", "resource": "events" } });
-        let with = |name: &str, seen: i64, other: Value| {
-            let mut followed = json!({ "of": "x", "seen": seen });
-            followed
-                .as_object_mut()
-                .unwrap()
-                .extend(other.as_object().unwrap().clone());
-            ingestor(name, &informer, &followed)
+        let with = |name: &str, seen: i64, mut progress: Value| {
+            (progress["of"], progress["seen"]) = (json!("x"), json!(seen));
+            test_ingestor(name, &informer, &json!({ "source": progress }))
         };
+        let webhook = json!({ "webhook": { "auth": [] } });
         let gap =
             |missed: &str| json!({ "lastGap": { "missed": missed, "since": one, "until": two } });
         let mut all = vec![
@@ -138,12 +119,8 @@ mod tests {
             with("replaced", 100, gap("Replaced")),
             with("late", 1, json!({ "behindSince": two })),
             with("later", 2, json!({ "behindSince": one })),
-            ingestor(
-                "hook",
-                &json!({ "webhook": { "path": "a", "auth": [] } }),
-                &Value::Null,
-            ),
-            ingestor("new", &informer, &Value::Null),
+            test_ingestor("hook", &webhook, &Value::Null),
+            test_ingestor("new", &informer, &Value::Null),
         ];
         all.extend((0..30).map(|n| with(&format!("n{n}"), 200 + n, json!({}))));
         let found = followers(&all);

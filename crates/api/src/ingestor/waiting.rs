@@ -82,17 +82,9 @@ mod tests {
             ..IngestorStatus::default()
         };
         let (one, two) = ("2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z");
-        let all = [
-            status(vec![
-                waits("b", "1", 3, Some(two)),
-                waits("a", "2", 1, None),
-            ]),
-            status(vec![
-                waits("b", "1", 4, Some(one)),
-                waits("c", "3", 5, Some(two)),
-            ]),
-            status(Vec::new()),
-        ];
+        let first = vec![waits("b", "1", 3, Some(two)), waits("a", "2", 1, None)];
+        let second = vec![waits("b", "1", 4, Some(one)), waits("c", "3", 5, Some(two))];
+        let all = [first, second, Vec::new()].map(status);
         let found = missing(&all);
         let found = found.iter().map(|it| (&*it.gateway, it.events, &*it.since));
         assert_eq!(found.collect::<Vec<_>>(), [("b", 7, one), ("c", 5, two)]);

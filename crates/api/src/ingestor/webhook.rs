@@ -142,31 +142,21 @@ pub enum Method {
 
 /// A rate limit (token bucket).
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 pub struct RateLimit {
     /// Sustained requests per second.
-    #[serde(default = "thousand")]
     #[schemars(range(min = 1, max = 1_000_000))]
     pub requests_per_second: u32,
     /// Number of requests that may come at once.
-    #[serde(default = "two_thousand")]
     #[schemars(range(min = 1, max = 10_000_000))]
     pub burst: u32,
-}
-
-const fn thousand() -> u32 {
-    1_000
-}
-
-const fn two_thousand() -> u32 {
-    2_000
 }
 
 impl Default for RateLimit {
     fn default() -> Self {
         Self {
-            requests_per_second: thousand(),
-            burst: two_thousand(),
+            requests_per_second: 1_000,
+            burst: 2_000,
         }
     }
 }
@@ -187,10 +177,9 @@ const CONSTANT_HEADERS: [&str; 10] = [
 
 /// How a gateway recognises that a sender repeats a delivery.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 pub struct Idempotency {
     /// Header with the delivery's id. It is used only if the authentication scheme has no signed id of its own.
-    #[serde(default = "idempotency_key")]
     #[schemars(
         length(min = 1, max = 128),
         regex(pattern = TOKEN),
@@ -201,7 +190,6 @@ pub struct Idempotency {
     )]
     pub header: String,
     /// How long the gateway that received a delivery remembers its id, 10s to 168h, such as `24h`.
-    #[serde(default = "one_day")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
@@ -212,23 +200,14 @@ pub struct Idempotency {
     )]
     pub window: String,
     /// Whether two requests without an id count as the same delivery if their bodies are equal.
-    #[serde(default)]
     pub by_content: bool,
-}
-
-fn idempotency_key() -> String {
-    "Idempotency-Key".to_owned()
-}
-
-fn one_day() -> String {
-    "24h".to_owned()
 }
 
 impl Default for Idempotency {
     fn default() -> Self {
         Self {
-            header: idempotency_key(),
-            window: one_day(),
+            header: "Idempotency-Key".to_owned(),
+            window: "24h".to_owned(),
             by_content: false,
         }
     }
@@ -236,20 +215,15 @@ impl Default for Idempotency {
 
 /// Answer of an endpoint for an accepted event.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 pub struct ResponseSpec {
     /// Status code for an accepted event: 200, 202 or 204.
-    #[serde(default = "accepted")]
     #[schemars(schema_with = "response_status")]
     pub status: u16,
 }
 
-const fn accepted() -> u16 {
-    202
-}
-
 impl Default for ResponseSpec {
     fn default() -> Self {
-        Self { status: accepted() }
+        Self { status: 202 }
     }
 }
