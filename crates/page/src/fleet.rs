@@ -10,14 +10,12 @@ use coordination::records::ShardMapSpec;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-/// Time, in milliseconds, for which the page shows a bucket (shard) as newly taken over by another core.
+/// Time for which the page shows a bucket as newly taken over.
 const HIGHLIGHT_MS: i64 = 60_000;
 
-/// Maximum number of takeovers between cores that the page lists.
 const MAX_TAKEOVERS: usize = 50;
 
-/// Cores and their buckets (shards) as the web page on the admin port shows them, according to the `ShardMap`
-/// object.
+/// Cores and their buckets according to the `ShardMap`, as the page shows them.
 #[derive(Debug, Default)]
 pub struct Fleet(Mutex<History>);
 
@@ -25,13 +23,12 @@ pub struct Fleet(Mutex<History>);
 struct History {
     map: Option<Arc<ShardMapSpec>>,
     moved_at: BTreeMap<Bucket, Millis>,
-    /// End of each takeover of buckets (shards) by another core, as a Unix time in milliseconds, with a sentence
-    /// about it. The newest is first.
+    /// Unix time in milliseconds and description of each takeover, the newest first.
     takeovers: VecDeque<(i64, String)>,
 }
 
 impl Fleet {
-    /// Stores a new `ShardMap`, and records which buckets (shards) have another core as their owner than before.
+    /// Stores a new `ShardMap`, and records which buckets have another owner than before.
     pub fn seen(&self, map: Arc<ShardMapSpec>, now: Millis) {
         let mut history = self.0.lock();
         if let Some(previous) = history.map.replace(Arc::clone(&map)) {
@@ -43,8 +40,7 @@ impl Fleet {
         }
     }
 
-    /// Adds a sentence to the page's list of the last takeovers: a core has taken over buckets (shards), and it was
-    /// measured how long that took.
+    /// Adds the description of a completed takeover to the page's list.
     pub fn tell(&self, now: Millis, text: String) {
         let takeovers = &mut self.0.lock().takeovers;
         takeovers.push_front((now.0, text));

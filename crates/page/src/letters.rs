@@ -21,19 +21,17 @@ pub const BATCH_SIZE: usize = 50;
 /// Time after which a request reads no more dead letters. The next request reads on.
 const TIME_PER_REQUEST: Duration = Duration::from_secs(1);
 
-/// Shortest time between two readings of all dead letters. A reading that takes long is followed by a pause of ten
-/// times its length.
+/// Shortest time between two scans. A slow scan is followed by a pause of ten times its length.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 
-/// A reading of all dead letters in the journal. Several requests may take part in it, one after the other.
+/// A scan of all dead letters in the journal. Several requests may take part in it, one after the other.
 #[derive(Debug, Default)]
 pub struct Scan {
-    /// Time from which on the dead letters are to be read. `None`: they were never read to the end.
+    /// `None`: no scan has reached the end yet.
     next_due: Option<Instant>,
-    /// The last dead letter that was read. `None`: the reading hasn't begun.
+    /// The last dead letter that was read. `None`: the scan hasn't begun.
     pub cursor: Option<LetterId>,
     letters: Letters,
-    /// Time for which earlier requests have read.
     time_spent: Duration,
 }
 
@@ -43,9 +41,8 @@ impl Scan {
         self.next_due.is_none_or(|due_at| due_at <= now)
     }
 
-    /// Adds the next dead letters, at most [`BATCH_SIZE`]. Fewer are the last ones. `begun` is the time at which the
-    /// request began to read. Breaks when the request is to read no more, with the dead letters that the page is to
-    /// show from now on, if they change.
+    /// Adds the next dead letters; a batch smaller than [`BATCH_SIZE`] is the last. Breaks when this request is to read
+    /// no more, with the dead letters that the page is to show from now on, if they change.
     pub fn add_batch(
         &mut self,
         batch: Vec<LetterSummary>,
@@ -70,19 +67,18 @@ impl Scan {
             return ControlFlow::Continue(());
         }
         self.time_spent += spent;
-        // During the first reading, the page shows those that are known so far.
+        // During the first scan, the page shows those that are known so far.
         ControlFlow::Break(self.next_due.is_none().then(|| self.letters.clone()))
     }
 }
 
-/// Dead letters (events that could not be processed) as the page's server has read them from the journal.
+/// Dead letters as the page's server has read them from the journal.
 #[derive(Clone, Debug, Default)]
 pub struct Letters {
     /// For each Ingestor, how many dead letters nobody has processed again, and the oldest of them.
     oldest: HashMap<IngestorUid, (u64, LetterSummary)>,
     /// For each Ingestor, the newest of its other dead letters that nobody has processed again, oldest first.
     newest: HashMap<IngestorUid, VecDeque<LetterSummary>>,
-    /// Number of dead letters in `newest`.
     newest_count: usize,
     /// Events of which a dead letter was processed again.
     replayed: HashSet<RecordId>,

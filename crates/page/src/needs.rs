@@ -8,13 +8,12 @@ use jiff::{Timestamp, tz::TimeZone};
 use journal::{Tally, facts::RefusedRequests};
 use serde::Serialize;
 
-/// Maximum age, in milliseconds, at which the last refused request of an Ingestor is shown as urgent on the page.
+/// Refused requests are urgent for this long after the last one.
 const REFUSAL_MAX_AGE_MS: i64 = 10 * 60 * 1_000;
 
-/// Minimum age, in milliseconds, at which a backlog of unprocessed events is shown at the top of the page.
+/// A younger backlog needs nobody.
 const BACKLOG_MIN_AGE_MS: i64 = 10 * 1_000;
 
-/// Maximum number of lines at the top of the page about problems that need a person.
 const MAX_NEEDS: usize = 3;
 
 /// An Ingestor as this gateway knows it.
@@ -28,7 +27,7 @@ pub struct Endpoint {
     pub backlog_since: Option<Millis>,
     /// Why a core can't write the events, as the Ingestor's status says.
     pub writes_held: Option<String>,
-    /// Number of dead letters (events that could not be processed) that nobody has processed again.
+    /// Number of dead letters that nobody has processed again.
     pub letter_count: u64,
     /// Time and reason of the failure to process the oldest dead letter.
     pub oldest_letter: Option<(Millis, String)>,
@@ -38,8 +37,7 @@ pub struct Endpoint {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Need {
     pub urgency: Urgency,
-    /// First words of a line that tells users what they have to do, such as `By 28 December`. These lines stand at
-    /// the top of the web page on a gateway's admin port.
+    /// First words of the line, such as `By 28 December`.
     pub label: String,
     pub ingestor: String,
     pub title: String,
@@ -60,12 +58,9 @@ pub enum Urgency {
 #[must_use]
 pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (String, Vec<Need>) {
     let lines = endpoints.iter().flat_map(|endpoint| {
-        let unprocessed = dead_letters_need(endpoint, letter_age);
-        [
-            refused(endpoint, now),
-            unprocessed,
-            backlog_need(endpoint, now),
-        ]
+        let refusals = refusals_need(endpoint, now);
+        let dead_letters = dead_letters_need(endpoint, letter_age);
+        [refusals, dead_letters, backlog_need(endpoint, now)]
     });
     let mut needs: Vec<Need> = lines.flatten().collect();
     needs.sort_by_key(|need| need.urgency);
@@ -82,12 +77,10 @@ pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (Stri
 
 /// Returns a line about refused requests, if the endpoint has accepted some before. An endpoint that never accepted
 /// an event is being connected, which isn't urgent.
-fn refused(endpoint: &Endpoint, now: Millis) -> Option<Need> {
+fn refusals_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     let accepted_at = endpoint.tally.last_accepted_at?;
-    let last = endpoint
-        .refused
-        .iter()
-        .max_by_key(|requests| requests.last_at)?;
+    let refusals = endpoint.refused.iter();
+    let last = refusals.max_by_key(|requests| requests.last_at)?;
     if last.last_at < accepted_at || now.0 - last.last_at.0 > REFUSAL_MAX_AGE_MS {
         return None;
     }
@@ -105,31 +98,28 @@ fn refused(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     })
 }
 
+/// Returns a line about the endpoint's dead letters, with the day on which the oldest is deleted.
 fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> {
     let (failed_at, message) = endpoint.oldest_letter.as_ref()?;
     let age = i64::try_from(letter_age.as_millis()).unwrap_or(i64::MAX);
     let expires_at = Millis(failed_at.0.saturating_add(age));
+    let events = pluralize(endpoint.letter_count, "event");
     Some(Need {
         urgency: Urgency::Date,
         label: format!("By {}", format_utc(expires_at, "%-d %B")),
         ingestor: endpoint.name.clone(),
-        title: format!(
-            "couldn't process {}",
-            pluralize(endpoint.letter_count, "event")
-        ),
+        title: format!("couldn't process {events}"),
         detail: format!("{message}. Until that day you can process them again."),
     })
 }
 
+/// Returns a line about the endpoint's backlog, unless that has only just begun.
 fn backlog_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     let is_old = |since: &Millis| now.0 - since.0 >= BACKLOG_MIN_AGE_MS;
     let since = endpoint.backlog_since.filter(is_old)?;
     let (label, cause) = match &endpoint.writes_held {
         Some(why) => ("Waits", format!(": {why}")),
-        None => (
-            "Waits by itself",
-            " until a core can write them.".to_owned(),
-        ),
+        None => ("Waits by itself", " until a core can write them.".into()),
     };
     Some(Need {
         urgency: Urgency::Waits,

@@ -23,7 +23,7 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
             Verdict::Write(item) => observations.push(&item.spec),
-            Verdict::Dead(letter) => failure = failure.or(Some(&letter.message)),
+            Verdict::Dead(letter) => failure = failure.or_else(|| Some(letter.message.clone())),
             Verdict::Filtered { filter: name } => filter = filter.or(Some(name)),
         }
     }
@@ -35,7 +35,7 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
         Progress::Waits | Progress::ResultExpired | Progress::Repeated => None,
     };
     let (kind, word, rest) = match end {
-        None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".to_owned()),
+        None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".into()),
         None if progress == Progress::Repeated => {
             (Kind::None, "Repeated", "this delivery came before".into())
         }
@@ -49,37 +49,26 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
             let rest = "in an Observation that was there";
             (Kind::None, "Counted", rest.to_owned())
         }
-        Some(End::DeadLettered) => (
-            Kind::Bad,
-            "Not processed",
-            failure.cloned().unwrap_or_default(),
-        ),
+        Some(End::DeadLettered) => (Kind::Bad, "Not processed", failure.unwrap_or_default()),
     };
+    let event_type = observations.first().map(|spec| spec.event_type.clone());
     Row {
-        event: observations
-            .first()
-            .map(|spec| spec.event_type.clone())
-            .unwrap_or_default(),
+        event: event_type.unwrap_or_default(),
         kind,
         word,
         rest,
     }
 }
 
-/// Returns severity and resource of the first Observation that an event became, and how many more Observations it
-/// became.
+/// Returns severity and resource of the first Observation of an event, and how many more it became.
 fn summarize(observations: &[&api::ObservationSpec]) -> String {
     let Some(first) = observations.first() else {
         return String::new();
     };
     let severity = serde_json::to_value(first.severity).unwrap_or_default();
     let mut parts = vec![severity.as_str().unwrap_or_default().to_owned()];
-    parts.extend(
-        first
-            .resource
-            .as_ref()
-            .and_then(|resource| resource.name.clone()),
-    );
+    let resource = first.resource.as_ref();
+    parts.extend(resource.and_then(|resource| resource.name.clone()));
     if observations.len() > 1 {
         parts.push(format!("and {} more", observations.len() - 1));
     }

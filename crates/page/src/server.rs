@@ -1,7 +1,6 @@
 //! Serves the page and its data over HTTP. The caller of [`routes`] protects the data with a token.
 
 mod attempt;
-mod event;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -13,7 +12,7 @@ use std::{
 use api::DecisionSpec;
 use axum::{
     Json, Router,
-    extract::{DefaultBodyLimit, Query, State},
+    extract::{DefaultBodyLimit, Path, Query, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -38,17 +37,16 @@ use crate::{
     rows::{self, Progress},
 };
 
-/// Maximum number of events that the web page gets in one response. The same limit applies to the dead letters in
-/// it.
+/// Maximum number of events in one response, and of dead letters.
 const MAX_ROWS: usize = 200;
 
-/// Maximum number of Ingestors whose mappings (rules for events) the page's server remembers. Beyond it, all are
-/// forgotten and read again.
+/// Maximum number of cached mappings. Beyond it, all are forgotten and read again.
 const MAX_MAPPINGS: usize = 4_096;
 
-/// Maximum size, in bytes, of the text that users can try as an Ingestor's new mapping: the rules by which its
-/// events become Observations.
 const MAX_MAPPING_BYTES: usize = 64 * 1_024;
+
+/// Maximum number of bytes that the page shows of a payload that isn't text.
+const MAX_HEX_BYTES: usize = 1_024;
 
 /// Content security policy of the page. Scripts and styles come only from the server, and no text can become
 /// markup.
@@ -67,22 +65,20 @@ pub struct Page {
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway: String,
-    /// Time for which the journal keeps dead letters (events that could not be processed).
+    /// Time for which the journal keeps dead letters.
     pub letter_age: Duration,
     /// Start time of the gateway's process.
     pub since: Millis,
     pub memory: Memory,
 }
 
-/// Data that the server of the web page remembers from one request to the next, such as the compiled rules of the
-/// Ingestors and the list of dead letters.
+/// Data that the page's server keeps from one request to the next.
 #[derive(Debug, Default)]
 pub struct Memory {
     cache: Mutex<Cache>,
     /// Locked while a request reads dead letters.
     letter_scan: tokio::sync::Mutex<Scan>,
-    /// Locked while a user of the page tries changed rules by which events become Observations, so that only one
-    /// attempt runs at a time.
+    /// Lets only one changed mapping be tried at a time.
     attempt_lock: tokio::sync::Mutex<()>,
 }
 
@@ -113,8 +109,7 @@ struct ListRow {
     ingestor: String,
     #[serde(flatten)]
     row: Row,
-    /// Details of the event, as names and values. The web page shows them when a user selects the event in its
-    /// list.
+    /// Names and values that the page shows when a user selects the event.
     facts: Vec<(&'static str, String)>,
 }
 
@@ -124,20 +119,18 @@ pub fn files() -> Router {
         get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
     };
     let (html, script) = ("text/html; charset=utf-8", "text/javascript; charset=utf-8");
+    let css = "text/css; charset=utf-8";
     Router::new()
         .route("/", file(html, include_str!("page.html")))
         .route("/page.js", file(script, include_str!("page.js")))
-        .route(
-            "/page.css",
-            file("text/css; charset=utf-8", include_str!("page.css")),
-        )
+        .route("/page.css", file(css, include_str!("page.css")))
 }
 
 /// Serves the data that the page shows, such as the list of events.
 pub fn routes(page: Arc<Page>) -> Router {
     Router::new()
         .route("/page/events", get(events))
-        .route("/page/events/{id}", get(event::event))
+        .route("/page/events/{id}", get(event_details))
         .route("/page/try", post(attempt::attempt))
         .route("/page/fleet", get(fleet))
         .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
@@ -174,21 +167,54 @@ struct EventsQuery {
 
 async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
     page.scan_letters().await;
-    // An expression may take long, and other requests wait for this thread.
-    let events = tokio::task::spawn_blocking(move || page.events_json(&query));
-    match events.await {
-        Ok(events) => Json(events).into_response(),
+    json_in_background("list events", move || page.events_json(&query)).await
+}
+
+/// Returns a recent event with its headers and its payload.
+async fn event_details(State(page): State<Arc<Page>>, Path(id): Path<u64>) -> Response {
+    let Some(entry) = page.recent.get(id) else {
+        let why = "This event isn't kept any more. Newer events of its Ingestor are.\n";
+        return (StatusCode::NOT_FOUND, why).into_response();
+    };
+    let (kept, event) = (&entry.kept, &entry.kept.record.event);
+    let payload = match std::str::from_utf8(&event.body) {
+        _ if !kept.has_payload => "The payload was too large to be kept.".to_owned(),
+        Ok(text) => text.to_owned(),
+        Err(_) => {
+            let first = event.body.iter().take(MAX_HEX_BYTES);
+            let first: String = first.map(|byte| format!("{byte:02x} ")).collect();
+            format!("{} bytes, beginning with:\n{first}", event.body.len())
+        }
+    };
+    Json(json!({
+        "client": kept.client.map_or_else(|| "another region".to_owned(), |client| client.to_string()),
+        "eventId": event.event_id,
+        "headers": event.headers,
+        "query": event.query,
+        "payload": payload,
+    }))
+    .into_response()
+}
+
+/// Answers with the result of `work` as JSON. It gets a thread of its own, since an expression may take long.
+async fn json_in_background<T: Serialize + Send + 'static>(
+    action: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Response {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => Json(result).into_response(),
         Err(error) => {
-            let why = format!("list events: {error}\n");
+            let why = format!("{action}: {error}\n");
             (StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
         }
     }
 }
 
 impl Page {
+    /// Returns the page's data: the headline, and rows for recent events, refused requests and dead letters.
     fn events_json(&self, query: &EventsQuery) -> Value {
         let ingestor = query.ingestor.as_str();
-        let facts = self.facts.all();
+        let facts = self.facts.all().into_iter();
         let endpoints = self.endpoints();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
         let letters = self.memory.cache.lock().letters.all();
@@ -199,30 +225,26 @@ impl Page {
             kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
         });
         // The row of a repeated delivery doesn't tell what became of the event.
-        let kept = newest.iter().filter(|entry| !entry.kept.is_repeat);
-        let kept: HashSet<_> = kept.map(|entry| entry.kept.record.id).collect();
-        let mut rows: Vec<_> = newest
-            .into_iter()
-            .map(|entry| self.list_row(entry))
-            .collect();
-        for endpoint in endpoints.iter().filter(|one| is_wanted(&one.name)) {
-            rows.extend(refusal_rows(endpoint));
-        }
-        let letters = letters.into_iter().rev().filter_map(|letter| {
+        let originals = newest.iter().filter(|entry| !entry.kept.is_repeat);
+        let listed_ids: HashSet<_> = originals.map(|entry| entry.kept.record.id).collect();
+        let mut rows: Vec<_> = newest.iter().map(|entry| self.list_row(entry)).collect();
+        let wanted = endpoints
+            .iter()
+            .filter(|endpoint| is_wanted(&endpoint.name));
+        rows.extend(wanted.flat_map(refusal_rows));
+        let letter_rows = letters.into_iter().rev().filter_map(|letter| {
             let name = self.ingestor_name(&letter.ingestor);
-            (is_wanted(&name) && !kept.contains(&letter.id.record))
-                .then(|| dead_letter_row(name, letter))
+            let is_listed = listed_ids.contains(&letter.id.record);
+            (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
-        rows.extend(letters.take(MAX_ROWS));
+        rows.extend(letter_rows.take(MAX_ROWS));
         let (headline, needs) = needs::needs(&endpoints, self.clock.now(), self.letter_age);
-        let urls = facts
-            .into_iter()
-            .map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
+        let urls = facts.map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
         json!({
             "gateway": self.gateway,
             "since": self.since.0,
             "isRecording": self.recent.is_on(),
-            "isNew": endpoints.iter().all(|one| one.tally.last_accepted_at.is_none() && one.refused.is_empty()),
+            "isNew": endpoints.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
             "headline": headline,
             "needs": needs,
             "stored": *self.stored.borrow(),
@@ -236,19 +258,16 @@ impl Page {
     /// Ingestor, or only newer events.
     fn opened_row(&self, id: &str) -> Option<ListRow> {
         if let Ok(number) = id.parse::<u64>() {
-            return self.recent.get(number).map(|entry| self.list_row(entry));
+            return self.recent.get(number).map(|entry| self.list_row(&entry));
         }
         let name = id.parse::<LetterName>().ok()?;
         let letters = self.memory.cache.lock().letters.all();
         let letter = letters.into_iter().find(|letter| letter.id == name.0)?;
-        Some(dead_letter_row(
-            self.ingestor_name(&letter.ingestor),
-            letter,
-        ))
+        let ingestor = self.ingestor_name(&letter.ingestor);
+        Some(dead_letter_row(ingestor, letter))
     }
 
-    /// Returns the rules by which an Ingestor's events become Observations at present (its mapping). They are read
-    /// and compiled again only when they have changed.
+    /// Returns the Ingestor's mapping in force. It is read and compiled again only when it has changed.
     fn mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
         let spec = self.journal.spec_in_force(uid)?;
         let mut cache = self.memory.cache.lock();
@@ -269,8 +288,7 @@ impl Page {
         Some(mapping)
     }
 
-    /// Returns `namespace/name` of an Ingestor. If the journal has no settings of the Ingestor, which contain its
-    /// name, returns its UID.
+    /// Returns `namespace/name` of an Ingestor, or its UID if the journal has no spec of it.
     fn ingestor_name(&self, uid: &IngestorUid) -> String {
         let mapping = self.mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
@@ -284,6 +302,8 @@ impl Page {
         Some(mapping.compiled.filter(|_| is_same)?.decide(record))
     }
 
+    /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
+    /// changes.
     fn result_row(&self, entry: &Entry) -> Row {
         let record = &entry.kept.record;
         let progress = match &entry.row {
@@ -299,19 +319,16 @@ impl Page {
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
             return row.clone();
         }
-        let decision = entry
-            .kept
-            .has_payload
-            .then(|| self.decide_again(record))
-            .flatten();
-        let row = rows::row(progress, decision.as_ref());
-        self.recent
-            .show(entry.id, row.clone(), progress != Progress::Waits);
+        let decision = entry.kept.has_payload.then(|| self.decide_again(record));
+        let row = rows::row(progress, decision.flatten().as_ref());
+        let is_final = progress != Progress::Waits;
+        self.recent.show(entry.id, row.clone(), is_final);
         row
     }
 
-    fn list_row(&self, entry: Entry) -> ListRow {
-        let mut row = self.result_row(&entry);
+    /// Returns a recent event as the browser receives it.
+    fn list_row(&self, entry: &Entry) -> ListRow {
+        let mut row = self.result_row(entry);
         if !entry.kept.is_repeat {
             let cache = self.memory.cache.lock();
             cache.letters.correct_row(&mut row, entry.kept.record.id);
@@ -337,9 +354,8 @@ impl Page {
         }
         let letters = loop {
             let batch = self.journal.letters(scan.cursor, letters::BATCH_SIZE).await;
-            if let ControlFlow::Break(letters) =
-                scan.add_batch(batch, request_start, self.clock.instant())
-            {
+            let now = self.clock.instant();
+            if let ControlFlow::Break(letters) = scan.add_batch(batch, request_start, now) {
                 break letters;
             }
         };
@@ -348,6 +364,7 @@ impl Page {
         }
     }
 
+    /// Returns the state of each Ingestor that this gateway knows, and remembers since when it has a backlog.
     fn endpoints(&self) -> Vec<Endpoint> {
         let now = self.clock.now();
         let tallies: HashMap<_, _> = self.journal.tallies().into_iter().collect();
@@ -361,22 +378,19 @@ impl Page {
             let cache = self.memory.cache.lock();
             if tally.backlog > 0 {
                 let previous = cache.backlogs.get(uid).copied();
-                let ongoing = previous.filter(|(_, until)| processed_count(&tally) < *until);
-                backlogs.insert(
-                    uid.clone(),
-                    ongoing.unwrap_or_else(|| (now, processed_count(&tally) + tally.backlog)),
-                );
+                let processed = processed_count(&tally);
+                let ongoing = previous.filter(|(_, done_at)| processed < *done_at);
+                let backlog = ongoing.unwrap_or((now, processed + tally.backlog));
+                backlogs.insert(uid.clone(), backlog);
             }
             let letters = cache.letters.count_and_oldest(uid);
+            let facts = facts.get(uid);
             endpoints.push(Endpoint {
                 name,
                 tally,
-                refused: facts
-                    .get(uid)
-                    .map(|facts| facts.refused_requests.clone())
-                    .unwrap_or_default(),
+                refused: facts.map_or_else(Vec::new, |facts| facts.refused_requests.clone()),
                 backlog_since: backlogs.get(uid).map(|(since, _)| *since),
-                writes_held: facts.get(uid).and_then(|facts| facts.writes_held.clone()),
+                writes_held: facts.and_then(|facts| facts.writes_held.clone()),
                 letter_count: letters.map_or(0, |(count, _)| *count),
                 oldest_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
             });
@@ -391,8 +405,7 @@ const fn processed_count(tally: &Tally) -> u64 {
     tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered + tally.damaged
 }
 
-/// Returns lines for the web page's list of events: one for each reason for which an Ingestor's endpoint has
-/// refused requests.
+/// Returns one row for each reason for which an endpoint has refused requests.
 fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     endpoint.refused.iter().map(|refused| ListRow {
         id: format!("refused/{}/{}", endpoint.name, refused.reason),
@@ -412,9 +425,7 @@ fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     })
 }
 
-/// Returns a line for the web page's list of events, about an event that couldn't be processed (dead letter). It is
-/// for events that are too old for the server's memory of the latest ones, or too large for it, so that fewer details
-/// are known.
+/// Returns the row of a dead letter whose event is too old or too large to be among the recent events.
 fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
     ListRow {
         id: LetterName(letter.id).to_string(),

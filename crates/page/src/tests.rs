@@ -1,6 +1,6 @@
 //! Tests the parts of the page that do no I/O, with events as a gateway provides them.
 
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, time::Duration};
 
 use api::DecisionSpec;
 use base::{
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use decide::pipeline::Compiled;
 use journal::{End, LetterSummary, Tally, facts::RefusedRequests};
 use ops::recent::{Kind, Recent, RecentEvent};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     letters::{BATCH_SIZE, Letters, Scan},
@@ -79,18 +79,15 @@ fn events() -> Vec<(String, Record)> {
         json!({ "type": "payout", "id": "po_1", "live": true, "area": "cost" }),
         json!({ "type": "payout", "id": "po_2", "live": false }),
     ];
-    let records = bodies.iter().enumerate().map(|(index, body)| Record {
-        id: id(index as u64),
-        event: event("a", &body.to_string()),
-    });
-    records
-        .enumerate()
-        .map(|(index, record)| (index.to_string(), record))
-        .collect()
+    let record = |(index, body): (u64, Value)| {
+        let (id, event) = (id(index), event("a", &body.to_string()));
+        (index.to_string(), Record { id, event })
+    };
+    (0..).zip(bodies).map(record).collect()
 }
 
 #[test]
-fn a_busy_ingestor_pushes_out_no_quiet_one() {
+fn busy_ingestor_evicts_no_quiet_one() {
     let recent = Recent::new(20_000, Millis(7));
     keep(&recent, 0, &event("quiet", "{}"));
     for position in 1..100 {
@@ -106,46 +103,33 @@ fn a_busy_ingestor_pushes_out_no_quiet_one() {
 }
 
 #[test]
-fn large_payloads_and_floods_take_no_memory_and_zero_bytes_keep_nothing() {
+fn recent_events_have_bounded_memory() {
     let recent = Recent::new(1_000_000, Millis(7));
     keep(&recent, 0, &event("a", &"x".repeat(70_000)));
     assert!(!recent.newest("", 1)[0].kept.has_payload);
-    let taken = (1..1_000)
-        .filter(|_| recent.copy(&event("a", "{}")).is_some())
-        .count();
-    assert_eq!(taken, 199);
-    assert!(
-        recent.copy(&event("quiet", "{}")).is_some(),
-        "the first of its second"
-    );
+    let is_copied = |ingestor| recent.copy(&event(ingestor, "{}")).is_some();
+    assert_eq!((1..1_000).filter(|_| is_copied("a")).count(), 199);
+    assert!(is_copied("quiet"), "the first of its second");
     assert!(Recent::new(0, Millis(7)).copy(&event("a", "{}")).is_none());
 }
 
 #[test]
 fn a_row_says_what_became_of_the_event() {
     let (mapping, events) = (mapping(), events());
-    let row = |index: usize, end| {
+    let ended = |index: usize, end| {
         let decision = mapping.decide(&events[index].1);
         row(Progress::Ended(end), Some(&decision))
     };
-    let made = row(1, End::Observed);
-    assert_eq!(
-        (made.kind, made.event.as_str(), made.rest.as_str()),
-        (Kind::Made, "payout", "high, po_1")
-    );
-    let filtered = row(2, End::Filtered);
-    assert_eq!(
-        (filtered.kind, filtered.rest.as_str()),
-        (Kind::None, "by live")
-    );
-    let dead = row(0, End::DeadLettered);
+    let made = ended(1, End::Observed);
+    assert_eq!((made.kind, &*made.rest), (Kind::Made, "high, po_1"));
+    assert_eq!(made.event, "payout");
+    let filtered = ended(2, End::Filtered);
+    assert_eq!((filtered.kind, &*filtered.rest), (Kind::None, "by live"));
+    let dead = ended(0, End::DeadLettered);
     assert_eq!((dead.kind, dead.word), (Kind::Bad, "Not processed"));
     assert!(dead.rest.contains("category"), "{}", dead.rest);
     // Without a decision nobody knows the end.
-    assert_eq!(
-        super::rows::row(Progress::ResultExpired, None).word,
-        "Processed"
-    );
+    assert_eq!(row(Progress::ResultExpired, None).word, "Processed");
 }
 
 fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
@@ -169,7 +153,7 @@ fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
 }
 
 #[test]
-fn of_many_dead_letters_those_of_a_quiet_ingestor_and_the_newest_are_known() {
+fn keeps_newest_and_quiet_letters() {
     let mut letters = Letters::default();
     for position in 0..40 {
         letters.add(letter("quiet", position, false));
@@ -188,31 +172,31 @@ fn of_many_dead_letters_those_of_a_quiet_ingestor_and_the_newest_are_known() {
 }
 
 #[test]
-fn a_request_leaves_the_rest_of_many_dead_letters_to_the_next_one() {
+fn slow_scan_continues_in_next_request() {
     let clock = ManualClock::at(NOON);
-    let mut reading = Scan::default();
+    let mut scan = Scan::default();
     let next = |from: u64| -> Vec<_> {
         let positions = (from..).take(BATCH_SIZE);
         positions.map(|at| letter("a", at, false)).collect()
     };
-    let begun = clock.instant();
-    assert!(reading.add_batch(next(0), begun, begun).is_continue());
+    let start = clock.instant();
+    assert!(scan.add_batch(next(0), start, start).is_continue());
     clock.advance(Duration::from_secs(2));
-    let ControlFlow::Break(Some(known)) = reading.add_batch(next(1_000), begun, clock.instant())
+    let ControlFlow::Break(Some(known)) = scan.add_batch(next(1_000), start, clock.instant())
     else {
         panic!("the request reads on, or the page shows nothing");
     };
     assert_eq!(known.all().len(), 2 * BATCH_SIZE);
 
-    let begun = clock.instant();
-    assert!(reading.is_due(begun) && reading.cursor > Some(letter("a", 1_000, false).id));
-    let ControlFlow::Break(Some(all)) = reading.add_batch(next(2_000)[..1].to_vec(), begun, begun)
+    let start = clock.instant();
+    assert!(scan.is_due(start) && scan.cursor > Some(letter("a", 1_000, false).id));
+    let ControlFlow::Break(Some(all)) = scan.add_batch(next(2_000)[..1].to_vec(), start, start)
     else {
         panic!("the reading doesn't end");
     };
     assert_eq!(all.all().len(), 2 * BATCH_SIZE + 1);
-    assert!(reading.cursor.is_none() && !reading.is_due(begun + Duration::from_secs(19)));
-    assert!(reading.is_due(begun + Duration::from_secs(20)));
+    assert!(scan.cursor.is_none() && !scan.is_due(start + Duration::from_secs(19)));
+    assert!(scan.is_due(start + Duration::from_secs(20)));
 }
 
 #[test]
@@ -235,7 +219,7 @@ fn the_row_of_a_dead_letter_has_its_reason() {
 }
 
 #[test]
-fn the_most_urgent_line_comes_first_and_an_endpoint_that_is_being_connected_has_none() {
+fn most_urgent_need_comes_first() {
     let refused = RefusedRequests {
         reason: "bad-signature".into(),
         count: 318,
@@ -271,27 +255,19 @@ fn the_most_urgent_line_comes_first_and_an_endpoint_that_is_being_connected_has_
     ];
     let (headline, lines) = needs(&endpoints, NOON, Duration::from_hours(24));
     assert_eq!(headline, "Requests to security/falco are refused.");
-    assert!(
-        lines[1]
-            .detail
-            .ends_with("on disk: the cluster has 500 Observations")
-    );
-    let lines: Vec<_> = lines
-        .iter()
-        .map(|line| (line.urgency, line.ingestor.as_str()))
-        .collect();
-    assert_eq!(
-        lines,
-        [
-            (Urgency::Act, "security/falco"),
-            (Urgency::Waits, "demo/slow")
-        ]
-    );
+    let [act, waits] = &lines[..] else {
+        panic!("{lines:?}")
+    };
+    assert_eq!((act.urgency, waits.urgency), (Urgency::Act, Urgency::Waits));
+    assert_eq!(act.ingestor, "security/falco");
+    assert_eq!(waits.ingestor, "demo/slow");
+    let cause = "on disk: the cluster has 500 Observations";
+    assert!(waits.detail.ends_with(cause), "{waits:?}");
     assert_eq!(needs(&[], NOON, Duration::ZERO).0, "Nothing needs you.");
 }
 
 #[test]
-fn a_changed_mapping_is_tried_on_events_and_shows_each_value_beside_its_line() {
+fn changed_mapping_shows_values_by_line() {
     let (mapping, events) = (mapping(), events());
     let clock = ManualClock::at(NOON);
     let text = mapping_text(mapping.spec());
@@ -299,54 +275,36 @@ fn a_changed_mapping_is_tried_on_events_and_shows_each_value_beside_its_line() {
     assert!(same.is_in_force, "{text}\n{same:?}");
     let words: Vec<_> = same.cases.iter().map(|case| case.after).collect();
     assert_eq!(words, ["fails", "works", "filtered"]);
-    assert!(
-        same.values
-            .iter()
-            .any(|value| value.is_error && value.text.contains("area")),
-        "{same:?}"
-    );
+    let mut errors = same.values.iter().filter(|value| value.is_error);
+    assert!(errors.any(|error| error.text.contains("area")), "{same:?}");
 
     let text = text.replace("body.area", "body.?area.orValue('cost')");
     let changed = attempt(&text, &mapping, &events, "0", &clock);
-    assert_eq!(
-        (changed.cases[0].before, changed.cases[0].after),
-        ("fails", "works")
-    );
+    let case = &changed.cases[0];
+    assert_eq!((case.before, case.after), ("fails", "works"));
     // The value stands beside the first line within the field.
-    let line = text
-        .lines()
-        .position(|line| line.contains("severity:"))
-        .unwrap() as u64
-        + 2;
-    let severity = changed
-        .values
-        .iter()
-        .find(|value| value.line == line)
-        .unwrap();
-    assert_eq!(severity.text, "high");
-    assert!(
-        changed.has_observation && changed.observation.contains("dp_1"),
-        "{}",
-        changed.observation
-    );
+    let field = text.lines().position(|line| line.contains("severity:"));
+    let line = field.unwrap() as u64 + 2;
+    let severity = changed.values.iter().find(|value| value.line == line);
+    assert_eq!(severity.unwrap().text, "high");
+    assert!(changed.has_observation, "{changed:?}");
+    assert!(changed.observation.contains("dp_1"), "{changed:?}");
 }
 
 #[test]
-fn a_mistake_is_told_with_its_line() {
+fn mistake_has_its_line() {
     let mapping = mapping();
-    let clock = Arc::new(ManualClock::at(NOON));
+    let clock = ManualClock::at(NOON);
     let text = mapping_text(mapping.spec());
-    let mistakes = |text: &str| attempt(text, &mapping, &[], "", &*clock).mistakes;
-    let misspelt = mistakes(&text.replace("filters:", "filtres:"));
-    assert!(
-        misspelt[0].line.is_some() && misspelt[0].message.contains("filtres"),
-        "{misspelt:?}"
-    );
-    let broken = mistakes(&text.replace("body.area", "body."));
-    assert!(
-        broken[0].line.is_some() && broken[0].message.contains("category"),
-        "{broken:?}"
-    );
+    let mistakes = |text: &str| attempt(text, &mapping, &[], "", &clock).mistakes;
+    for (from, to, named) in [
+        ("filters:", "filtres:", "filtres"),
+        ("body.area", "body.", "category"),
+    ] {
+        let first = mistakes(&text.replace(from, to)).remove(0);
+        assert!(first.line.is_some(), "{first:?}");
+        assert!(first.message.contains(named), "{first:?}");
+    }
     assert!(!mistakes("normalize: [").is_empty());
     assert!(!mistakes("").is_empty());
 }

@@ -1,4 +1,5 @@
-//! Tries a changed mapping on events that came. It does no I/O, but reads a clock to end a long attempt.
+//! Tries a changed mapping, the rules by which an Ingestor's events become Observations, on events that came. It does
+//! no I/O, but reads a clock to end a long attempt.
 
 use std::time::Duration;
 
@@ -11,25 +12,21 @@ use decide::{
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// Longest time for trying a user's changed rules, by which events become Observations, on an Ingestor's events.
-/// Events that weren't tried by then are left out.
+/// Events that weren't tried within this time are left out.
 const TIME_LIMIT: Duration = Duration::from_millis(500);
 
 /// Parts of an Ingestor's `spec` that users can change on the page to try them.
 const PARTS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
 
-/// A mistake in the text of a mapping that a user tries: the rules by which an Ingestor's events become
-/// Observations.
+/// A mistake in the text of a changed mapping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Mistake {
-    /// Line in which the mistake is, from 1, in the rules' text as the user has changed it. `None`: it belongs to
-    /// no single line.
+    /// Number of the line, from 1. `None`: the mistake belongs to no single line.
     pub line: Option<u64>,
     pub message: String,
 }
 
-/// Result of one line of a mapping (rules by which events become Observations) for the event that the user chose: a
-/// value for a field of the Observation, or an error.
+/// Value or error that one line of a mapping gives for the event that the user chose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LineValue {
@@ -38,8 +35,7 @@ pub struct LineValue {
     pub is_error: bool,
 }
 
-/// Results of one event by the Ingestor's present rules (`before`), and by those that a user tries (`after`):
-/// `works`, `filtered` or `fails`.
+/// Results of one event by the mapping in force and by the changed one: `works`, `filtered` or `fails`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Case {
     pub id: String,
@@ -48,17 +44,17 @@ pub struct Case {
     pub after: &'static str,
 }
 
-/// Result of trying changed rules for an Ingestor's events (a mapping) on some of these events.
+/// Result of trying a changed mapping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outcome {
-    /// Mistakes in the rules that the user tries. If there are any, all other fields are empty.
+    /// If there are any, all other fields are empty.
     pub mistakes: Vec<Mistake>,
-    /// Whether the rules that the user tries have the same effect as the Ingestor's present ones.
+    /// Whether the changed mapping has the same effect as the one in force.
     pub is_in_force: bool,
     /// Results for each event that was tried, in the order in which the events were given.
     pub cases: Vec<Case>,
-    /// Number of events on which the user's rules were not tried because the time for the attempt was over.
+    /// Number of events for which there was no time.
     pub left_out: usize,
     pub values: Vec<LineValue>,
     /// The chosen event's Observation as YAML, or why there is none.
@@ -85,9 +81,8 @@ pub fn mapping_text(spec: &DecisionSpec) -> String {
     text
 }
 
-/// Tries a user's changed rules (`text`), by which events become Observations, on these events, and compares the
-/// results with those of the Ingestor's present rules (`in_force`). Also shows the value that each line of the
-/// changed rules gives for the event `chosen`, or for the first event.
+/// Tries the changed mapping `text` on `events`, and compares the results with those of the mapping in force. Also
+/// shows the value that each line gives for the event `chosen`, or for the first event.
 #[must_use]
 pub fn attempt(
     text: &str,
@@ -97,7 +92,7 @@ pub fn attempt(
     clock: &dyn Clock,
 ) -> Outcome {
     let (document, changed) = match compile(text, in_force.spec()) {
-        Ok(read) => read,
+        Ok(compiled) => compiled,
         Err(mistakes) => {
             return Outcome {
                 mistakes,
@@ -110,43 +105,32 @@ pub fn attempt(
         ..Outcome::default()
     };
     let started_at = clock.instant();
-    let chosen_index = events
-        .iter()
-        .position(|(id, _)| id == chosen)
-        .unwrap_or_default();
+    let chosen_index = events.iter().position(|(id, _)| id == chosen);
     for (index, (id, record)) in events.iter().enumerate() {
         if clock.instant().saturating_duration_since(started_at) > TIME_LIMIT {
             outcome.left_out = events.len() - index;
             break;
         }
         let (before, after) = (in_force.decide(record), changed.decide(record));
-        let made = [&after, &before]
-            .into_iter()
-            .flat_map(|decision| &decision.items);
-        let made = made.filter_map(|item| match item {
+        let mut items = after.items.iter().chain(&before.items);
+        let event_type = items.find_map(|item| match item {
             Verdict::Write(item) => Some(item.spec.event_type.clone()),
             Verdict::Filtered { .. } | Verdict::Dead(_) => None,
         });
         outcome.cases.push(Case {
             id: id.clone(),
-            event: made.into_iter().next().unwrap_or_default(),
+            event: event_type.unwrap_or_default(),
             before: result_word(&before),
             after: result_word(&after),
         });
-        if index == chosen_index {
+        if index == chosen_index.unwrap_or_default() {
             explain_event(&mut outcome, &document, &after);
         }
     }
     outcome
 }
 
-fn object(spec: &DecisionSpec) -> Map<String, Value> {
-    let spec = serde_json::to_value(spec).unwrap_or_default();
-    spec.as_object().cloned().unwrap_or_default()
-}
-
-/// Reads and compiles the text of a changed mapping, the rules by which events become Observations. A part that the
-/// text doesn't contain has its default.
+/// Reads and compiles the text of a changed mapping. A part that the text doesn't contain has its default.
 fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
     let mistake = |line, message| vec![Mistake { line, message }];
     let input = Input {
@@ -154,18 +138,17 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
         text: text.to_owned(),
     };
     let documents = documents::read(&input).map_err(|error| mistake(None, error.message))?;
-    let [document] = <[Document; 1]>::try_from(documents).map_err(|found| {
-        mistake(
-            None,
-            format!("the text has {} mappings, not one", found.len()),
-        )
+    let [document] = <[Document; 1]>::try_from(documents).map_err(|documents| {
+        let count = documents.len();
+        mistake(None, format!("the text has {count} mappings, not one"))
     })?;
     let parts = document.object.as_object().cloned().unwrap_or_default();
     if let Some(name) = parts.keys().find(|name| !PARTS.contains(&name.as_str())) {
         let why = format!("{name} is no part of a mapping: {}", PARTS.join(", "));
         return Err(mistake(document.line(&format!(".{name}")), why));
     }
-    let mut spec = object(in_force);
+    let spec = serde_json::to_value(in_force).unwrap_or_default();
+    let mut spec = spec.as_object().cloned().unwrap_or_default();
     spec.retain(|name, _| !PARTS.contains(&name.as_str()));
     spec.insert("dedup".to_owned(), Value::Object(Map::new()));
     spec.extend(parts);
@@ -181,6 +164,7 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
     Ok((document, compiled))
 }
 
+/// Returns what became of an event in one word. A failed item outweighs a written one.
 fn result_word(decision: &Decision) -> &'static str {
     let mut word = "filtered";
     for item in &decision.items {
@@ -193,9 +177,8 @@ fn result_word(decision: &Decision) -> &'static str {
     word
 }
 
-/// Adds to `outcome` what the changed rules that a user tries make of the event that the user chose: the
-/// Observation, and a value or error for each line of the rules' YAML. If the event is split into several parts,
-/// this is about the first one that fails, or else the first that becomes an Observation.
+/// Adds to `outcome` the Observation of one event, and a value or error for each line of the mapping. Of an event with
+/// several items, it takes the first that fails, or else the first that becomes an Observation.
 fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision) {
     let mut add = |path: &str, text: String, is_error| {
         let line = document.line(path);
@@ -236,7 +219,6 @@ fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision
 }
 
 fn display_value(value: &Value) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned)
+    let text = value.as_str();
+    text.map_or_else(|| value.to_string(), str::to_owned)
 }

@@ -9,13 +9,13 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base::Record;
-use ops::admin::wire::LetterName;
+use ops::{admin::wire::LetterName, recent::Entry};
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_MAPPING_BYTES, Page};
+use super::{MAX_MAPPING_BYTES, Page, json_in_background};
 use crate::trial;
 
-/// Maximum number of events on which the web page tries changed rules for an Ingestor's events (its mapping).
+/// Maximum number of events on which a changed mapping is tried.
 const MAX_SAMPLES: usize = 50;
 
 /// Maximum size, in bytes, of a dead letter that is read from disk to try a changed mapping on. The one that the user
@@ -24,18 +24,18 @@ const MAX_LETTER_BYTES: usize = 64 * 1_024;
 
 #[derive(Deserialize)]
 pub(super) struct Attempt {
-    /// `namespace/name` of the Ingestor for whose events a user tries changed rules.
+    /// `namespace/name` of the Ingestor.
     ingestor: String,
     /// Text of the changed mapping to try. `None`: the mapping in force.
     text: Option<String>,
-    /// Id of the event for which the page shows the value that each line of the rules gives. `None`: the first one.
+    /// Id of the event for which the page shows the value of each line. `None`: the first one.
     chosen: Option<String>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct AttemptResult {
-    /// Text of the rules by which the Ingestor's events become Observations at present (its mapping).
+    /// Text of the Ingestor's mapping in force.
     in_force: String,
     /// Ids of the Ingestor's dead letters that nobody has processed again.
     letters: Vec<String>,
@@ -43,6 +43,7 @@ struct AttemptResult {
     outcome: trial::Outcome,
 }
 
+/// Tries the mapping in the request on some of the Ingestor's events, and answers with the results.
 pub(super) async fn attempt(
     State(page): State<Arc<Page>>,
     Json(request): Json<Attempt>,
@@ -60,10 +61,8 @@ pub(super) async fn attempt(
     let mut mappings = mappings.filter_map(|(uid, _)| page.mapping(&uid));
     let wanted = mappings.find(|mapping| *mapping.name == *request.ingestor);
     let Some(in_force) = wanted.and_then(|mapping| mapping.compiled) else {
-        let why = format!(
-            "no mapping of an Ingestor {} is in force here\n",
-            request.ingestor
-        );
+        let name = request.ingestor;
+        let why = format!("no mapping of an Ingestor {name} is in force here\n");
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     drop(mappings);
@@ -72,19 +71,12 @@ pub(super) async fn attempt(
     let current = trial::mapping_text(in_force.spec());
     let text = request.text.unwrap_or_else(|| current.clone());
     let clock = Arc::clone(&page.clock);
-    let trying = move || trial::attempt(&text, &in_force, &events, &chosen, &*clock);
-    match tokio::task::spawn_blocking(trying).await {
-        Ok(outcome) => Json(AttemptResult {
-            in_force: current,
-            letters,
-            outcome,
-        })
-        .into_response(),
-        Err(error) => {
-            let why = format!("try the mapping: {error}\n");
-            (StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
-        }
-    }
+    json_in_background("try the mapping", move || AttemptResult {
+        in_force: current,
+        letters,
+        outcome: trial::attempt(&text, &in_force, &events, &chosen, &*clock),
+    })
+    .await
 }
 
 impl Page {
@@ -98,9 +90,8 @@ impl Page {
         letter.map_or(chosen, |id| LetterName(id).to_string())
     }
 
-    /// Returns events on which to try changed rules for an Ingestor's events: the one that the user chose, those
-    /// that couldn't be processed (dead letters), because somebody wants to fix them, and the newest ones. Also
-    /// returns the ids of all dead letters of the Ingestor.
+    /// Returns the ids of all dead letters of an Ingestor, and events on which to try a changed mapping: the one that
+    /// the user chose, dead letters, because somebody wants to fix them, and the newest ones.
     async fn sample_events(
         &self,
         ingestor: &str,
@@ -109,35 +100,32 @@ impl Page {
         self.scan_letters().await;
         let letters = self.memory.cache.lock().letters.all().into_iter();
         let letters: Vec<_> = letters
-            .filter(|one| self.ingestor_name(&one.ingestor) == ingestor)
+            .filter(|letter| self.ingestor_name(&letter.ingestor) == ingestor)
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);
         recent.retain(|entry| entry.kept.has_payload);
         let chosen_letter = chosen.parse::<LetterName>().ok().map(|name| name.0);
         // The sort keeps the order of the others.
         recent.sort_by_key(|entry| entry.id.to_string() != chosen);
-        let chosen = recent
-            .first()
-            .filter(|entry| entry.id.to_string() == chosen);
-        let chosen = chosen.map(|entry| entry.kept.record.id);
+        let is_chosen = |entry: &&Entry| entry.id.to_string() == chosen;
+        let chosen_entry = recent.first().filter(is_chosen);
+        let chosen_record = chosen_entry.map(|entry| entry.kept.record.id);
         let mut events = Vec::new();
-        let others = letters.iter().filter(|one| {
-            one.body_bytes <= MAX_LETTER_BYTES
-                && Some(one.id.record) != chosen
-                && Some(one.id) != chosen_letter
+        let others = letters.iter().filter(|letter| {
+            let is_chosen =
+                Some(letter.id.record) == chosen_record || Some(letter.id) == chosen_letter;
+            letter.body_bytes <= MAX_LETTER_BYTES && !is_chosen
         });
-        let others = others.map(|one| one.id);
-        let mut letter_ids: Vec<_> = chosen_letter
-            .into_iter()
-            .chain(others)
-            .take(MAX_SAMPLES / 2)
-            .collect();
+        let others = others.map(|letter| letter.id);
+        let letter_ids = chosen_letter.into_iter().chain(others);
+        let mut letter_ids: Vec<_> = letter_ids.take(MAX_SAMPLES / 2).collect();
         // The list on the page keeps its order, whichever event is chosen.
         letter_ids.sort_unstable();
         for id in letter_ids {
             let letter = self.journal.letter(id).await;
             // The user may have chosen an event of another Ingestor before.
-            let letter = letter.filter(|one| self.ingestor_name(&one.event.ingestor) == ingestor);
+            let letter =
+                letter.filter(|letter| self.ingestor_name(&letter.event.ingestor) == ingestor);
             if let Some(letter) = letter {
                 let (name, event) = (LetterName(id).to_string(), letter.event);
                 let id = id.record;
@@ -147,12 +135,12 @@ impl Page {
         let dead_ids: Vec<_> = events.iter().map(|(_, record)| record.id).collect();
         recent.retain(|entry| !dead_ids.contains(&entry.kept.record.id));
         recent.truncate(MAX_SAMPLES - events.len());
-        events.extend(
-            recent
-                .into_iter()
-                .map(|entry| (entry.id.to_string(), entry.kept.record.clone())),
-        );
-        let names = letters.iter().map(|one| LetterName(one.id).to_string());
+        for entry in recent {
+            events.push((entry.id.to_string(), entry.kept.record.clone()));
+        }
+        let names = letters
+            .iter()
+            .map(|letter| LetterName(letter.id).to_string());
         (names.collect(), events)
     }
 }
