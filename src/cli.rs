@@ -1,12 +1,9 @@
-//! Defines the command line, with one file for each subcommand. Everything that a subcommand uses is passed to it.
+//! Defines the command line, and runs its subcommands. Everything that a subcommand uses is passed to it.
 //!
 //! A subcommand gets the environment and three streams, and gives an [`Exit`] or a [`Failure`] that
 //! is printed with its causes; nothing here prints or exits by itself.
 
 pub mod completions;
-pub mod core;
-pub mod dev;
-pub mod gateway;
 mod help;
 pub mod retire;
 mod serve;
@@ -22,6 +19,11 @@ pub use operate::{
     send, status,
 };
 
+pub use serve::{core, dev, gateway};
+
+use crate::roles;
+use ::config::{Loaded, Roles};
+use operate::drain::Action::{Drain, Undrain};
 use ops::escaped::Escaped;
 
 /// Receives webhooks and cluster events, and stores them as Kubernetes objects.
@@ -121,22 +123,23 @@ fn dispatch(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     match command {
-        Command::Dev(args) => dev::run(&args, environment, streams),
-        Command::Gateway(args) => gateway::run(&args, environment, streams),
-        Command::Core(args) => core::run(&args, environment, streams),
+        Command::Dev(args) => {
+            let flags = &args.flags.0;
+            serve::run(Roles::DEV, flags, environment, streams, roles::dev::run)
+        }
+        Command::Gateway(args) => {
+            let run = |loaded: Loaded, printer| roles::gateway::run(loaded.config, printer);
+            serve::run(Roles::GATEWAY, &args.flags.0, environment, streams, run)
+        }
+        Command::Core(args) => {
+            let run = |loaded: Loaded, printer| {
+                roles::core::run(loaded.config, args.until_input_ends, printer)
+            };
+            serve::run(Roles::CORE, &args.flags.0, environment, streams, run)
+        }
         Command::Status(args) => block_on(status::run(&args, &environment, streams)),
-        Command::Drain(args) => block_on(drain::run(
-            &args,
-            drain::Action::Drain,
-            &environment,
-            streams,
-        )),
-        Command::Undrain(args) => block_on(drain::run(
-            &args,
-            drain::Action::Undrain,
-            &environment,
-            streams,
-        )),
+        Command::Drain(args) => block_on(drain::run(&args, Drain, &environment, streams)),
+        Command::Undrain(args) => block_on(drain::run(&args, Undrain, &environment, streams)),
         Command::Retire(args) => block_on(retire::run(&args, &environment, streams)),
         Command::Region(args) => block_on(region::run(&args, &environment, streams)),
         Command::Abandon(args) => block_on(abandon::run(&args, &environment, streams)),

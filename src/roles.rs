@@ -19,12 +19,16 @@ pub mod gateway;
 mod ingress;
 mod journal_gate;
 mod map;
-mod options;
 mod process;
-mod ready;
 mod regions;
 mod replica;
 mod retirement;
+
+use std::{fs, io, net::SocketAddr, path::Path};
+
+use tokio::net::TcpListener;
+
+use ::base::tasks::Tasks;
 
 pub use error::Error;
 pub use retirement::forget as unretire;
@@ -43,7 +47,45 @@ fn peer_files(fleet: &config::Fleet) -> peer::Files {
 /// Returns the name of this process's Pod, or of the machine if no Pod is configured: in a Pod they are the same.
 fn pod_name(config: &config::Config) -> String {
     config.fleet.pod_name.clone().unwrap_or_else(|| {
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+        let host = fs::read_to_string("/proc/sys/kernel/hostname");
         host.map_or_else(|_| "unnamed".to_owned(), |host| host.trim().to_owned())
     })
+}
+
+/// Runs `work` in the background until it ends, or `tasks` are stopped.
+fn spawn_until_stopped(
+    tasks: &Tasks,
+    name: &'static str,
+    work: impl Future<Output = ()> + Send + 'static,
+) {
+    let stop = tasks.token();
+    tasks.spawn(name, async move {
+        stop.run_until_cancelled(work).await;
+    });
+}
+
+/// Opens a port for other processes, and returns it with its address. The error says `what` should connect there,
+/// and names the port's `setting`.
+async fn listen(
+    address: SocketAddr,
+    what: &'static str,
+    setting: &'static str,
+) -> Result<(TcpListener, String), Error> {
+    let failed = |source| Error::Listen {
+        what,
+        address,
+        setting,
+        source,
+    };
+    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let bound = listener.local_addr()?;
+    Ok((listener, bound.to_string()))
+}
+
+/// Removes a file, and returns whether it existed.
+fn remove_if_exists(path: &Path) -> io::Result<bool> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        result => result.map(|()| true),
+    }
 }

@@ -1,27 +1,22 @@
 //! Removes Markdown from the help texts of the command line. The texts are comments in the code, which mark names
 //! and addresses for rustdoc, and a terminal shows plain text.
 
-use clap::{Command, CommandFactory, Error, FromArgMatches as _};
+use clap::{Command, CommandFactory, Error, FromArgMatches as _, builder::StyledStr};
 
 use super::Cli;
 
-/// Reads the command line `args`.
-///
-/// # Errors
-/// The command line is invalid, or asks for help.
+/// Reads the command line `args`. A request for help is an error, too.
 pub(super) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Error> {
     let mut command = with_plain_help(Cli::command());
     let matches = command.try_get_matches_from_mut(args)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
+/// Strips Markdown from the help of all flags of `command` and of its subcommands.
 fn with_plain_help(command: Command) -> Command {
     let command = command.mut_args(|arg| {
-        let help = arg.get_help().map(|help| strip_markdown(&help.to_string()));
-        let long = arg
-            .get_long_help()
-            .map(|help| strip_markdown(&help.to_string()));
-        match (help, long) {
+        let plain = |help: &StyledStr| strip_markdown(&help.to_string());
+        match (arg.get_help().map(plain), arg.get_long_help().map(plain)) {
             (Some(help), Some(long)) => arg.help(help).long_help(long),
             (Some(help), None) => arg.help(help),
             (None, _) => arg,
@@ -36,10 +31,8 @@ fn strip_markdown(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for (number, part) in text.split('`').enumerate() {
         let is_marked = number % 2 == 1;
-        let is_name = part.chars().any(char::is_uppercase)
-            && part
-                .chars()
-                .all(|char| char.is_alphanumeric() || char == '_');
+        let is_word = part.chars().all(|c| c.is_alphanumeric() || c == '_');
+        let is_name = is_word && part.chars().any(char::is_uppercase);
         let mark = if is_marked && !is_name { "`" } else { "" };
         plain.extend([mark, part, mark]);
     }

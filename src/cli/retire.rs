@@ -59,15 +59,6 @@ enum Error {
     NoGateway,
 }
 
-impl Error {
-    fn timed_out(retirement: Retirement, waited: Duration) -> Self {
-        match retirement.waiting {
-            0 => Self::StillAccepting { waited },
-            left => Self::EventsWait { left, waited },
-        }
-    }
-}
-
 /// Converts the error of a request to the gateway for the user. The status 404 means that the asked process is no
 /// gateway.
 fn user_error(error: process::Error) -> Failure {
@@ -110,6 +101,7 @@ fn undo_message(
     }
 }
 
+/// Retires the gateway and waits until its journal is empty, or takes the retirement back.
 pub(super) async fn run(
     args: &Args,
     environment: &Environment,
@@ -120,10 +112,8 @@ pub(super) async fn run(
     if args.undo {
         let answer = client.undo_retirement().await;
         // Where nobody answers at the process's own address, none runs.
-        let dir = args
-            .admin_url
-            .is_none()
-            .then(|| journal_dir(data_dir, environment));
+        let is_local = args.admin_url.is_none();
+        let dir = is_local.then(|| journal_dir(data_dir, environment));
         writeln!(streams.out, "{}", undo_message(answer, dir)?)?;
         return Ok(Exit::Success);
     }
@@ -147,10 +137,14 @@ pub(super) async fn run(
         }
         Ok::<_, Failure>(())
     };
-    if let Ok(outcome) = tokio::time::timeout(args.timeout, waiting).await {
-        outcome?;
-    } else {
-        return Err(Error::timed_out(retirement, args.timeout).into());
+    let waited = args.timeout;
+    match (
+        tokio::time::timeout(waited, waiting).await,
+        retirement.waiting,
+    ) {
+        (Ok(outcome), _) => outcome?,
+        (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),
+        (Err(_), left) => return Err(Error::EventsWait { left, waited }.into()),
     }
     if retirement.letters > 0 {
         writeln!(

@@ -14,6 +14,36 @@ const RUNTIME_GRACE: Duration = Duration::from_secs(1);
 /// tasks of a core take milliseconds at a time.
 const CORE_THREADS: usize = 1;
 
+pub mod dev {
+    /// The arguments of `zen-fabric dev`.
+    #[derive(clap::Args, Debug)]
+    pub struct Args {
+        #[command(flatten)]
+        pub(crate) flags: config::flags::RoleFlags<{ config::DEV_ROLE }>,
+    }
+}
+
+pub mod gateway {
+    /// The arguments of `zen-fabric gateway`.
+    #[derive(clap::Args, Debug)]
+    pub struct Args {
+        #[command(flatten)]
+        pub(crate) flags: config::flags::RoleFlags<{ config::GATEWAY_ROLE }>,
+    }
+}
+
+pub mod core {
+    /// The arguments of `zen-fabric core`.
+    #[derive(clap::Args, Debug)]
+    pub struct Args {
+        #[command(flatten)]
+        pub(crate) flags: config::flags::RoleFlags<{ config::CORE_ROLE }>,
+        /// End as soon as standard input ends, because the process that started this one is gone
+        #[arg(long, hide = true)]
+        pub(crate) until_input_ends: bool,
+    }
+}
+
 /// Reads the configuration for `role` from flags and environment, and runs the process with it.
 pub(super) fn run<F>(
     role: Roles,

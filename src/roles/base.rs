@@ -30,8 +30,7 @@ const MAX_WARNING_INTERVAL: Duration = Duration::from_mins(10);
 /// Interval at which the process checks whether it is ready. The ready file appears by this much later at most.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Parts that every process has, whatever its role: the clock, metrics, readiness, the admin port and background
-/// tasks.
+/// Parts that every process has, whatever its role.
 pub(super) struct Base {
     pub(super) clock: Arc<dyn Clock>,
     /// The same clock as `clock`, in a type that can be corrected by the API server's time.
@@ -94,12 +93,12 @@ impl Base {
         Ok(Token::write(&config.data_dir, self.admin_address)?)
     }
 
-    /// Returns the URL of the admin port.
     pub(super) fn admin_url(&self) -> String {
         format!("http://{}", self.admin_address)
     }
 
-    /// Waits until the process is ready, which is when the conditions of all readiness gates are met.
+    /// Waits until all readiness gates are open. Meanwhile it logs the first shut one, at growing intervals, and again
+    /// soon if the shut gates change.
     pub(super) async fn wait_until_ready(&self) {
         let (mut waited, mut warn_after) = (Duration::ZERO, FIRST_WARNING_AFTER);
         let mut last_logged = None;
@@ -116,11 +115,9 @@ impl Base {
             if waited >= warn_after || (has_changed && waited >= FIRST_WARNING_AFTER) {
                 let more = waiting.len() - 1;
                 warn!(gate, why, more, "not ready yet");
-                warn_after = if has_changed {
-                    FIRST_WARNING_AFTER
-                } else {
-                    warn_after
-                };
+                if has_changed {
+                    warn_after = FIRST_WARNING_AFTER;
+                }
                 warn_after = (warn_after * 2).min(MAX_WARNING_INTERVAL);
                 waited = Duration::ZERO;
                 last_logged = Some(waiting);

@@ -7,7 +7,7 @@ use kube::Client;
 use prometheus::IntGauge;
 use tracing::{info, warn};
 
-use super::{base::Base, error::Error, pod_name};
+use super::{base::Base, error::Error, pod_name, spawn_until_stopped};
 use config::Config;
 use ops::{
     clock::{FleetClock, TOLERATED},
@@ -32,7 +32,6 @@ struct SkewMonitor {
     client: Client,
     clock: Arc<FleetClock>,
     offset_gauge: IntGauge,
-    /// Name of this process's Pod, or of the machine, for messages that its clock differs from the API server's.
     pod_name: String,
     /// Seconds by which this machine's clock was ahead of the API server's when that was last logged; 0: it was
     /// right.
@@ -60,23 +59,12 @@ pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Err
         logged_seconds: 0,
     };
     let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.compare()).await;
-    let mut has_answered = first.unwrap_or(false);
-    let stop = base.tasks.token();
-    base.tasks.spawn("clock", async move {
+    let mut is_known = first.unwrap_or(false);
+    spawn_until_stopped(&base.tasks, "clock", async move {
         loop {
-            let wait = if has_answered {
-                INTERVAL
-            } else {
-                RETRY_INTERVAL
-            };
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep(wait) => {}
-            }
-            tokio::select! {
-                () = stop.cancelled() => return,
-                answered = monitor.compare() => has_answered |= answered,
-            }
+            let wait = if is_known { INTERVAL } else { RETRY_INTERVAL };
+            tokio::time::sleep(wait).await;
+            is_known |= monitor.compare().await;
         }
     });
     Ok(())

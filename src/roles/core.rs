@@ -1,6 +1,6 @@
 //! Runs the role `core`: one of the replicas that share the work, in a process of its own.
 
-use std::{io, os::fd::AsFd as _};
+use std::{convert::Infallible, io, os::fd::AsFd as _};
 
 use serde::Serialize;
 use tokio::net::unix::pipe;
@@ -10,7 +10,7 @@ use super::{
     base::Base,
     clock,
     error::Error,
-    process, ready,
+    process,
     replica::{self, Replica},
 };
 use config::Config;
@@ -20,10 +20,7 @@ use ops::{
     shutdown::{Budget, Draining},
 };
 
-/// Role of a core in the list of child processes that `zen-fabric dev` writes to a JSON file (flag `--ready-file`).
-pub(super) const ROLE: &str = "core";
-
-/// Contents of the JSON file that a core writes as soon as it is ready, if the flag `--ready-file` names one.
+/// Contents of a core's ready file.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Ready<'a> {
@@ -33,8 +30,7 @@ struct Ready<'a> {
     holder: &'a str,
 }
 
-/// The running parts of a core's process: the admin port and other basic services, and the replica, which processes
-/// events.
+/// The running parts of a core's process.
 struct Running {
     base: Base,
     replica: Replica,
@@ -100,7 +96,7 @@ impl process::Running for Running {
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let holder = self.replica.holder();
         let ready = Ready {
@@ -113,12 +109,8 @@ impl process::Running for Running {
             "{holder} works; peers {}, admin {}\n",
             ready.peer, ready.admin
         );
-        let printed = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) =
-            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
-        {
-            return error;
-        }
+        printer.tell(text).await?;
+        process::write_ready_file(config, &ready)?;
         std::future::pending().await
     }
 

@@ -12,7 +12,7 @@ mod receiver;
 pub mod sample;
 mod takeover;
 
-use std::{path::Path, pin::pin, time::Duration};
+use std::{convert::Infallible, path::Path, pin::pin, time::Duration};
 
 use serde::Serialize;
 use tracing::warn;
@@ -22,7 +22,7 @@ use super::{
     base::Base,
     error::Error,
     ingress::{self, Ingress},
-    process, ready, regions,
+    process, regions,
 };
 use base::tasks::Tasks;
 use config::{Bytes, Config, Loaded};
@@ -57,13 +57,11 @@ struct Running {
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
-    /// HTTP endpoint of the sample Destination that `dev` creates. It receives Observations, and prints them on the
-    /// terminal.
+    /// Receiver of the sample Destination, whose messages are printed on the terminal.
     chat: Receiver,
     /// Secret with which events to the sample Ingestor are signed. `None`: a user has deleted the sample, or
     /// changed its Secret.
     secret: Option<String>,
-    /// Link to the web page that shows the events.
     page_link: String,
 }
 
@@ -88,14 +86,11 @@ pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
     options.receivers = receiver::loopback_networks();
     let gateway = gateway::Prepared::of(options).await?;
-    Box::pin(process::run(
-        &loaded.config,
-        start(&loaded, gateway),
-        &printer,
-    ))
-    .await
+    let starting = start(&loaded, gateway);
+    Box::pin(process::run(&loaded.config, starting, &printer)).await
 }
 
+/// Starts the parts of `dev` in the order in which they need each other: journal, API, gateway, cores.
 async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, Error> {
     let config = &loaded.config;
     let gates = ingress::GATES.into_iter().chain(["api"]);
@@ -118,21 +113,18 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journal, api.client.clone(), &base).await?;
     let cores = Cores::start(loaded, &base, &api, &ingress).await?;
-    let with = (&ingress, api.client.clone());
-    let (regions, region_routes) = regions::serve(config, regions, with, &base).await?;
-    let routes = ingress
-        .routes(token.clone(), page_token, config, &base)
-        .merge(region_routes);
-    base.routes.attach(match cores.routes(token) {
-        Some(more) => routes.merge(more),
-        None => routes,
-    });
+    let client = api.client.clone();
+    let (region_address, region_routes) =
+        regions::serve(config, regions, &ingress, client, &base).await?;
+    let routes = ingress.routes(token.clone(), page_token, config, &base);
+    let routes = routes.merge(region_routes).merge(cores.routes(token));
+    base.routes.attach(routes);
     Ok(Running {
         base,
         api,
         api_tasks,
         ingress,
-        region_address: regions,
+        region_address,
         cores,
         chat,
         secret,
@@ -157,7 +149,7 @@ impl process::Running for Running {
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         let mut ready = pin!(async {
             tokio::join!(self.cores.ready(), self.base.wait_until_ready());
         });
@@ -168,10 +160,8 @@ impl process::Running for Running {
                 line = self.cores.next_message() => warn!("{line}"),
             }
         }
-        let printed = printer.tell(self.hints(config)).await.map_err(Error::from);
-        if let Err(error) = printed.and_then(|()| self.write_ready_file(config)) {
-            return error;
-        }
+        printer.tell(self.hints(config)).await?;
+        self.write_ready_file(config)?;
         loop {
             tokio::select! {
                 line = self.cores.next_message() => printer.line(&line),
@@ -207,37 +197,26 @@ impl process::Running for Running {
 impl Running {
     /// Returns the text that tells a new user what to do next.
     fn hints(&self, config: &Config) -> String {
-        let program = std::env::current_exe()
-            .ok()
-            .and_then(|path| path.to_str().map(str::to_owned));
-        let gateway = config
-            .gateway
-            .public_url
-            .as_deref()
-            .unwrap_or_else(|| self.ingress.gateway.url());
+        let program = std::env::current_exe().ok();
+        let program = program.as_deref().and_then(Path::to_str);
+        let gateway = self.ingress.gateway.url();
+        let examples = [hints::INFORMER_EXAMPLE, hints::REMEDIATION_EXAMPLE];
         let hints = Hints {
-            gateway: self.ingress.gateway.url(),
+            gateway,
+            public_url: config.gateway.public_url.as_deref().unwrap_or(gateway),
             admin: &self.base.admin_url(),
             page: &self.page_link,
-            api: &self.api.url,
-            kubeconfig: &self.api.kubeconfig,
+            api: &self.api,
             data_dir: &config.data_dir,
-            program: program.as_deref().unwrap_or("zen-fabric"),
-            sample: self
-                .secret
-                .as_deref()
-                .map(|secret| hints::Sample::new(gateway, secret)),
-            has_examples: [hints::INFORMER_EXAMPLE, hints::REMEDIATION_EXAMPLE]
-                .iter()
-                .all(|file| Path::new(file).is_file()),
-            is_api_embedded: self.api.embedded.is_some(),
+            program: program.unwrap_or("zen-fabric"),
+            secret: self.secret.as_deref(),
+            has_examples: examples.iter().all(|file| Path::new(file).is_file()),
             cores: &self.cores.list(),
         };
         hints.to_string()
     }
 
-    /// Writes the file that the flag `--ready-file` names, with the addresses of `dev` and the child processes that
-    /// run.
+    /// Writes the ready file, with the addresses of `dev` and the child processes that run.
     fn write_ready_file(&self, config: &Config) -> Result<(), Error> {
         let ready = Ready {
             pid: std::process::id(),
@@ -249,7 +228,7 @@ impl Running {
             regions: self.region_address.as_deref(),
             children: self.cores.list(),
         };
-        ready::write(config.ready_file.as_deref(), &ready)
+        process::write_ready_file(config, &ready)
     }
 }
 

@@ -15,22 +15,18 @@ use ops::{admin, kube::client, shutdown::Aborted, telemetry};
 /// Reason why the process could not start, or did not stop as asked.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or directory could not be written.
     #[error("write {}", path.display())]
     Write {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
-    /// Logs or traces could not be started.
     #[error("start logs and traces")]
     Telemetry(#[from] telemetry::Error),
     #[error(transparent)]
     Embedded(#[from] embedded::Error),
-    /// The cluster's API can't be used.
     #[error(transparent)]
     Client(#[from] client::Error),
-    /// The CRDs or the sample objects could not be created in the API.
     #[error(transparent)]
     Sample(#[from] sample::Error),
     #[error("open the journal in {}", path.display())]
@@ -54,7 +50,6 @@ pub enum Error {
     },
     #[error(transparent)]
     Gateway(#[from] gateway::Error),
-    /// The file that names the regions can't be used.
     #[error(transparent)]
     Regions(#[from] region::Error),
     #[error(transparent)]
@@ -69,18 +64,14 @@ pub enum Error {
     /// output.
     #[error("use the process's signals or output")]
     Io(#[from] io::Error),
-    /// A task of the process has panicked, and only a restart brings it back.
     #[error(
         "the task `{0}` panicked; the log above says where. The process stopped to be restarted"
     )]
     Panicked(&'static str),
-    /// The engine has stopped, so that no events are worked on.
     #[error("the engine stopped: the journal closed")]
     EngineStopped,
-    /// The embedded API can't store what is written to it.
     #[error("the embedded API can't write its objects: {0}. Repair the disk and start again")]
     ApiFailed(String),
-    /// The process that started this one is gone, so this one stops, too.
     #[error("the process that started this one is gone")]
     Orphaned,
     /// A port for other processes of the fleet could not be opened.
@@ -89,13 +80,10 @@ pub enum Error {
         /// Description of the processes for which the port should be opened, such as `cores`.
         what: &'static str,
         address: SocketAddr,
-        /// Name of the setting with the number of the port that could not be opened.
         setting: &'static str,
         #[source]
         source: io::Error,
     },
-    /// The certificates for connections between gateways and cores, or the port for such connections, can't be
-    /// used.
     #[error("prepare connections to other processes of the fleet")]
     Peer(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The process was asked to stop, and ended before its work was finished.
@@ -109,7 +97,6 @@ pub(super) fn write_failed(path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |source| Error::Write { path, source }
 }
 
-/// Creates an [`Error::Peer`], the error for connections between gateways and cores that can't be set up.
 pub(super) fn peer_failed(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
     Error::Peer(source.into())
 }

@@ -1,6 +1,6 @@
 //! Runs the role `gateway`: the endpoints that receive events, the journal, and the port on which cores read it.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use serde::Serialize;
 
@@ -9,7 +9,7 @@ use super::{
     clock,
     error::Error,
     ingress::{self, Ingress},
-    process, ready, regions,
+    process, regions,
     retirement::{self, GatewayRetirement},
 };
 use config::Config;
@@ -33,8 +33,7 @@ struct Ready<'a> {
     regions: Option<&'a str>,
 }
 
-/// The running parts of a gateway's process: the admin port and other basic services, the server for webhooks with
-/// its journal, and what retires the gateway before it is removed.
+/// The running parts of a gateway's process.
 struct Running {
     base: Base,
     ingress: Ingress,
@@ -57,6 +56,7 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     process::run(&config, start(&config, gateway), &printer).await
 }
 
+/// Starts the parts of a gateway in the order in which they need each other.
 async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, Error> {
     let base = Base::start(config, ingress::GATES).await?;
     // Before the journal is opened, which forgets what is too old.
@@ -66,8 +66,7 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let token = base.write_token(config)?;
     let page_token = Token::write_page(&config.data_dir, false)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
-    let dir = config.journal_dir();
-    let gateway = if retirement::is_retired(&dir) {
+    let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()
     } else {
         gateway
@@ -77,32 +76,20 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journal, client.clone(), &base).await?;
     let served = ingress.serve_journal(config, credentials, client.clone(), &base);
-    let (journal, _) = served.await?;
-    let (regions, region_routes) =
-        regions::serve(config, regions, (&ingress, client), &base).await?;
-    let retirement = GatewayRetirement::new(
-        ingress.gateway.clone(),
-        Arc::clone(&ingress.journal),
-        (base.readiness.clone(), base.tasks.clone()),
-        &config.gateway,
-        &dir,
-    );
-    let retirement = Arc::new(retirement);
-    let open = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
-    let retiring =
-        admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
-    base.routes.attach(
-        ingress
-            .routes(token, page_token, config, &base)
-            .merge(retiring)
-            .merge(open)
-            .merge(region_routes),
-    );
+    let (journal_address, _) = served.await?;
+    let (region_address, region_routes) =
+        regions::serve(config, regions, &ingress, client, &base).await?;
+    let retirement = Arc::new(GatewayRetirement::new(config, &ingress, &base));
+    let status = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
+    let retire = admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
+    let routes = ingress.routes(token, page_token, config, &base);
+    let routes = routes.merge(retire).merge(status).merge(region_routes);
+    base.routes.attach(routes);
     Ok(Running {
         base,
         ingress,
-        journal_address: journal,
-        region_address: regions,
+        journal_address,
+        region_address,
         retirement,
     })
 }
@@ -116,7 +103,7 @@ impl process::Running for Running {
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let ready = Ready {
             pid: std::process::id(),
@@ -129,12 +116,8 @@ impl process::Running for Running {
             "gateway {} accepts events; journal {}, admin {}\n",
             ready.gateway, ready.journal, ready.admin
         );
-        let printed = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) =
-            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
-        {
-            return error;
-        }
+        printer.tell(text).await?;
+        process::write_ready_file(config, &ready)?;
         std::future::pending().await
     }
 

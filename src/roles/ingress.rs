@@ -4,20 +4,24 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use axum::{Router, middleware};
 use kube::Client;
-use tokio::{net::TcpListener, sync::watch};
+use tokio::sync::watch;
 use tonic::service::Routes;
 
 use super::{
     base::Base,
     error::{Error, peer_failed, write_failed},
-    journal_gate,
+    journal_gate, listen,
     map::{self, MapWatch},
-    options,
+    pod_name, spawn_until_stopped,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
-use config::{Bytes, Config};
+use config::{Bytes, Config, SyncMode};
 use gateway::{Gateway, Surroundings};
-use journal::{Journal as _, Local, outgoing::StoredObservations, wal::Wal};
+use journal::{
+    Journal as _, Local,
+    outgoing::StoredObservations,
+    wal::{self, Wal},
+};
 use ops::{
     admin::{
         self,
@@ -49,7 +53,7 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
     require_volume_size(&path, config)?;
-    let (folder, options) = (path.clone(), options::journal(config));
+    let (folder, options) = (path.clone(), journal_options(config));
     let clock = Arc::clone(&base.clock);
     // Reading a long log takes time, during which it would hold up other tasks.
     let opening = tokio::task::spawn_blocking(move || Wal::open(&folder, options, clock));
@@ -63,6 +67,26 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     let largest = config.largest_record();
     journal_gate::shut_while_full(Arc::clone(&journal), largest, gate, &base.tasks);
     Ok(journal)
+}
+
+/// Returns the options of the journal. One Ingestor may use a quarter of its idempotency keys.
+fn journal_options(config: &Config) -> wal::Options {
+    let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
+    wal::Options {
+        segment_bytes: config.journal.segment_bytes.0,
+        total_bytes: config.journal.total_bytes.0,
+        share_bytes: config.journal_share().0,
+        record_bytes: config.largest_record().as_usize(),
+        keys,
+        keys_per_ingestor: keys / 4,
+        letter_bytes: config.journal.letter_bytes.0,
+        letter_age: config.journal.letter_age,
+        durability: match config.journal.sync {
+            SyncMode::Durable => wal::Durability::Synced,
+            SyncMode::UnsafeNoSync => wal::Durability::Unsafe,
+        },
+        ..wal::Options::default()
+    }
 }
 
 /// Loads the certificate by which other gateways and cores know this process.
@@ -147,22 +171,11 @@ impl Ingress {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
-        let listener = TcpListener::bind(address)
-            .await
-            .map_err(|source| Error::Listen {
-                what: "cores",
-                address,
-                setting: "journal-port",
-                source,
-            })?;
-        let bound = listener.local_addr()?;
+        let (listener, bound) = listen(address, "cores", "journal-port").await?;
         let newest = map::follow(client, fleet, &base.registry, &self.tasks)?;
         self.feed_page_fleet(newest.clone(), Arc::clone(&base.clock));
         let view = Arc::new(map::BucketOwners::new(newest.clone(), &self.tasks));
-        let source = Arc::new(
-            self.local_source()
-                .of_gateway(super::pod_name(config).into()),
-        );
+        let source = Arc::new(self.local_source().of_gateway(pod_name(config).into()));
         let limit = self.gateway.source_limit();
         let service =
             remote::server::service_within(limit, source, view, &base.registry, &self.tasks)?;
@@ -174,7 +187,7 @@ impl Ingress {
             &self.tasks,
             peer::Bounds::default(),
         );
-        Ok((bound.to_string(), newest))
+        Ok((bound, newest))
     }
 
     /// Returns the journal for a core that runs in this process.
@@ -206,7 +219,7 @@ impl Ingress {
             fleet: Arc::clone(&self.fleet),
             stored: self.observation_count.subscribe(),
             clock: Arc::clone(&base.clock),
-            gateway: super::pod_name(config),
+            gateway: pod_name(config),
             letter_age: config.journal.letter_age,
             since: base.clock.now(),
             memory: page::Memory::default(),
@@ -221,9 +234,9 @@ impl Ingress {
 
     /// Shows each new version of the `ShardMap` on the web page.
     fn feed_page_fleet(&self, mut newest: MapWatch, clock: Arc<dyn Clock>) {
-        let (fleet, stop) = (Arc::clone(&self.fleet), self.tasks.token());
-        self.tasks.spawn("page fleet", async move {
-            while let Some(Ok(())) = stop.run_until_cancelled(newest.changed()).await {
+        let fleet = Arc::clone(&self.fleet);
+        spawn_until_stopped(&self.tasks, "page fleet", async move {
+            while newest.changed().await.is_ok() {
                 if let Some(map) = newest.borrow_and_update().clone() {
                     fleet.seen(map, clock.now());
                 }
@@ -261,14 +274,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn journal_defaults_match_config() {
+        let options = journal_options(&Config::default());
+        let defaults = wal::Options::default();
+        assert!(options.record_bytes <= defaults.record_bytes);
+        assert_eq!(options.validate(), Ok(()));
+        let options = wal::Options {
+            record_bytes: defaults.record_bytes,
+            ..options
+        };
+        assert_eq!(options, defaults);
+    }
+
+    #[test]
     fn small_volume_is_refused_with_needed_size() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         require_volume_size(dir.path(), &config).unwrap();
         config.journal.segment_bytes = Bytes(1 << 50);
-        let message = require_volume_size(dir.path(), &config)
-            .unwrap_err()
-            .to_string();
+        let error = require_volume_size(dir.path(), &config).unwrap_err();
+        let message = error.to_string();
         assert!(message.contains(&Bytes(3 << 50).to_string()), "{message}");
     }
 }

@@ -6,6 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use super::spawn_until_stopped;
 use base::tasks::Tasks;
 use config::Bytes;
 use journal::{Journal as _, Stats, wal::Wal};
@@ -21,27 +22,21 @@ const FULL_DIVISOR: u64 = 1_024;
 /// A full journal counts as ready again when this part of its size limit is free: 1/32.
 const ROOM_DIVISOR: u64 = 32;
 
-/// Makes the process count as not ready, by the readiness gate `gate`, while the journal has no room for an event
-/// of the size `largest`. Goes on until `tasks` stop.
+/// Keeps `gate` shut while the journal has no room for a record of the largest size, until `tasks` stop.
 pub(super) fn shut_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
-    let stop = tasks.token();
-    tasks.spawn("journal room", async move {
+    spawn_until_stopped(tasks, "journal room", async move {
         let mut last_reason = None;
-        let looking = async {
-            loop {
-                let reason =
-                    refusal_reason(&journal.stats(), largest_record, last_reason.is_some());
-                if reason != last_reason {
-                    match &reason {
-                        Some(last_reason) => gate.shut(last_reason.clone()),
-                        None => gate.open(),
-                    }
-                    last_reason = reason;
+        loop {
+            let reason = refusal_reason(&journal.stats(), largest_record, last_reason.is_some());
+            if reason != last_reason {
+                match &reason {
+                    Some(why) => gate.shut(why.clone()),
+                    None => gate.open(),
                 }
-                tokio::time::sleep(POLL_INTERVAL).await;
+                last_reason = reason;
             }
-        };
-        stop.run_until_cancelled(looking).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     });
 }
 
@@ -74,27 +69,25 @@ mod tests {
     #[test]
     fn full_journal_needs_headroom_to_be_ready() {
         const MIB: u64 = 1_024 * 1_024;
-        let of = |room_bytes| Stats {
+        let with_room = |room_bytes| Stats {
             room_bytes,
             limit_bytes: 1_024 * MIB,
             backlog: 7,
             ..Stats::default()
         };
-        for (room, before, refused) in [
+        for (room, was_full, refused) in [
             (2 * MIB, false, false),
             (MIB - 1, false, true),
             (2 * MIB, true, true),
             (32 * MIB, true, false),
         ] {
-            let why = refusal_reason(&of(room), Bytes(1_024), before);
-            assert_eq!(why.is_some(), refused, "{room} {before}: {why:?}");
+            let why = refusal_reason(&with_room(room), Bytes(1_024), was_full);
+            assert_eq!(why.is_some(), refused, "{room} {was_full}: {why:?}");
         }
-        assert!(refusal_reason(&of(2 * MIB), Bytes(3 * MIB), false).is_some());
-        let reason = refusal_reason(&of(0), Bytes(1_024), false).unwrap();
-        assert!(
-            reason.contains("1GiB") && reason.contains("7 waiting events"),
-            "{reason}"
-        );
+        assert!(refusal_reason(&with_room(2 * MIB), Bytes(3 * MIB), false).is_some());
+        let reason = refusal_reason(&with_room(0), Bytes(1_024), false).unwrap();
+        assert!(reason.contains("1GiB"), "{reason}");
+        assert!(reason.contains("7 waiting events"), "{reason}");
     }
 
     #[test]
@@ -105,9 +98,6 @@ mod tests {
             ..Stats::default()
         };
         let reason = refusal_reason(&stats, Bytes(1_024), false).unwrap();
-        assert!(
-            reason.starts_with("the journal's disk has no room"),
-            "{reason}"
-        );
+        assert_eq!(reason, "the journal's disk has no room; senders get 503");
     }
 }

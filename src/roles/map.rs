@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::follower::{Follower, MapNews, MapRejection};
+use super::spawn_until_stopped;
 use api::ShardMap;
 use base::{
     Bucket,
@@ -36,22 +37,14 @@ pub(super) struct BucketOwners {
 }
 
 impl BucketOwners {
-    /// Creates the view of which core owns which bucket. `newest` provides each new version of the `ShardMap`, from
-    /// which the owners come.
+    /// Starts to follow the versions of the map in `newest`.
     pub(super) fn new(newest: MapWatch, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
-        let mut shown = newest.clone();
-        let stop = tasks.token();
-        tasks.spawn("shard map versions", async move {
-            loop {
-                tokio::select! {
-                    () = stop.cancelled() => return,
-                    changed = shown.changed() => if changed.is_err() {
-                        return;
-                    }
-                }
-                let seen = shown.borrow_and_update().as_ref().map(|map| map.version);
-                sender.send_replace(seen.unwrap_or_default());
+        let mut maps = newest.clone();
+        spawn_until_stopped(tasks, "shard map versions", async move {
+            while maps.changed().await.is_ok() {
+                let version = maps.borrow_and_update().as_ref().map(|map| map.version);
+                sender.send_replace(version.unwrap_or_default());
             }
         });
         Self { newest, version }
@@ -78,11 +71,8 @@ impl MapView for BucketOwners {
 /// The newest accepted version of the `ShardMap`; `None`: there is none yet.
 pub(super) type MapWatch = watch::Receiver<Option<Arc<ShardMapSpec>>>;
 
-/// Watches the `ShardMap` of `fleet`. An invalid or outdated version is skipped, and counted in a metric in
-/// `registry`; it is up to the leader to fix it.
-///
-/// # Errors
-/// The metrics for refused `ShardMap`s are registered already.
+/// Watches the `ShardMap` of `fleet`. An invalid or outdated version is skipped, and counted in a metric in `registry`;
+/// it is up to the leader to fix it.
 pub(super) fn follow(
     client: Client,
     fleet: &config::Fleet,
@@ -96,65 +86,53 @@ pub(super) fn follow(
     let kind = ApiResource::erase::<ShardMap>(&());
     let api: Api<DynamicObject> = Api::namespaced_with(client, &fleet.namespace, &kind);
     let config = client::watching().fields(&format!("metadata.name={}", fleet.name));
-    let stop = tasks.token();
-    tasks.spawn("shard map", async move {
-        let maps = watcher(api, config)
-            .backoff(Waits::default())
-            .applied_objects();
-        let mut maps = std::pin::pin!(maps);
+    spawn_until_stopped(tasks, "shard map", async move {
+        let events = watcher(api, config).backoff(Waits::default());
+        let mut maps = std::pin::pin!(events.applied_objects());
         let mut follower = Follower::default();
         let mut trouble = Trouble::default();
-        loop {
-            let next = tokio::select! {
-                () = stop.cancelled() => return,
-                next = maps.next() => next,
-            };
-            match next {
-                None => return,
-                Some(Err(error)) => {
+        while let Some(next) = maps.next().await {
+            match next.map(|map| follower.observe(decode(&map))) {
+                Err(error) => {
                     let wait = trouble.interrupted("ShardMaps", &error, SystemClock.instant());
-                    stop.run_until_cancelled(tokio::time::sleep(wait)).await;
+                    tokio::time::sleep(wait).await;
                 }
-                Some(Ok(map)) => match observe(&mut follower, &map) {
-                    MapNews::Newer(map) => drop(sender.send_replace(Some(map))),
-                    MapNews::Same => {}
-                    MapNews::Refused {
-                        why,
-                        message,
-                        is_first: first,
-                    } => {
-                        rejections.with_label_values(&[why.label()]).inc();
-                        if first {
-                            warn!(
-                                reason = why.label(), %message,
-                                "ignoring a ShardMap; further ones are logged only after a valid one"
-                            );
-                        }
+                Ok(MapNews::Newer(map)) => drop(sender.send_replace(Some(map))),
+                Ok(MapNews::Same) => {}
+                Ok(MapNews::Refused {
+                    why,
+                    message,
+                    is_first,
+                }) => {
+                    rejections.with_label_values(&[why.label()]).inc();
+                    if is_first {
+                        warn!(
+                            reason = why.label(), %message,
+                            "ignoring a ShardMap; further ones are logged only after a valid one"
+                        );
                     }
-                },
+                }
             }
         }
     });
     Ok(newest)
 }
 
-fn observe(follower: &mut Follower, map: &DynamicObject) -> MapNews {
-    let stored = match serde_json::to_value(map) {
+/// Reads a `ShardMap` object. If it can't be read, the record is `Malformed`.
+fn decode(map: &DynamicObject) -> Stored {
+    match serde_json::to_value(map) {
         Ok(value) => wire::decode(&Object::Map, &value),
         Err(error) => Stored {
             record: Record::Malformed(error.to_string().into()),
             resource_version: "".into(),
             uid: "".into(),
         },
-    };
-    follower.observe(stored)
+    }
 }
 
 fn register_rejections(registry: &Registry) -> prometheus::Result<IntCounterVec> {
-    let rejections = IntCounterVec::new(
-        Opts::new("shard_map_refused_total", "Ignored ShardMaps, by reason"),
-        &["reason"],
-    )?;
+    let about = Opts::new("shard_map_refused_total", "Ignored ShardMaps, by reason");
+    let rejections = IntCounterVec::new(about, &["reason"])?;
     registry.register(Box::new(rejections.clone()))?;
     for why in MapRejection::ALL {
         // Makes the series, so that it is there from the beginning on, at 0.

@@ -1,11 +1,15 @@
 //! Runs a process: starts it, reports that it is ready, waits for a stop signal or the failure of an essential
 //! part, and lets it finish its work.
 
-use std::sync::Arc;
+use std::{convert::Infallible, fs, io, sync::Arc};
 
+use serde::Serialize;
 use tracing::{error, info};
 
-use super::{error::Error, ready};
+use super::{
+    error::{Error, write_failed},
+    remove_if_exists,
+};
 use base::time::SystemClock;
 use config::Config;
 use ops::{
@@ -21,31 +25,27 @@ pub(super) trait Running: Sized {
 
     /// Waits until the process is ready, and reports this to the user and in the ready file. Then reports later
     /// changes for ever, and returns only when something could not be written.
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error;
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error>;
 
     /// Stops the parts in the order in which events pass through them.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error>;
 }
 
 /// Runs a process until a signal, or until an essential part has failed.
-///
-/// # Errors
-/// The process could not be started, an essential part of it has failed, or it was ended before its work was
-/// finished.
 pub(super) async fn run<R: Running>(
     config: &Config,
     start: impl Future<Output = Result<R, Error>>,
     printer: &Printer,
 ) -> Result<(), Error> {
-    ready::remove(config.ready_file.as_deref())?;
+    // An earlier process may have left it.
+    if let Some(path) = &config.ready_file {
+        remove_if_exists(path).map_err(write_failed(path))?;
+    }
     let telemetry = Telemetry::install(&config.telemetry)?;
     let mut signals = Signals::of_process()?;
-    let started = tokio::select! {
-        started = start => Some(started?),
-        _ = signals.next() => None,
-    };
-    let Some(running) = started else {
-        return Ok(());
+    let running = tokio::select! {
+        started = start => started?,
+        _ = signals.next() => return Ok(()),
     };
     let stop_cause = tokio::select! {
         biased;
@@ -54,7 +54,7 @@ pub(super) async fn run<R: Running>(
             Ok(())
         }
         broken = running.broken() => Err(broken),
-        failed = running.announce(config, printer) => Err(failed),
+        Err(failed) = running.announce(config, printer) => Err(failed),
     };
     if let Err(error) = &stop_cause {
         error!(%error, "stopping");
@@ -64,4 +64,16 @@ pub(super) async fn run<R: Running>(
     let stopped = running.stop(draining, config, &budget).await;
     telemetry.flush(budget.left()).await;
     stop_cause.and(stopped)
+}
+
+/// Writes the process's addresses as JSON to the file of `--ready-file`, if there is one. The file is replaced as a
+/// whole, so that nobody reads half of it.
+pub(super) fn write_ready_file(config: &Config, ready: &impl Serialize) -> Result<(), Error> {
+    let Some(path) = &config.ready_file else {
+        return Ok(());
+    };
+    let text = serde_json::to_vec_pretty(ready).map_err(io::Error::from)?;
+    let temporary = path.with_extension("new");
+    fs::write(&temporary, text).map_err(write_failed(&temporary))?;
+    fs::rename(&temporary, path).map_err(write_failed(path))
 }

@@ -7,13 +7,14 @@ use axum::Router;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use prometheus::Registry;
-use tokio::{net::TcpListener, sync::watch};
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::{
     base::Base,
     error::{Error, peer_failed},
     ingress::Ingress,
+    listen, spawn_until_stopped,
 };
 use config::Config;
 use journal::Journal as _;
@@ -28,7 +29,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which the API server is asked whether the region is drained, which also shows whether it answers.
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Maximum time for the API server's answer whether this region is drained.
 const API_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Name of the folder in the data directory in which `dev` keeps its CA. Gateways of other regions know `dev` by
@@ -73,37 +73,29 @@ pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<
 pub(super) async fn serve(
     config: &Config,
     regions: Option<Arc<Regions>>,
-    (ingress, client): (&Ingress, Client),
+    ingress: &Ingress,
+    client: Client,
     base: &Base,
 ) -> Result<(Option<String>, Router), Error> {
     let Some(regions) = regions else {
         return Ok((None, Router::new()));
     };
     let address = SocketAddr::new(config.fleet.region_bind, config.fleet.region_port);
-    let failed = |source| Error::Listen {
-        what: "gateways of other regions",
-        address,
-        setting: "region-port",
-        source,
-    };
-    let listener = TcpListener::bind(address).await.map_err(failed)?;
-    let address = listener.local_addr()?;
-    report_region_state(config, Arc::clone(&regions), (ingress, client), base).await;
+    let (listener, address) = listen(address, "gateways of other regions", "region-port").await?;
+    report_region_state(config, Arc::clone(&regions), ingress, client, base).await;
     info!(region = regions.own(), %address, "other regions can forward events");
     regions.serve(listener, ingress.gateway.taker());
-    Ok((Some(address.to_string()), admin::regions::open(regions)))
+    Ok((Some(address), admin::regions::open(regions)))
 }
 
 /// Last answer of the API server to the question whether this region is drained, that is, hands its new events over
 /// to other regions.
 #[derive(Clone, Copy, Debug, Default)]
 struct DrainState {
-    /// True if the API server gave any answer when it was last asked. It is asked because a `ConfigMap` there marks the
-    /// region as drained.
+    /// True if the API server gave any answer.
     is_api_up: bool,
     is_drained: bool,
-    /// True if the API server refused the last request for the `ConfigMap` that marks the region as drained, for
-    /// example because the right to read it is missing.
+    /// True if it refused the request for the `ConfigMap` that marks the region as drained.
     is_forbidden: bool,
 }
 
@@ -111,53 +103,43 @@ struct DrainState {
 async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
-    (ingress, client): (&Ingress, Client),
+    ingress: &Ingress,
+    client: Client,
     base: &Base,
 ) {
     let config_maps: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
     let mark = region::mark(&config.fleet.name);
     // A region that is drained must not take events when its gateway restarts.
-    let (sender, drain_state) =
-        watch::channel(read_drain_state(&config_maps, &mark, DrainState::default()).await);
-    let stop = base.tasks.token();
-    base.tasks.spawn("region: drained", async move {
-        let asking = async {
-            loop {
-                tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
-                let before = *sender.borrow();
-                sender.send_replace(read_drain_state(&config_maps, &mark, before).await);
-            }
-        };
-        stop.run_until_cancelled(asking).await;
+    let first = read_drain_state(&config_maps, &mark, DrainState::default()).await;
+    let (sender, drain_state) = watch::channel(first);
+    spawn_until_stopped(&base.tasks, "region: drained", async move {
+        loop {
+            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+            let previous = *sender.borrow();
+            sender.send_replace(read_drain_state(&config_maps, &mark, previous).await);
+        }
     });
-    let (stop, clock) = (base.tasks.token(), Arc::clone(&base.clock));
+    let clock = Arc::clone(&base.clock);
     let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.journal));
     let mut own = Own::default();
     let mut report = move || {
-        let waiting = readiness.waiting().into_iter();
-        let mut full = waiting.filter(|(gate, _)| *gate == "journal");
-        let DrainState {
-            is_api_up: api,
-            is_drained: drained,
-            ..
-        } = *drain_state.borrow();
+        let mut shut_gates = readiness.waiting().into_iter();
+        let journal_gate = shut_gates.find(|(gate, _)| *gate == "journal");
+        let drain = *drain_state.borrow();
         let state = RegionState {
-            drained,
-            full: full.next().map(|(_, why)| why),
+            drained: drain.is_drained,
+            full: journal_gate.map(|(_, why)| why),
             cores: journal.stats().served > 0,
-            api,
+            api: drain.is_api_up,
         };
         regions.stands(own.standing(clock.instant(), state));
     };
     report();
-    base.tasks.spawn("region: standing", async move {
-        let looking = async {
-            loop {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                report();
-            }
-        };
-        stop.run_until_cancelled(looking).await;
+    spawn_until_stopped(&base.tasks, "region: standing", async move {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            report();
+        }
     });
 }
 

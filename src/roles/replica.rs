@@ -7,7 +7,6 @@
 //!  Leases, ShardMap, peers                        └── logs of gateways
 //! ```
 
-mod fence;
 mod joining;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -15,14 +14,14 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use ::kube::Client;
 use axum::Router;
 use futures::{FutureExt as _, future::BoxFuture};
-use tokio::{net::TcpListener, sync::mpsc};
-use tracing::{error, warn};
+use tokio::sync::mpsc;
+use tracing::{debug, error, warn};
 
 use super::{
     base::Base,
     error::{Error, peer_failed},
-    ingress::Ingress,
-    options, peer_files,
+    ingress::{self, Ingress},
+    listen, peer_files, spawn_until_stopped,
 };
 use ::{
     engine::start::{self as engine, Engine, Notice, Ports},
@@ -43,7 +42,7 @@ use ops::{
         fleet::{self, Fleet, Member, Status},
         token::Token,
     },
-    kube,
+    kube::{self, fence},
     ready::Readiness,
     threads::Threads,
 };
@@ -56,6 +55,9 @@ use wire::FleetNames;
 pub(super) const GATES: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET_GATE];
 
 const FLEET_GATE: &str = "fleet";
+
+/// Interval at which the API server is asked again for the admission policy, until it answers.
+const POLICY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A running core: one replica of those that share the work.
 #[derive(Debug)]
@@ -75,9 +77,8 @@ pub(super) struct Replica {
 /// Two Kubernetes clients, so that the requests for events, such as to write Observations, don't hold up the
 /// heartbeats by which other replicas know that this one is alive.
 struct Clients {
-    /// Kubernetes client for Leases and the `ShardMap`.
+    /// For Leases and the `ShardMap`.
     coordination: Client,
-    /// Kubernetes client for the processing of events, for example to write Observations.
     engine: Client,
 }
 
@@ -115,23 +116,18 @@ impl Replica {
             engine: engine_client,
         };
         let files = peer_files(fleet);
-        let policy_check = fence::warn_if_missing(clients.coordination.clone());
+        let policy_check = warn_without_admission_policy(clients.coordination.clone());
         let (replica, credentials) =
             Self::start(config, base, clients, Some(threads), pod, files).await?;
         if kubeconfig.is_none() {
-            let stop = replica.coordination.token();
-            replica.coordination.spawn("admission policy", async move {
-                stop.run_until_cancelled(policy_check).await;
-            });
+            spawn_until_stopped(&replica.coordination, "admission policy", policy_check);
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
         let gateways = gateways.map(|entry| entry.trim().to_owned()).collect();
         let network = Arc::new(resolve::Peers::new(credentials));
         let changes = resolve::follow(gateways, network, &replica.tasks);
-        let engine = replica.engine.clone();
-        replica
-            .tasks
-            .spawn("replica: logs", attach_journals(changes, engine));
+        let attaching = attach_journals(changes, replica.engine.clone());
+        replica.tasks.spawn("replica: logs", attaching);
         Ok(replica)
     }
 
@@ -154,6 +150,8 @@ impl Replica {
         Ok(replica)
     }
 
+    /// Starts the engine and the coordination of a replica, and connects them. Also returns its credentials, with which
+    /// it can read journals.
     async fn start(
         config: &Config,
         base: &Base,
@@ -170,17 +168,13 @@ impl Replica {
             client: clients.engine,
             clock: Arc::clone(&base.clock),
         };
-        let options = options::engine(&config.engine, uid);
+        let options = engine::Options::from_config(&config.engine, uid.to_owned(), rand::random());
         let engine = Engine::start(options, ports, &base.registry, &base.readiness, &tasks)?;
-        let credentials = Credentials::load(files, &base.registry)
-            .await
-            .map_err(peer_failed)?;
+        let credentials = ingress::load_credentials(files, base).await?;
         credentials.follow(&coordination);
-        let (listener, bound) = listen(&config.fleet).await?;
-        let peer_address = match &config.fleet.peer_address {
-            Some(address) => address.clone(),
-            None => bound.to_string(),
-        };
+        let address = SocketAddr::new(config.fleet.peer_bind, config.fleet.peer_port);
+        let (listener, bound) = listen(address, "other replicas", "peer-port").await?;
+        let peer_address = config.fleet.peer_address.clone().unwrap_or(bound);
         let ports = edge::Ports {
             client: clients.coordination,
             credentials: Arc::clone(&credentials),
@@ -188,16 +182,7 @@ impl Replica {
             work: Arc::new(EngineWork(engine.clone())),
             clock: Arc::clone(&base.clock),
         };
-        let admin = base.admin_address.to_string();
-        // With a kubeconfig this process runs outside the cluster, where no Pod stands for it: the
-        // garbage collector would take a Lease whose owner isn't there.
-        let pod_owns_lease = config.api.kubeconfig.is_none();
-        let options = fleet_options(
-            &config.fleet,
-            (pod, uid),
-            (&peer_address, &admin),
-            pod_owns_lease,
-        );
+        let options = fleet_options(config, base, (pod, uid), &peer_address);
         let fleet =
             edge::start(options, ports, &base.registry, &coordination).map_err(peer_failed)?;
         if let Some(notices) = engine.notices() {
@@ -211,10 +196,7 @@ impl Replica {
             region: config.fleet.region.clone(),
         });
         let joining = joining::run(admin_view.fleet.clone(), engine.clone(), gate);
-        let stop = coordination.token();
-        coordination.spawn("replica: joining", async move {
-            stop.run_until_cancelled(joining).await;
-        });
+        spawn_until_stopped(&coordination, "replica: joining", joining);
         let replica = Self {
             engine,
             admin_view,
@@ -290,8 +272,30 @@ impl Replica {
     }
 }
 
-/// Tells the engine, the part of a core that makes Observations of events, to read the journals of gateways that
-/// appear, and to stop reading those of gateways that leave.
+/// Logs once that the API server lacks the admission policy for statuses. Everything works without it, until a core
+/// that was replaced writes a status.
+async fn warn_without_admission_policy(client: Client) {
+    loop {
+        match fence::is_there(&client).await {
+            Ok(true) => return,
+            Ok(false) => {
+                warn!("{}", fence::missing());
+                return;
+            }
+            Err(failure) if matches!(failure.cause.code(), Some(401 | 403)) => {
+                // The role is of an older release. `zen-fabric check` tells it with its user's rights.
+                debug!(%failure, "it isn't known whether the admission policy is there");
+                return;
+            }
+            Err(failure) => {
+                debug!(%failure, "asks again for the admission policy");
+                tokio::time::sleep(POLICY_RETRY_INTERVAL).await;
+            }
+        }
+    }
+}
+
+/// Tells the engine to read the journals of gateways that appear, and to stop reading those of gateways that leave.
 async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: engine::Handle) {
     while let Some(change) = changes.recv().await {
         match change {
@@ -301,32 +305,20 @@ async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: eng
     }
 }
 
-/// Opens the port for other replicas.
-async fn listen(fleet: &config::Fleet) -> Result<(TcpListener, SocketAddr), Error> {
-    let address = SocketAddr::new(fleet.peer_bind, fleet.peer_port);
-    let failed = |source| Error::Listen {
-        what: "other replicas",
-        address,
-        setting: "peer-port",
-        source,
-    };
-    let listener = TcpListener::bind(address).await.map_err(failed)?;
-    let bound = listener.local_addr()?;
-    Ok((listener, bound))
-}
-
+/// Returns how this replica presents itself to the fleet.
 fn fleet_options(
-    fleet: &config::Fleet,
+    config: &Config,
+    base: &Base,
     (pod, uid): (&str, &str),
-    (peer, admin): (&str, &str),
-    pod_owns_lease: bool,
+    peer_address: &str,
 ) -> edge::Options {
+    let fleet = &config.fleet;
     edge::Options {
         me: Me {
             fleet: fleet.name.as_str().into(),
             pod: PodName(pod.into()),
             pod_uid: uid.into(),
-            address: peer.into(),
+            address: peer_address.into(),
             region: fleet.region.as_str().into(),
             zone: fleet.zone().into(),
             weight: fleet.weight,
@@ -334,11 +326,13 @@ fn fleet_options(
             protocol: PROTOCOL,
             buckets: BUCKETS,
         },
-        admin: admin.into(),
+        admin: base.admin_address.to_string().into(),
         place: FleetNames {
             namespace: fleet.namespace.as_str().into(),
             release: fleet.name.as_str().into(),
-            owned: pod_owns_lease,
+            // With a kubeconfig this process runs outside the cluster, where no Pod stands for it: the
+            // garbage collector would take a Lease whose owner isn't there.
+            owned: config.api.kubeconfig.is_none(),
         },
         timing: Timing::default(),
         assign,
@@ -355,6 +349,7 @@ async fn forward_notices(mut notices: mpsc::Receiver<Vec<Notice>>, fleet: edge::
     }
 }
 
+/// Converts a notice of the engine for the coordination; `None` if it names an owner that can't be parsed.
 fn notice_to_input(notice: Notice) -> Option<Input> {
     Some(match notice {
         Notice::Released { bucket, epoch } => Input::Released { bucket, epoch },
@@ -378,10 +373,12 @@ fn notice_to_input(notice: Notice) -> Option<Input> {
 }
 
 impl Fleet for AdminView {
+    /// Returns the fleet as this replica sees it. Only its own entry has the gate and the backlog.
     fn status(&self) -> Status {
         let snapshot = self.fleet.snapshot();
         let leader = snapshot.leader.as_deref();
         let me = snapshot.holder.as_deref();
+        let gate = if snapshot.gate_open { "open" } else { "shut" };
         let members = snapshot.members.iter().map(|member| {
             let is_me = Some(&*member.holder) == me;
             Member {
@@ -394,10 +391,12 @@ impl Fleet for AdminView {
                 buckets: member.buckets,
                 epochs: member.epochs.clone(),
                 link: member.link.clone(),
-                gate: is_me.then(|| gate(snapshot.gate_open).to_owned()),
+                gate: is_me.then(|| gate.to_owned()),
                 backlog: is_me.then(|| self.engine.backlog()),
             }
         });
+        let shut_gates = self.readiness.waiting().into_iter();
+        let waits = shut_gates.map(|(gate, why)| format!("{} waits for {gate}: {why}", self.pod));
         Status {
             fleet: snapshot.fleet.clone(),
             region: self.region.clone(),
@@ -412,12 +411,7 @@ impl Fleet for AdminView {
             missing: self.engine.missing(),
             observations: self.engine.observations(),
             sources: self.engine.followers(),
-            waits: self
-                .readiness
-                .waiting()
-                .into_iter()
-                .map(|(gate, why)| format!("{} waits for {gate}: {why}", self.pod))
-                .collect(),
+            waits: waits.collect(),
         }
     }
 
@@ -441,12 +435,7 @@ fn member_state(member: &snapshot::Member) -> String {
     }
 }
 
-const fn gate(open: bool) -> &'static str {
-    if open { "open" } else { "shut" }
-}
-
-/// Passes the decisions of the code that coordinates the replicas on to this replica's engine, such as which buckets it
-/// owns.
+/// Passes the decisions of the coordination on to this replica's engine.
 #[derive(Debug)]
 struct EngineWork(engine::Handle);
 

@@ -2,7 +2,7 @@
 //! gateway's process again after its end, and the new process must not accept events.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io,
     path::{Path, PathBuf},
     sync::{
@@ -15,7 +15,9 @@ use std::{
 use rustix::process::{Signal, getpid, kill_process};
 use tracing::{error, info, warn};
 
+use super::{base::Base, ingress::Ingress, remove_if_exists, spawn_until_stopped};
 use base::{disk::write_private, tasks::Tasks};
+use config::Config;
 use journal::{Journal as _, wal::Wal};
 use ops::{
     admin::{
@@ -49,10 +51,11 @@ pub(super) struct GatewayRetirement {
     journal: Arc<Wal>,
     readiness: Readiness,
     tasks: Tasks,
-    /// Two times of a gateway that retires: how long it still accepts requests, and how long the requests that are
-    /// open then may go on.
-    drain: (Duration, Duration),
-    marker: PathBuf,
+    /// Time for which a retiring gateway still accepts requests.
+    notice: Duration,
+    /// Time for which the requests that are open after that may go on.
+    drain_time: Duration,
+    journal_dir: PathBuf,
     is_retiring: AtomicBool,
     /// True if the gateway gets no more events: it accepts no requests, and none is open.
     is_drained: Arc<AtomicBool>,
@@ -67,51 +70,47 @@ pub(super) fn is_retired(journal: &Path) -> bool {
 /// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started. `journal`
 /// is the folder of its journal. Returns whether it was retired.
 pub fn forget(journal: &Path) -> io::Result<bool> {
-    match fs::remove_file(journal.join(MARKER)) {
-        Ok(()) => File::open(journal)?.sync_all().map(|()| true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
+    let was_retired = remove_if_exists(&journal.join(MARKER))?;
+    if was_retired {
+        File::open(journal)?.sync_all()?;
     }
+    Ok(was_retired)
 }
 
 impl GatewayRetirement {
-    /// Prepares a running gateway for its retirement, after which it accepts no more events and can be removed.
-    /// `dir` is the folder of its journal. A gateway that was retired before its restart stays retired.
-    pub(super) fn new(
-        gateway: gateway::Handle,
-        journal: Arc<Wal>,
-        (readiness, tasks): (Readiness, Tasks),
-        config: &config::Gateway,
-        dir: &Path,
-    ) -> Self {
-        let notice = config.notice();
+    /// Prepares a running gateway for its retirement. One that was retired before its restart stays retired.
+    pub(super) fn new(config: &Config, ingress: &Ingress, base: &Base) -> Self {
+        let notice = config.gateway.notice();
         let retirement = Self {
-            gateway,
-            journal,
-            readiness,
-            tasks,
-            drain: (notice, config.drain_timeout.saturating_sub(notice)),
-            marker: dir.join(MARKER),
+            gateway: ingress.gateway.clone(),
+            journal: Arc::clone(&ingress.journal),
+            readiness: base.readiness.clone(),
+            tasks: base.tasks.clone(),
+            notice,
+            drain_time: config.gateway.drain_timeout.saturating_sub(notice),
+            journal_dir: config.journal_dir(),
             is_retiring: AtomicBool::new(false),
             is_drained: Arc::default(),
             exits_when_empty: AtomicBool::new(false),
         };
-        if is_retired(dir) {
+        if is_retired(&retirement.journal_dir) {
             warn!("this gateway is {RETIRED}");
             retirement.start_draining(Duration::ZERO);
         }
         retirement
     }
 
+    /// Lets the gateway accept requests for `notice`, and then drains it, in the background. Only the first call
+    /// counts.
     fn start_draining(&self, notice: Duration) {
         if self.is_retiring.swap(true, Ordering::Relaxed) {
             return;
         }
-        let (gateway, (_, drain)) = (self.gateway.clone(), self.drain);
+        let (gateway, drain_time) = (self.gateway.clone(), self.drain_time);
         let (is_drained, readiness) = (Arc::clone(&self.is_drained), self.readiness.clone());
         self.tasks.spawn("retirement", async move {
             gateway.leave(notice).await;
-            gateway.drain(drain).await;
+            gateway.drain(drain_time).await;
             readiness.gate(gateway::GATE).shut(RETIRED);
             is_drained.store(true, Ordering::Relaxed);
         });
@@ -135,16 +134,15 @@ impl Retiring for GatewayRetirement {
         }
     }
 
+    /// Marks the gateway as retired on disk, and drains it. With `end`, the process exits once its journal is empty.
     fn retire(&self, end: bool) -> io::Result<()> {
         // It may have been taken back a moment ago: then this process ends, and the next one must know.
-        if !self.marker.exists() {
-            write_private(&self.marker, MARKER_TEXT.as_bytes())?;
-            if let Some(dir) = self.marker.parent() {
-                File::open(dir)?.sync_all()?;
-            }
+        if !is_retired(&self.journal_dir) {
+            write_private(&self.journal_dir.join(MARKER), MARKER_TEXT.as_bytes())?;
+            File::open(&self.journal_dir)?.sync_all()?;
         }
         if !self.is_retiring.load(Ordering::Relaxed) {
-            let (notice, _) = self.drain;
+            let notice = self.notice;
             info!(
                 ?notice,
                 "retiring: accepts nothing more once balancers have noticed"
@@ -155,25 +153,19 @@ impl Retiring for GatewayRetirement {
             return Ok(());
         }
         let (journal, is_drained) = (Arc::clone(&self.journal), Arc::clone(&self.is_drained));
-        let stop = self.tasks.token();
-        self.tasks.spawn("retirement: end", async move {
-            let empty = async {
-                while !is_drained.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-                tokio::time::sleep(EXIT_DELAY).await;
-            };
-            if stop.run_until_cancelled(empty).await.is_some() {
-                info!("nothing waits in the journal any more: ending");
-                Self::terminate_process();
+        spawn_until_stopped(&self.tasks, "retirement: end", async move {
+            while !is_drained.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
+            tokio::time::sleep(EXIT_DELAY).await;
+            info!("nothing waits in the journal any more: ending");
+            Self::terminate_process();
         });
         Ok(())
     }
 
     fn undo(&self) -> io::Result<bool> {
-        let dir = self.marker.parent().unwrap_or_else(|| Path::new("."));
-        let was_retired = forget(dir)? || self.is_retiring.load(Ordering::Relaxed);
+        let was_retired = forget(&self.journal_dir)? || self.is_retiring.load(Ordering::Relaxed);
         if was_retired {
             // A gateway that has drained can't accept again in this process.
             info!("no longer retired: ending, to accept events after the next start");

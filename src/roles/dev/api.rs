@@ -7,7 +7,7 @@ use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use super::sample;
-use crate::roles::{error::Error, options};
+use crate::roles::error::Error;
 use base::{tasks::Tasks, time::Clock};
 use config::Config;
 use ops::kube::client;
@@ -43,17 +43,19 @@ impl ApiServer {
                 embedded: None,
             });
         }
-        let handle = embedded::Server::start(options::embedded(config, clock), tasks).await?;
+        let options = embedded::Options {
+            data_dir: Some(config.data_dir.join("api")),
+            bind: ([127, 0, 0, 1], config.api.port).into(),
+            clock: Arc::clone(clock),
+        };
+        let handle = embedded::Server::start(options, tasks).await?;
         handle.write_kubeconfig(&kubeconfig)?;
         let client = handle.client();
         sample::install_crds(&client).await?;
-        let url = handle
-            .address()
-            .map(|address| format!("https://{address}"))
-            .unwrap_or_default();
+        let url = handle.address().map(|address| format!("https://{address}"));
         Ok(Self {
             client,
-            url,
+            url: url.unwrap_or_default(),
             kubeconfig,
             embedded: Some(handle),
         })
@@ -68,9 +70,7 @@ impl ApiServer {
 
     /// Returns why the embedded API can't write its objects to disk.
     pub(super) fn failure(&self) -> String {
-        let embedded = self.embedded.as_ref();
-        embedded
-            .and_then(embedded::Handle::failure)
-            .unwrap_or_default()
+        let failure = self.embedded.as_ref().and_then(embedded::Handle::failure);
+        failure.unwrap_or_default()
     }
 }

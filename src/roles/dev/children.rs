@@ -12,7 +12,7 @@
 //! gone, however it went, the child reads the pipe's end and stops.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File, OpenOptions},
     io,
     path::{Path, PathBuf},
@@ -21,16 +21,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::{
     process::{Child, Command},
-    sync::{mpsc, watch},
+    sync::{Mutex, mpsc, watch},
 };
 use tracing::{info, warn};
 
 use crate::roles::{
-    core,
     error::{Error, write_failed},
+    remove_if_exists,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use coordination::names::PodName;
@@ -46,22 +47,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// dropped.
 const MAX_NOTICES: usize = 64;
 
-/// Settings that all child processes of `dev` have in common.
-#[derive(Clone, Debug)]
-pub(super) struct World {
-    /// Path of this program.
-    pub(super) program: PathBuf,
-    /// Flags for all children, each `--name=value`.
-    pub(super) flags: Vec<String>,
-    /// Folder that has the data directories of all child processes.
-    pub(super) dir: PathBuf,
-    /// Prefix of the child processes' Pod names; a number follows.
-    pub(super) prefix: &'static str,
-    /// Clock that gives the time at which a child process ended.
-    pub(super) clock: Arc<dyn Clock>,
-}
-
-/// A child process of `zen-fabric dev`, as `dev` lists it in the JSON file that its flag `--ready-file` names.
+/// A child process, as the ready file of `dev` lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct ChildInfo {
     pub(super) role: &'static str,
@@ -90,31 +76,35 @@ pub(super) enum Notice {
 }
 
 /// The child processes of `dev`.
-#[derive(Debug)]
 pub(super) struct Children {
-    list: Arc<watch::Sender<Vec<Option<ChildInfo>>>>,
-    list_changes: tokio::sync::Mutex<watch::Receiver<Vec<Option<ChildInfo>>>>,
-    notices: tokio::sync::Mutex<mpsc::Receiver<Notice>>,
-    /// Indices of the child processes that have been ready at least once.
-    ready: Arc<watch::Sender<BTreeSet<usize>>>,
+    shared: Arc<Shared>,
+    running_changes: Mutex<watch::Receiver<BTreeMap<u16, ChildInfo>>>,
+    notices: Mutex<mpsc::Receiver<Notice>>,
     count: usize,
+}
+
+/// Parts that the tasks of all Pods use.
+struct Shared {
+    program: PathBuf,
+    clock: Arc<dyn Clock>,
+    /// The child processes that run, by their Pod's index.
+    running: watch::Sender<BTreeMap<u16, ChildInfo>>,
+    /// Indices of the Pods that have been ready at least once.
+    ready: watch::Sender<BTreeSet<u16>>,
+    notices: mpsc::Sender<Notice>,
     tasks: Tasks,
 }
 
 /// A simulated Pod: `dev` starts its child process again whenever it ends, with the same name and data directory.
 struct Pod {
     name: PodName,
-    index: usize,
+    index: u16,
     dir: PathBuf,
     flags: Vec<String>,
-    world: World,
-    list: Arc<watch::Sender<Vec<Option<ChildInfo>>>>,
-    notices: mpsc::Sender<Notice>,
-    ready: Arc<watch::Sender<BTreeSet<usize>>>,
-    tasks: Tasks,
+    shared: Arc<Shared>,
 }
 
-/// Fields of the JSON file that a child process writes as soon as it is ready to process events.
+/// Fields of a child's ready file.
 #[derive(Debug, Deserialize)]
 struct Ready {
     pid: u32,
@@ -122,26 +112,29 @@ struct Ready {
 }
 
 impl Children {
-    /// Starts `count` child processes. `own_flags` returns the flags that one of them gets beside [`World::flags`].
-    ///
-    /// # Errors
-    /// A folder or file for a child process can't be created. No child process runs then.
+    /// Starts `count` cores, with their data directories in `parent_dir`. `flags_for` returns the flags of one of them.
+    /// After an error, no child process runs.
     pub(super) fn start(
-        world: &World,
         count: u16,
-        own_flags: impl Fn(&PodName) -> Result<Vec<String>, Error>,
+        parent_dir: &Path,
+        clock: Arc<dyn Clock>,
+        flags_for: impl Fn(&PodName) -> Result<Vec<String>, Error>,
     ) -> Result<Self, Error> {
-        let count = usize::from(count);
-        let tasks = Tasks::new();
-        let list = Arc::new(watch::Sender::new(vec![None; count]));
         let (notices, notice_receiver) = mpsc::channel(MAX_NOTICES);
-        let ready = Arc::new(watch::Sender::new(BTreeSet::new()));
-        let mut pods = Vec::with_capacity(count);
+        let shared = Arc::new(Shared {
+            program: std::env::current_exe()?,
+            clock,
+            running: watch::Sender::default(),
+            ready: watch::Sender::default(),
+            notices,
+            tasks: Tasks::new(),
+        });
+        let mut pods = Vec::new();
         for index in 0..count {
-            let name = PodName(format!("{}-{index}", world.prefix).into());
-            let dir = world.dir.join(&*name.0);
+            let name = PodName(format!("core-{index}").into());
+            let dir = parent_dir.join(&*name.0);
             let uid = pod_uid(&dir)?;
-            let mut flags = own_flags(&name)?;
+            let mut flags = flags_for(&name)?;
             flags.extend([
                 format!("--pod-name={name}"),
                 format!("--pod-uid={uid}"),
@@ -157,46 +150,40 @@ impl Children {
                 index,
                 dir,
                 flags,
-                world: world.clone(),
-                list: Arc::clone(&list),
-                notices: notices.clone(),
-                ready: Arc::clone(&ready),
-                tasks: tasks.clone(),
+                shared: Arc::clone(&shared),
             });
         }
         for pod in pods {
-            tasks.spawn("child", pod.run());
+            shared.tasks.spawn("child", pod.run());
         }
         Ok(Self {
-            list_changes: tokio::sync::Mutex::new(list.subscribe()),
-            list,
-            notices: tokio::sync::Mutex::new(notice_receiver),
-            ready,
-            count,
-            tasks,
+            running_changes: Mutex::new(shared.running.subscribe()),
+            shared,
+            notices: Mutex::new(notice_receiver),
+            count: count.into(),
         })
     }
 
     /// Waits until each child process has been ready once.
     pub(super) async fn ready(&self) {
-        let mut ready = self.ready.subscribe();
+        let mut ready = self.shared.ready.subscribe();
         // This can't fail: the sender is a field of this object.
         ready.wait_for(|ready| ready.len() >= self.count).await.ok();
     }
 
     /// Returns the child processes that run.
     pub(super) fn list(&self) -> Vec<ChildInfo> {
-        self.list.borrow().iter().flatten().cloned().collect()
+        self.shared.running.borrow().values().cloned().collect()
     }
 
     /// Waits until a child process starts or ends.
     pub(super) async fn changed(&self) {
-        let mut changes = self.list_changes.lock().await;
+        let mut changes = self.running_changes.lock().await;
         // This can't fail: the sender is a field of this object.
         changes.changed().await.ok();
     }
 
-    /// Returns the next message about an ended or restarted child process; waits for ever when all have stopped.
+    /// Returns the next message about an ended or restarted child process.
     pub(super) async fn notice(&self) -> Notice {
         match self.notices.lock().await.recv().await {
             Some(notice) => notice,
@@ -206,14 +193,14 @@ impl Children {
 
     /// Waits until a task that supervises a child process has panicked, and returns the task's name.
     pub(super) async fn broken(&self) -> &'static str {
-        self.tasks.broken().await
+        self.shared.tasks.broken().await
     }
 
     /// Sends SIGTERM to all child processes, so that they finish their work. A process that has not ended within
     /// `grace` is killed.
     pub(super) async fn stop(&self, grace: Duration) {
-        self.tasks.token().cancel();
-        if self.tasks.stop(grace).await.is_err() {
+        self.shared.tasks.token().cancel();
+        if self.shared.tasks.stop(grace).await.is_err() {
             // The runtime drops their tasks when it ends, which kills them.
             warn!("cores did not end in time and are killed");
         }
@@ -221,29 +208,13 @@ impl Children {
 }
 
 impl Pod {
+    /// Starts the Pod's process, and again after each end, until `dev` stops.
     async fn run(self) {
-        let stop = self.tasks.token();
+        let stop = self.shared.tasks.token();
         loop {
             match self.spawn() {
-                Ok(mut child) => {
-                    let pid = child.id().unwrap_or_default();
-                    self.publish_pid(Some(pid));
-                    let how = self.supervise(&mut child, pid).await;
-                    self.publish_pid(None);
-                    if let Some(how) = how {
-                        let notice = Notice::Died {
-                            pod: self.name.clone(),
-                            pid,
-                            how,
-                            at: self.world.clock.instant(),
-                        };
-                        // When the queue is full, so many lines wait that nobody misses this one.
-                        self.notices.try_send(notice).ok();
-                    }
-                }
-                Err(error) => {
-                    warn!(pod = %self.name, %error, "can't start a core; will retry");
-                }
+                Ok(child) => self.run_once(child).await,
+                Err(error) => warn!(pod = %self.name, %error, "can't start a core; will retry"),
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -252,19 +223,33 @@ impl Pod {
         }
     }
 
-    fn spawn(&self) -> io::Result<Child> {
-        let ready = self.dir.join("ready.json");
-        match fs::remove_file(&ready) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Ok(()) | Err(_) => {}
+    /// Lists a child process while it runs, and reports its end unless `dev` has stopped it.
+    async fn run_once(&self, mut child: Child) {
+        let Shared { running, clock, .. } = &*self.shared;
+        let pid = child.id().unwrap_or_default();
+        let (role, name) = ("core", self.name.to_string());
+        let info = ChildInfo { role, name, pid };
+        running.send_modify(|running| drop(running.insert(self.index, info)));
+        let exit = self.supervise(&mut child, pid).await;
+        running.send_modify(|running| drop(running.remove(&self.index)));
+        if let Some(how) = exit {
+            let (pod, at) = (self.name.clone(), clock.instant());
+            self.notify(Notice::Died { pod, pid, how, at });
         }
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.dir.join("log"))?;
-        Command::new(&self.world.program)
+    }
+
+    fn notify(&self, notice: Notice) {
+        // When the queue is full, so many lines wait that nobody misses this one.
+        self.shared.notices.try_send(notice).ok();
+    }
+
+    /// Starts the core's process, with its output appended to the Pod's log.
+    fn spawn(&self) -> io::Result<Child> {
+        remove_if_exists(&self.dir.join("ready.json"))?;
+        let path = self.dir.join("log");
+        let log = OpenOptions::new().create(true).append(true).open(path)?;
+        Command::new(&self.shared.program)
             .arg("core")
-            .args(&self.world.flags)
             .args(&self.flags)
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
@@ -277,7 +262,7 @@ impl Pod {
 
     /// Waits for the end of a child process. Returns `None` if `dev` has stopped it.
     async fn supervise(&self, child: &mut Child, pid: u32) -> Option<ExitStatus> {
-        let stop = self.tasks.token();
+        let stop = self.shared.tasks.token();
         // Held open as long as the child lives; `wait` would close it.
         let _input = child.stdin.take();
         let mut is_starting = true;
@@ -301,8 +286,7 @@ impl Pod {
         None
     }
 
-    /// Returns the name of the core in the child process `pid`, once the core has written its ready file. The name
-    /// is `pod#incarnation`, whose second part counts the starts of the core.
+    /// Returns `pod#incarnation` of the core in the child process `pid`, once it has written its ready file.
     fn holder(&self, pid: u32) -> Option<String> {
         let text = fs::read(self.dir.join("ready.json")).ok()?;
         let ready: Ready = serde_json::from_slice(&text).ok()?;
@@ -312,39 +296,20 @@ impl Pod {
     /// Reports that a child process works again after a restart. Its first start is not reported: `dev` says that
     /// it is ready.
     fn report_recovery(&self, holder: String, pid: u32) {
-        if !self
-            .ready
-            .send_if_modified(|ready| ready.insert(self.index))
-        {
-            self.notices
-                .try_send(Notice::Restarted { holder, pid })
-                .ok();
+        let ready = &self.shared.ready;
+        let is_first_start = ready.send_if_modified(|ready| ready.insert(self.index));
+        if !is_first_start {
+            self.notify(Notice::Restarted { holder, pid });
         }
-    }
-
-    fn publish_pid(&self, pid: Option<u32>) {
-        let listed = pid.map(|pid| ChildInfo {
-            role: core::ROLE,
-            name: self.name.to_string(),
-            pid,
-        });
-        self.list.send_modify(|list| {
-            if let Some(slot) = list.get_mut(self.index) {
-                *slot = listed;
-            }
-        });
     }
 }
 
 /// Sends SIGTERM to a child process, so that it finishes its work and ends.
 fn terminate(child: &Child) {
-    let pid = child
-        .id()
-        .and_then(|pid| i32::try_from(pid).ok())
-        .and_then(rustix::process::Pid::from_raw);
-    if let Some(pid) = pid {
+    let pid = child.id().and_then(|pid| i32::try_from(pid).ok());
+    if let Some(pid) = pid.and_then(Pid::from_raw) {
         // It may have ended meanwhile.
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).ok();
+        kill_process(pid, Signal::TERM).ok();
     }
 }
 

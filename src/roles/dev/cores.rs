@@ -1,12 +1,12 @@
 //! Runs the cores of `zen-fabric dev`: as child processes, or a single one in the process of `dev` itself.
 
-use std::{collections::VecDeque, fs, io, path::Path, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fs, path::Path, sync::Arc, time::Duration};
 
 use axum::Router;
 
 use super::{
     api::ApiServer,
-    children::{self, ChildInfo, Children, Notice, World},
+    children::{self, ChildInfo, Children, Notice},
     takeover::Takeovers,
 };
 use crate::roles::{
@@ -14,6 +14,7 @@ use crate::roles::{
     error::{Error, peer_failed, write_failed},
     ingress::{self, Ingress},
     map::MapWatch,
+    remove_if_exists,
     replica::{self, Replica},
 };
 use base::time::Clock;
@@ -24,15 +25,11 @@ use ops::{
 };
 use peer::{PeerIdentity, Role};
 
-/// Prefix of the names of the simulated Pods in which `dev` runs its cores, such as `core-0`.
-const PREFIX: &str = "core";
-
 /// Name of the readiness gate by which `dev` counts as not ready until each of its cores has been ready once.
 const GATE: &str = "cores";
 
 /// The cores that `dev` runs, in its own process or as child processes.
 pub(super) enum Cores {
-    /// The only core, which runs in the same process as the command `zen-fabric dev` itself.
     InProcess(Box<Replica>),
     Children(Box<ChildCores>),
 }
@@ -63,6 +60,7 @@ pub(super) fn gates(fleet: &config::Fleet) -> Vec<&'static str> {
 }
 
 impl Cores {
+    /// Starts the cores, each with a certificate of a new CA: a single one in this process, several as child processes.
     pub(super) async fn start(
         loaded: &Loaded,
         base: &Base,
@@ -82,10 +80,10 @@ impl Cores {
         let dir = config.data_dir.join(config::CORES_DIR);
         remove_admin_urls(&dir)?;
         if config.fleet.replicas == 1 {
-            let pod = format!("{PREFIX}-0");
-            let uid = children::pod_uid(&dir.join(&pod))?;
-            let files = issue(Role::Core, Some(&pod))?;
-            let (client, pod) = (api.client.clone(), (&*pod, &*uid));
+            let pod = "core-0";
+            let uid = children::pod_uid(&dir.join(pod))?;
+            let files = issue(Role::Core, Some(pod))?;
+            let (client, pod) = (api.client.clone(), (pod, &*uid));
             let replica =
                 Replica::start_in_process(config, base, client, pod, files, ingress).await?;
             return Ok(Self::InProcess(Box::new(replica)));
@@ -103,20 +101,15 @@ impl Cores {
             "--peer-port=0".to_owned(),
             "--admin-port=0".to_owned(),
         ]);
-        let world = World {
-            program: std::env::current_exe()?,
-            flags,
-            dir,
-            prefix: PREFIX,
-            clock: Arc::clone(&base.clock),
-        };
-        let children = Children::start(&world, config.fleet.replicas, |pod| {
+        let clock = Arc::clone(&base.clock);
+        let children = Children::start(config.fleet.replicas, &dir, clock, |pod| {
             let files = issue(Role::Core, Some(&pod.0))?;
-            Ok(vec![
+            let peer_flags = [
                 format!("--peer-ca={}", files.ca.display()),
                 format!("--peer-cert={}", files.certificate.display()),
                 format!("--peer-key={}", files.key.display()),
-            ])
+            ];
+            Ok([&flags[..], &peer_flags].concat())
         })?;
         let messages = TakeoverMessages {
             takeovers: Takeovers::default(),
@@ -134,22 +127,19 @@ impl Cores {
 
     /// Returns the admin port's routes of a core that runs in the process of `dev`. A core in a child process has
     /// an admin port of its own.
-    pub(super) fn routes(&self, token: Token) -> Option<Router> {
+    pub(super) fn routes(&self, token: Token) -> Router {
         match self {
-            Self::InProcess(replica) => Some(replica.routes(token)),
-            Self::Children(_) => None,
+            Self::InProcess(replica) => replica.routes(token),
+            Self::Children(_) => Router::new(),
         }
     }
 
     /// Waits until each core has been ready once.
     pub(super) async fn ready(&self) {
-        match self {
-            // Its gates are among those of this process, for which the caller waits, too.
-            Self::InProcess(_) => {}
-            Self::Children(cores) => {
-                cores.children.ready().await;
-                cores.gate.open();
-            }
+        // The gates of a core in this process are among those for which the caller waits, too.
+        if let Self::Children(cores) = self {
+            cores.children.ready().await;
+            cores.gate.open();
         }
     }
 
@@ -203,44 +193,33 @@ fn remove_admin_urls(dir: &Path) -> Result<(), Error> {
     };
     for entry in entries.flatten() {
         let path = entry.path().join(URL_FILE);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(write_failed(&path)(error));
-            }
-            Ok(()) | Err(_) => {}
-        }
+        remove_if_exists(&path).map_err(write_failed(&path))?;
     }
     Ok(())
 }
 
 impl ChildCores {
+    /// Returns the next line about a core that has ended or works again, or about a completed takeover.
     async fn next_message(&self) -> String {
         let mut messages = self.messages.lock().await;
         loop {
             if let Some(line) = messages.lines.pop_front() {
                 return line;
             }
-            let TakeoverMessages {
-                takeovers,
-                map,
-                fleet,
-                lines,
-            } = &mut *messages;
+
             tokio::select! {
-                notice = self.children.notice() => lines.push_back(match notice {
+                notice = self.children.notice() => return match notice {
                     Notice::Died { pod, pid, how, at } => {
-                        takeovers.record_death(&pod, at);
+                        messages.takeovers.record_death(&pod, at);
                         format!("{pod} (pid {pid}) ended: {how}")
                     }
                     Notice::Restarted { holder, pid } => format!("{holder} (pid {pid}) works"),
-                }),
-                Ok(()) = map.changed() => {
-                    let now = self.clock.instant();
-                    let newest = map.borrow_and_update();
-                    let completed = newest.as_ref().map(|map| takeovers.observe_map(map, now));
-                    for takeover in completed.iter().flatten() {
-                        fleet.tell(self.clock.now(), takeover.to_string());
-                        lines.push_back(takeover.to_string());
+                },
+                Ok(()) = messages.map.changed() => {
+                    let Some(map) = messages.map.borrow_and_update().clone() else { continue };
+                    for takeover in messages.takeovers.observe_map(&map, self.clock.instant()) {
+                        messages.fleet.tell(self.clock.now(), takeover.to_string());
+                        messages.lines.push_back(takeover.to_string());
                     }
                 }
             }

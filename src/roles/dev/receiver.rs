@@ -28,10 +28,7 @@ pub(super) struct Receiver {
 /// machine.
 pub(super) fn loopback_networks() -> Vec<IpNet> {
     let networks = ["127.0.0.0/8", "::1/128"];
-    networks
-        .iter()
-        .filter_map(|text| text.parse().ok())
-        .collect()
+    networks.iter().flat_map(|text| text.parse()).collect()
 }
 
 impl Receiver {
@@ -40,12 +37,10 @@ impl Receiver {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
         let url = format!("http://{}/", listener.local_addr()?);
         let (sender, messages) = mpsc::channel(MAX_MESSAGES);
-        let router = Router::new()
-            .route("/", post(receive_message))
-            .with_state(sender);
+        let router = Router::new().route("/", post(receive_message));
         let stop = tasks.token();
         tasks.spawn("dev: chat", async move {
-            let serving = axum::serve(listener, router);
+            let serving = axum::serve(listener, router.with_state(sender));
             if let Err(error) = serving.with_graceful_shutdown(stop.cancelled_owned()).await {
                 warn!(%error, "the chat of the sample Destination takes nothing more");
             }
@@ -81,16 +76,11 @@ fn terminal_text(message: &Value) -> String {
     let blocks = message.get("blocks").and_then(Value::as_array);
     let texts = blocks.into_iter().flatten();
     let texts = texts.filter_map(|block| block.pointer("/text/text")?.as_str());
-    let lines = texts.flat_map(str::lines).map(|line| {
-        let plain = line
-            .chars()
-            .map(|char| if char.is_control() { ' ' } else { char });
-        format!("\n{LINE_PREFIX}{}", plain.collect::<String>())
-    });
-    format!(
-        "the Destination terminal sends:{}",
-        lines.collect::<String>()
-    )
+    let mut text = "the Destination terminal sends:".to_owned();
+    for line in texts.flat_map(str::lines) {
+        text.extend(["\n", LINE_PREFIX, &line.replace(char::is_control, " ")]);
+    }
+    text
 }
 
 #[cfg(test)]

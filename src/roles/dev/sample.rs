@@ -10,7 +10,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource, ResourceExt as _,
-    api::{ObjectMeta, Patch, PatchParams, PostParams},
+    api::{Patch, PatchParams, PostParams},
     runtime::wait::{await_condition, conditions::is_crd_established},
 };
 use rand::RngExt as _;
@@ -44,47 +44,33 @@ const ESTABLISH_WITHIN: Duration = Duration::from_secs(30);
 /// Reason why the CRDs or the sample objects could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A CRD could not be installed.
     #[error("cannot install the kind {name}")]
     Install {
-        /// Name of the CRD that could not be installed.
         name: String,
-        /// Error of the request to the API server that should install the CRD.
         #[source]
         source: kube::Error,
     },
-    /// A CRD was installed, but the API server does not serve its kind.
     #[error(
         "the kind {name} was installed, but the API server does not serve it after {ESTABLISH_WITHIN:?}"
     )]
-    NotEstablished {
-        /// The CRD's name.
-        name: String,
-    },
-    /// The cluster lacks this project's CRDs, and `--install-crds` was not given.
+    NotEstablished { name: String },
     #[error(
         "the API server does not know the kind {name}: install it with `zen-fabric crd | kubectl apply -f -`, or start with --install-crds"
     )]
-    NotInstalled {
-        /// The CRD's name.
-        name: String,
-    },
-    /// An object of the sample, with which `dev` lets new users send events at once, could not be created or read.
+    NotInstalled { name: String },
     #[error("cannot {attempt} {object}")]
     Sample {
         attempt: &'static str,
         object: String,
-        /// Answer of the API server.
         #[source]
         source: kube::Error,
     },
-    /// The sample Ingestor in this binary is no valid YAML.
     #[error("the sample Ingestor of this build is not valid YAML: {0}")]
     Malformed(String),
 }
 
 /// Installs this project's CRDs, or replaces older versions of them, and waits until all their kinds are served.
-pub(super) async fn install_crds(client: &Client) -> Result<(), Error> {
+pub(in crate::roles) async fn install_crds(client: &Client) -> Result<(), Error> {
     let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
     for mut crd in api::crds() {
         let name = crd.name_any();
@@ -92,23 +78,19 @@ pub(super) async fn install_crds(client: &Client) -> Result<(), Error> {
             name: name.clone(),
             source,
         };
-        match crds.get_opt(&name).await.map_err(install)? {
-            None => crds
-                .create(&PostParams::default(), &crd)
-                .await
-                .map_err(install)?,
+        let params = PostParams::default();
+        let written = match crds.get_opt(&name).await.map_err(install)? {
+            None => crds.create(&params, &crd).await,
             Some(existing) => {
                 crd.metadata.resource_version = existing.metadata.resource_version;
-                crds.replace(&name, &PostParams::default(), &crd)
-                    .await
-                    .map_err(install)?
+                crds.replace(&name, &params, &crd).await
             }
         };
+        written.map_err(install)?;
         let established = await_condition(crds.clone(), &name, is_crd_established());
-        match tokio::time::timeout(ESTABLISH_WITHIN, established).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(_)) | Err(_) => return Err(Error::NotEstablished { name }),
-        }
+        let Ok(Ok(_)) = tokio::time::timeout(ESTABLISH_WITHIN, established).await else {
+            return Err(Error::NotEstablished { name });
+        };
     }
     Ok(())
 }
@@ -118,12 +100,10 @@ pub(super) async fn require_crds(client: &Client) -> Result<(), Error> {
     let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
     for crd in api::crds() {
         let name = crd.name_any();
-        let found = crds.get_opt(&name).await.map_err(|source| Error::Install {
-            name: name.clone(),
-            source,
-        })?;
-        if found.is_none() {
-            return Err(Error::NotInstalled { name });
+        match crds.get_opt(&name).await {
+            Ok(Some(_)) => {}
+            Ok(None) => return Err(Error::NotInstalled { name }),
+            Err(source) => return Err(Error::Install { name, source }),
         }
     }
     Ok(())
@@ -156,11 +136,8 @@ pub(super) fn seed<'a>(
 
 async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
-    let found = namespaces
-        .get_opt(NAMESPACE)
-        .await
-        .map_err(sample_error("read the namespace", NAMESPACE))?;
-    let namespace = match found {
+    let stored = namespaces.get_opt(NAMESPACE).await;
+    let namespace = match stored.map_err(sample_error("read the namespace", NAMESPACE))? {
         Some(namespace) => namespace,
         None => namespaces
             .create(&PostParams::default(), &new_namespace())
@@ -211,23 +188,10 @@ async fn point_destination_at(
     secrets: &Api<Secret>,
     chat_url: &str,
 ) -> Result<(), Error> {
-    let found = destinations.get_opt(CHAT).await;
-    if found
-        .map_err(sample_error("read the Destination", CHAT))?
-        .is_some()
-    {
-        create_if_missing(
-            secrets,
-            CHAT,
-            Secret {
-                metadata: ObjectMeta {
-                    name: Some(CHAT.to_owned()),
-                    ..ObjectMeta::default()
-                },
-                ..Secret::default()
-            },
-        )
-        .await?;
+    let destination = destinations.get_opt(CHAT).await;
+    let destination = destination.map_err(sample_error("read the Destination", CHAT))?;
+    if destination.is_some() {
+        create_if_missing(secrets, CHAT, named(CHAT)).await?;
         let url = Patch::Merge(json!({ "stringData": { "url": chat_url } }));
         let written = secrets.patch(CHAT, &PatchParams::default(), &url).await;
         written.map_err(sample_error("write the Secret", CHAT))?;
@@ -236,18 +200,17 @@ async fn point_destination_at(
 }
 
 /// Creates the namespace `name`, unless it exists. The objects of the fleet, such as its Leases, are in it.
-pub(super) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), Error> {
-    let namespace = Namespace {
-        metadata: ObjectMeta {
-            name: Some(name.to_owned()),
-            ..ObjectMeta::default()
-        },
-        ..Namespace::default()
-    };
-    create_if_missing(&Api::all(client.clone()), name, namespace).await
+pub(in crate::roles) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), Error> {
+    create_if_missing::<Namespace>(&Api::all(client.clone()), name, named(name)).await
 }
 
-/// Creates an object, unless one of its name exists.
+/// Returns an object that has only a name.
+fn named<K: Resource + Default>(name: &str) -> K {
+    let mut object = K::default();
+    object.meta_mut().name = Some(name.to_owned());
+    object
+}
+
 async fn create_if_missing<K>(api: &Api<K>, name: &str, object: K) -> Result<(), Error>
 where
     K: Resource + Clone + std::fmt::Debug + Serialize + DeserializeOwned,
@@ -269,23 +232,15 @@ fn sample_error(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error)
     }
 }
 
+/// Returns the sample's namespace, marked as half-made.
 fn new_namespace() -> Namespace {
-    Namespace {
-        metadata: ObjectMeta {
-            name: Some(NAMESPACE.to_owned()),
-            annotations: Some(
-                [
-                    (PROGRESS.to_owned(), BEGUN.to_owned()),
-                    // The files of samples have this namespace, too. `kubectl apply` removes the fields that
-                    // this annotation lists and the file lacks: none.
-                    (LAST_APPLIED.to_owned(), "{}\n".to_owned()),
-                ]
-                .into(),
-            ),
-            ..ObjectMeta::default()
-        },
-        ..Namespace::default()
-    }
+    let mut namespace: Namespace = named(NAMESPACE);
+    let annotations = namespace.annotations_mut();
+    annotations.insert(PROGRESS.to_owned(), BEGUN.to_owned());
+    // The files of samples have this namespace, too. `kubectl apply` removes the fields that this annotation lists
+    // and the file lacks: none.
+    annotations.insert(LAST_APPLIED.to_owned(), "{}\n".to_owned());
+    namespace
 }
 
 /// Returns the value of the sample's Secret, unless a user has replaced the generated one.
@@ -341,15 +296,10 @@ fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
 fn new_secret() -> Secret {
     let bytes: [u8; 20] = rand::rng().random();
     let value = hex(&bytes);
-    Secret {
-        metadata: ObjectMeta {
-            name: Some(SECRET.to_owned()),
-            annotations: Some([(DIGEST.to_owned(), digest_of(&value))].into()),
-            ..ObjectMeta::default()
-        },
-        string_data: Some([(SECRET_KEY.to_owned(), value)].into()),
-        ..Secret::default()
-    }
+    let mut secret: Secret = named(SECRET);
+    secret.metadata.annotations = Some([(DIGEST.to_owned(), digest_of(&value))].into());
+    secret.string_data = Some([(SECRET_KEY.to_owned(), value)].into());
+    secret
 }
 
 #[cfg(test)]

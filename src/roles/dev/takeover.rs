@@ -28,18 +28,15 @@ pub(super) struct Takeovers {
 struct Death {
     pod: PodName,
     noticed_at: Instant,
-    /// Buckets that the dead core owned, each with the name of the owner at that time, `pod#incarnation`. A restarted
-    /// core has the same Pod name and another incarnation.
-    buckets: Vec<(Bucket, Holder)>,
+    /// Buckets that the dead core owned, each with its holder then. A restarted core is another holder.
+    buckets: BTreeMap<Bucket, Holder>,
 }
 
 /// A completed takeover: all buckets of a core that died have new owners, which are other cores or the same core after
 /// its restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
-    /// Name of the Pod whose core died.
     pub(super) pod: PodName,
-    /// Number of buckets that the dead core owned.
     pub(super) buckets: usize,
     /// The new owners, each with the number of the dead core's buckets that it has.
     pub(super) new_owners: BTreeMap<Holder, usize>,
@@ -50,12 +47,8 @@ pub(super) struct Takeover {
 impl Takeovers {
     /// Records that a core died, and which buckets are to be taken over.
     pub(super) fn record_death(&mut self, pod: &PodName, now: Instant) {
-        let buckets: Vec<(Bucket, Holder)> = self
-            .owners
-            .iter()
-            .filter(|(_, owner)| owner.pod == *pod)
-            .map(|(bucket, owner)| (*bucket, owner.clone()))
-            .collect();
+        let mut buckets = self.owners.clone();
+        buckets.retain(|_, owner| owner.pod == *pod);
         // When a pod dies again before its buckets have other owners, its first death counts.
         let is_pending = self.pending.iter().any(|death| death.pod == *pod);
         if !buckets.is_empty() && !is_pending {
@@ -67,8 +60,7 @@ impl Takeovers {
         }
     }
 
-    /// Records a new version of the `ShardMap`, which assigns buckets to cores. Returns a report for each dead core
-    /// whose buckets now all have new owners.
+    /// Records a new version of the `ShardMap`, and returns the takeovers that it completes.
     pub(super) fn observe_map(&mut self, map: &ShardMapSpec, now: Instant) -> Vec<Takeover> {
         let owners = map.grants.iter();
         self.owners = owners
@@ -81,7 +73,7 @@ impl Takeovers {
             for (bucket, dead_owner) in &death.buckets {
                 match owners.get(bucket) {
                     Some(owner) if owner != dead_owner => {
-                        *new_owners.entry(owner.clone()).or_default() += 1
+                        *new_owners.entry(owner.clone()).or_default() += 1;
                     }
                     Some(_) | None => return true,
                 }
@@ -100,17 +92,14 @@ impl Takeovers {
 
 impl fmt::Display for Takeover {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let heirs: Vec<String> = self
-            .new_owners
-            .iter()
-            .map(|(heir, count)| format!("{heir} ({count})"))
-            .collect();
+        let shares = self.new_owners.iter();
+        let shares = shares.map(|(owner, count)| format!("{owner} ({count})"));
         write!(
             f,
             "the {} buckets of {} are owned by {} after {} ms",
             self.buckets,
             self.pod,
-            heirs.join(" and "),
+            shares.collect::<Vec<_>>().join(" and "),
             self.duration.as_millis()
         )
     }
@@ -118,7 +107,6 @@ impl fmt::Display for Takeover {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
     use base::{
@@ -156,25 +144,17 @@ mod tests {
         let start = SystemClock.instant();
         let at = |ms| start + Duration::from_millis(ms);
         let mut takeovers = Takeovers::default();
-        assert_eq!(
-            takeovers.observe_map(&map(1, &["a#1", "b#1", "b#1"]), at(0)),
-            []
-        );
-        takeovers.record_death(&PodName(Arc::from("b")), at(10));
+        takeovers.observe_map(&map(1, &["a#1", "b#1", "b#1"]), at(0));
+        takeovers.record_death(&PodName("b".into()), at(10));
+        let mut observe = |version, owners, ms| {
+            let completed = takeovers.observe_map(&map(version, owners), at(ms));
+            Vec::from_iter(completed.iter().map(ToString::to_string))
+        };
         // Half of it is no takeover.
-        assert_eq!(
-            takeovers.observe_map(&map(2, &["a#1", "a#1", "b#1"]), at(50)),
-            []
-        );
-        let done = takeovers.observe_map(&map(3, &["a#1", "a#1", "c#1"]), at(210));
-        assert_eq!(
-            done.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            ["the 2 buckets of b are owned by a#1 (1) and c#1 (1) after 200 ms"]
-        );
-        assert_eq!(
-            takeovers.observe_map(&map(4, &["a#1", "a#1", "c#1"]), at(300)),
-            []
-        );
+        assert!(observe(2, &["a#1", "a#1", "b#1"], 50).is_empty());
+        let text = "the 2 buckets of b are owned by a#1 (1) and c#1 (1) after 200 ms";
+        assert_eq!(observe(3, &["a#1", "a#1", "c#1"], 210), [text]);
+        assert!(observe(4, &["a#1", "a#1", "c#1"], 300).is_empty());
     }
 
     #[test]
@@ -182,8 +162,8 @@ mod tests {
         let start = SystemClock.instant();
         let mut takeovers = Takeovers::default();
         takeovers.observe_map(&map(1, &["b#1"]), start);
-        takeovers.record_death(&PodName(Arc::from("c")), start);
-        takeovers.record_death(&PodName(Arc::from("b")), start);
+        takeovers.record_death(&PodName("c".into()), start);
+        takeovers.record_death(&PodName("b".into()), start);
         let done = takeovers.observe_map(&map(2, &["b#2"]), start);
         assert_eq!(done.len(), 1);
         assert_eq!(done[0].new_owners, BTreeMap::from([(holder("b#2"), 1)]));

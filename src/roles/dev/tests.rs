@@ -18,7 +18,7 @@ async fn running(data: &Path) -> Running {
     Box::pin(start(&loaded, gateway)).await.unwrap()
 }
 
-fn cut(running: &Running) {
+fn cancel_tasks(running: &Running) {
     for tasks in [&running.ingress.tasks, &running.api_tasks] {
         tasks.token().cancel();
     }
@@ -35,16 +35,14 @@ async fn panic_or_stopped_engine_ends_process() {
     }
     running.cores.stop(Duration::from_secs(60)).await;
     assert!(matches!(running.broken().await, Error::EngineStopped));
-    running
-        .base
-        .tasks
-        .spawn("planted", async { panic!("planted") });
-    assert_eq!(running.base.tasks.broken().await, "planted");
+    let tasks = &running.base.tasks;
+    tasks.spawn("planted", async { panic!("planted") });
+    assert_eq!(tasks.broken().await, "planted");
     let Error::Panicked(task) = running.broken().await else {
         panic!("a panic is told before what follows from it");
     };
     assert_eq!(task, "planted");
-    cut(&running);
+    cancel_tasks(&running);
 }
 
 #[tokio::test]
@@ -55,10 +53,7 @@ async fn failed_api_log_ends_process() {
     running.api.embedded.as_ref().unwrap().broken().cancel();
     assert!(matches!(running.broken().await, Error::ApiFailed(_)));
     let waiting = running.base.readiness.waiting();
-    assert!(
-        waiting.iter().any(|(gate, _)| *gate == "api"),
-        "{waiting:?}"
-    );
-    cut(&running);
+    assert!(waiting.iter().any(|(gate, _)| *gate == "api"));
+    cancel_tasks(&running);
     running.cores.stop(Duration::from_secs(60)).await;
 }

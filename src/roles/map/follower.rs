@@ -20,7 +20,7 @@ pub(super) struct Follower {
     newest: Option<(Arc<str>, Arc<ShardMapSpec>)>,
     /// UIDs of earlier `ShardMap` objects: an API server that lags may show them again.
     deleted_uids: VecDeque<Arc<str>>,
-    /// Reason why the last received `ShardMap` was refused; `None` if it was not refused.
+    /// `None`: the last received map wasn't refused.
     last_rejection: Option<MapRejection>,
 }
 
@@ -28,15 +28,15 @@ pub(super) struct Follower {
 /// API server that lags still shows them; none lags so far that it shows an older one.
 const MAX_DELETED_UIDS: usize = 16;
 
-/// Reason why a received `ShardMap` is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum MapRejection {
-    /// The received `ShardMap` differs from the current one, but isn't newer. Or it is an earlier object, which was
-    /// deleted before the current one was created.
-    Older,
-    /// The received `ShardMap` can't be read, or its version, its buckets or its term (the number of the leadership
-    /// that wrote it) are out of bounds.
-    Unreadable,
+base::with_names! {
+    /// Reason why a received `ShardMap` is refused.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(super) enum MapRejection: label {
+        /// It differs from the current one, but isn't newer. Or it is an earlier object, which was deleted.
+        Older = "older",
+        /// It can't be read, or its version, its buckets or its term are out of bounds.
+        Unreadable = "unreadable",
+    }
 }
 
 /// Result of comparing a received `ShardMap` with the current one.
@@ -44,32 +44,18 @@ pub(super) enum MapRejection {
 pub(super) enum MapNews {
     /// The map is accepted, and is the current one from then on.
     Newer(Arc<ShardMapSpec>),
-    /// The received `ShardMap` is equal to the last accepted one, so nothing changes.
     Same,
     /// The received `ShardMap` is refused, and the gateway keeps the current one.
     Refused {
         why: MapRejection,
-        /// Reason why this gateway refuses the received `ShardMap`, in words, for the log.
         message: Arc<str>,
-        /// True if the refusal is to be logged. It is false if the last received `ShardMap` was refused for the same
-        /// reason, so that the log does not repeat it.
+        /// False if the previous map was refused for the same reason, so that the log does not repeat it.
         is_first: bool,
     },
 }
 
-impl MapRejection {
-    pub(super) const ALL: [Self; 2] = [Self::Older, Self::Unreadable];
-
-    /// Returns the name of the reason in the metric of refused `ShardMap`s.
-    pub(super) const fn label(self) -> &'static str {
-        match self {
-            Self::Older => "older",
-            Self::Unreadable => "unreadable",
-        }
-    }
-}
-
 impl Follower {
+    /// Accepts a received map if it is sound, and newer than the current one or of a new object.
     pub(super) fn observe(&mut self, stored: Stored) -> MapNews {
         let map = match stored.record {
             Record::Map(map) => map,
@@ -125,11 +111,8 @@ impl Follower {
 mod tests {
     use serde_json::json;
 
-    use super::*;
-    use coordination::{
-        names::{Holder, PodName, REACHABLE},
-        text::read,
-    };
+    use super::{MapRejection::*, *};
+    use coordination::{names::REACHABLE, text::read};
 
     fn map(version: u64) -> ShardMapSpec {
         read(&json!({
@@ -139,18 +122,19 @@ mod tests {
         .unwrap()
     }
 
-    fn refused(news: MapNews) -> Option<(MapRejection, bool)> {
-        match news {
-            MapNews::Refused {
-                why,
-                is_first: first,
-                ..
-            } => Some((why, first)),
-            MapNews::Newer(_) | MapNews::Same => None,
-        }
+    fn accepted(version: u64) -> MapNews {
+        MapNews::Newer(Arc::new(map(version)))
     }
 
-    fn of(uid: &str, record: Record) -> Stored {
+    #[track_caller]
+    fn assert_refused(news: MapNews, reason: MapRejection, is_logged: bool) {
+        let MapNews::Refused { why, is_first, .. } = news else {
+            panic!("{news:?}");
+        };
+        assert_eq!((why, is_first), (reason, is_logged));
+    }
+
+    fn stored(uid: &str, record: Record) -> Stored {
         Stored {
             record,
             resource_version: "1".into(),
@@ -161,39 +145,30 @@ mod tests {
     #[test]
     fn only_newer_versions_are_followed() {
         let mut follower = Follower::default();
-        let mut observe = |map: ShardMapSpec| follower.observe(of("a", Record::Map(Arc::new(map))));
-        assert_eq!(observe(map(5)), MapNews::Newer(Arc::new(map(5))));
+        let mut observe =
+            |map: ShardMapSpec| follower.observe(stored("a", Record::Map(Arc::new(map))));
+        assert_eq!(observe(map(5)), accepted(5));
         assert_eq!(observe(map(5)), MapNews::Same);
         let mut other = map(5);
-        other.leader = Holder {
-            pod: PodName("core-1".into()),
-            incarnation: 1,
-        };
-        assert_eq!(refused(observe(other)), Some((MapRejection::Older, true)));
-        assert_eq!(refused(observe(map(4))), Some((MapRejection::Older, false)));
-        assert_eq!(observe(map(6)), MapNews::Newer(Arc::new(map(6))));
-        assert_eq!(refused(observe(map(5))), Some((MapRejection::Older, true)));
+        other.leader = "core-1#1".parse().unwrap();
+        assert_refused(observe(other), Older, true);
+        assert_refused(observe(map(4)), Older, false);
+        assert_eq!(observe(map(6)), accepted(6));
+        assert_refused(observe(map(5)), Older, true);
     }
 
     #[test]
     fn recreated_map_replaces_the_old_one() {
         let mut follower = Follower::default();
         let mut observe =
-            |uid: &str, version| follower.observe(of(uid, Record::Map(Arc::new(map(version)))));
-        let newer = |version| MapNews::Newer(Arc::new(map(version)));
-        assert_eq!(observe("a", 900), newer(900));
-        assert_eq!(observe("b", 1), newer(1));
-        assert_eq!(
-            refused(observe("a", 900)),
-            Some((MapRejection::Older, true))
-        );
-        assert_eq!(
-            refused(observe("a", 901)),
-            Some((MapRejection::Older, false))
-        );
-        assert_eq!(observe("b", 2), newer(2));
+            |uid: &str, version| follower.observe(stored(uid, Record::Map(Arc::new(map(version)))));
+        assert_eq!(observe("a", 900), accepted(900));
+        assert_eq!(observe("b", 1), accepted(1));
+        assert_refused(observe("a", 900), Older, true);
+        assert_refused(observe("a", 901), Older, false);
+        assert_eq!(observe("b", 2), accepted(2));
         for n in 0..2 * u64::try_from(MAX_DELETED_UIDS).unwrap() {
-            assert_eq!(observe(&format!("c{n}"), 3), newer(3));
+            assert_eq!(observe(&format!("c{n}"), 3), accepted(3));
         }
         assert!(follower.deleted_uids.len() <= MAX_DELETED_UIDS);
     }
@@ -201,18 +176,15 @@ mod tests {
     #[test]
     fn invalid_map_is_rejected() {
         let mut follower = Follower::default();
-        let mut observe = |record| follower.observe(of("a", record));
+        let mut observe = |record| follower.observe(stored("a", record));
         let unreadable = || Record::Malformed("spec.buckets: is 7".into());
-        let first = observe(unreadable());
-        assert_eq!(refused(first), Some((MapRejection::Unreadable, true)));
-        let again = observe(unreadable());
-        assert_eq!(refused(again), Some((MapRejection::Unreadable, false)));
+        assert_refused(observe(unreadable()), Unreadable, true);
+        assert_refused(observe(unreadable()), Unreadable, false);
         // No leader could write a higher version, and nobody would follow what comes after it.
         let highest = observe(Record::Map(Arc::new(map(REACHABLE))));
-        assert_eq!(refused(highest), Some((MapRejection::Unreadable, false)));
+        assert_refused(highest, Unreadable, false);
         let fine = observe(Record::Map(Arc::new(map(7))));
-        assert_eq!(fine, MapNews::Newer(Arc::new(map(7))));
-        let anew = observe(unreadable());
-        assert_eq!(refused(anew), Some((MapRejection::Unreadable, true)));
+        assert_eq!(fine, accepted(7));
+        assert_refused(observe(unreadable()), Unreadable, true);
     }
 }

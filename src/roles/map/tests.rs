@@ -1,36 +1,11 @@
-use std::{net::SocketAddr, time::Duration};
+use std::time::Duration;
 
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use super::*;
-use api::crds;
-use base::time::SystemClock;
-use embedded::{Options, Server};
+use crate::roles::dev::sample::{ensure_namespace, install_crds};
 use ops::metrics;
-
-async fn api(tasks: &Tasks) -> Client {
-    // Another test may have installed it.
-    drop(rustls::crypto::aws_lc_rs::default_provider().install_default());
-    let options = Options {
-        data_dir: None,
-        bind: SocketAddr::from(([127, 0, 0, 1], 0)),
-        clock: Arc::new(SystemClock),
-    };
-    let client = Server::start(options, tasks).await.unwrap().client();
-    for crd in crds() {
-        let api: Api<_> = Api::all(client.clone());
-        api.create(&PostParams::default(), &crd).await.unwrap();
-    }
-    let namespace =
-        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "zen-system" } });
-    let api: Api<k8s_openapi::api::core::v1::Namespace> = Api::all(client.clone());
-    let namespace = serde_json::from_value(namespace).unwrap();
-    api.create(&PostParams::default(), &namespace)
-        .await
-        .unwrap();
-    client
-}
 
 fn map(version: u64, epochs: &Value) -> Value {
     json!({
@@ -53,25 +28,18 @@ async fn create(api: &Api<DynamicObject>, version: u64) {
 #[tokio::test]
 async fn follows_recreated_map_and_counts_rejections() {
     let tasks = Tasks::new();
-    let client = api(&tasks).await;
+    let server = embedded::Server::in_memory(Arc::new(SystemClock), &tasks);
+    let client = server.client();
+    install_crds(&client).await.unwrap();
+    ensure_namespace(&client, "zen-system").await.unwrap();
     let registry = Registry::new();
     let fleet = config::Fleet::default();
     let mut newest = follow(client.clone(), &fleet, &registry, &tasks).unwrap();
     let kind = ApiResource::erase::<ShardMap>(&());
     let maps: Api<DynamicObject> = Api::namespaced_with(client, "zen-system", &kind);
-    let refused = async |why: &str| {
-        let series = format!("shard_map_refused_total{{reason=\"{why}\"}} 1");
-        let counted = async {
-            loop {
-                let text = metrics::text(&registry).unwrap();
-                if String::from_utf8(text).unwrap().contains(&series) {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        let counted = tokio::time::timeout(Duration::from_secs(60), counted).await;
-        counted.unwrap_or_else(|_| panic!("not counted: {series}"));
+    let is_counted = || {
+        let text = String::from_utf8(metrics::text(&registry).unwrap()).unwrap();
+        text.contains("shard_map_refused_total{reason=\"unreadable\"} 1")
     };
     let version = |newest: &MapWatch| newest.borrow().as_ref().map(|map| map.version);
 
@@ -85,12 +53,16 @@ async fn follows_recreated_map_and_counts_rejections() {
     drop(restored.await.unwrap());
 
     // A bucket twice: the schema can't see that.
-    let odd = map(6, &json!({ "1": "0-1023", "2": "7" }));
-    let patch = PatchParams::default();
-    maps.patch("zen-fabric", &patch, &Patch::Merge(&odd))
-        .await
-        .unwrap();
-    refused("unreadable").await;
+    let invalid = Patch::Merge(map(6, &json!({ "1": "0-1023", "2": "7" })));
+    let params = PatchParams::default();
+    maps.patch("zen-fabric", &params, &invalid).await.unwrap();
+    let counting = async {
+        while !is_counted() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let counted = tokio::time::timeout(Duration::from_secs(60), counting);
+    counted.await.expect("the rejection is counted");
     assert_eq!(version(&newest), Some(3));
 
     maps.delete("zen-fabric", &gone).await.unwrap();

@@ -54,8 +54,6 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
 fn is_member(fleet: &edge::Handle) -> bool {
     let snapshot = fleet.snapshot();
     let me = snapshot.holder.as_deref();
-    snapshot
-        .members
-        .iter()
-        .any(|member| Some(&*member.holder) == me && member.state.is_some())
+    let mut members = snapshot.members.iter();
+    members.any(|member| Some(&*member.holder) == me && member.state.is_some())
 }

@@ -37,7 +37,7 @@ impl World {
         seed(&self.client, "http://127.0.0.1:1/").await.unwrap()
     }
 
-    async fn stored(&self) -> String {
+    async fn stored_secret(&self) -> String {
         let data = self.secrets().get(SECRET).await.unwrap().data.unwrap();
         String::from_utf8(data[SECRET_KEY].0.clone()).unwrap()
     }
@@ -50,17 +50,10 @@ impl World {
 }
 
 #[tokio::test]
-async fn sample_is_created_once() {
-    let world = World::new().await;
-    let secret_value = world.seed().await.unwrap();
-    assert_eq!(secret_value, world.stored().await);
-    assert_eq!(world.seed().await, Some(secret_value));
-}
-
-#[tokio::test]
 async fn user_changes_are_kept() {
     let world = World::new().await;
     let secret_value = world.seed().await.unwrap();
+    assert_eq!(secret_value, world.stored_secret().await);
     world.put_secret("somebody's real secret").await;
     assert_eq!(world.seed().await, None, "it is not printed");
     world.put_secret(&secret_value).await;
@@ -85,7 +78,7 @@ async fn partial_sample_is_completed() {
             world.secrets().create(&post, &secret).await.unwrap();
         }
         let secret_value = world.seed().await.unwrap();
-        assert_eq!(secret_value, world.stored().await);
+        assert_eq!(secret_value, world.stored_secret().await);
         let made = secret.string_data.unwrap()[SECRET_KEY] == secret_value;
         assert_eq!(made, secret_made, "what was there stays");
         assert!(world.ingestors().get_opt(NAME).await.unwrap().is_some());
@@ -103,8 +96,8 @@ async fn foreign_namespace_is_left_alone() {
     assert!(world.secrets().get_opt(SECRET).await.unwrap().is_none());
     assert!(world.ingestors().get_opt(NAME).await.unwrap().is_none());
     world.secrets().create(&post, &new_secret()).await.unwrap();
-    let theirs = new_ingestor().unwrap();
-    world.ingestors().create(&post, &theirs).await.unwrap();
+    let foreign = new_ingestor().unwrap();
+    world.ingestors().create(&post, &foreign).await.unwrap();
     assert_eq!(world.seed().await, None);
 }
 
@@ -113,26 +106,26 @@ async fn older_sample_is_updated() {
     let world = World::new().await;
     world.seed().await;
     let earlier = |path: Option<&str>| {
-        let mut found = new_ingestor().unwrap();
-        let webhook = found.spec.source.webhook.as_mut().unwrap();
+        let mut stored = new_ingestor().unwrap();
+        let webhook = stored.spec.source.webhook.as_mut().unwrap();
         webhook.content_types = vec!["application/json".to_owned()];
         webhook.max_body_bytes = 1_048_576;
         webhook.path = path.map(str::to_owned);
-        found.metadata.annotations = None;
-        found
+        stored.metadata.annotations = None;
+        stored
     };
     for (path, is_ours) in [(None, true), (Some("mine"), false)] {
         let delete = DeleteParams::default();
         world.ingestors().delete(NAME, &delete).await.unwrap();
-        let found = earlier(path);
+        let stored = earlier(path);
         let post = PostParams::default();
-        world.ingestors().create(&post, &found).await.unwrap();
+        world.ingestors().create(&post, &stored).await.unwrap();
         world.seed().await;
         let now = world.ingestors().get(NAME).await.unwrap();
         let wanted = if is_ours {
             new_ingestor().unwrap()
         } else {
-            found
+            stored
         };
         assert_eq!(now.spec, wanted.spec);
         assert_eq!(now.annotations().contains_key(LAST_APPLIED), is_ours);
