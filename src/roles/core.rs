@@ -47,6 +47,7 @@ pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Re
     process::run(&config, start(&config, until_input_ends), &printer).await
 }
 
+/// Starts the admin port and the replica. With `until_input_ends`, it also watches standard input.
 async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error> {
     let stdin = until_input_ends.then(open_stdin).transpose()?;
     let base = Base::start(config, replica::GATES).await?;

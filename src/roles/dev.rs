@@ -99,7 +99,8 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     // The journal is locked: no other process uses this data directory.
     let token = base.write_token(config)?;
     // An open page goes on after a restart.
-    let page_token = Token::write_page(&config.data_dir, true)?;
+    let keeps_old_token = true;
+    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
     let page_link = page_token.link(&base.admin_url());
     let gate = base.readiness.gate("api");
     gate.shut("waiting for the API server and its kinds");

@@ -64,7 +64,8 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     let token = base.write_token(config)?;
-    let page_token = Token::write_page(&config.data_dir, false)?;
+    let keeps_old_token = false;
+    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
     let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()

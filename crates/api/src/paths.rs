@@ -153,6 +153,7 @@ impl Owner {
         })
     }
 
+    /// Returns whether this Ingestor is older than `other`, or as old and first by name.
     fn precedes(&self, other: &Self) -> bool {
         (self.created, &self.name) < (other.created, &other.name)
     }

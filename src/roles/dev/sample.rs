@@ -134,6 +134,7 @@ pub(super) fn seed<'a>(
     Box::pin(create_sample(client, chat_url))
 }
 
+/// Does the work of [`seed`]. The namespace's annotation [`PROGRESS`] says what is left to do.
 async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let stored = namespaces.get_opt(NAMESPACE).await;
@@ -153,9 +154,9 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
             create_if_missing(&secrets, SECRET, new_secret()).await?;
             create_if_missing(&ingestors, NAME, new_ingestor()?).await?;
             create_if_missing(&destinations, CHAT, new_destination()?).await?;
-            let made = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
+            let patch = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
             namespaces
-                .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(made))
+                .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(patch))
                 .await
                 .map_err(sample_error("annotate the namespace", NAMESPACE))?;
         }
@@ -215,8 +216,8 @@ async fn create_if_missing<K>(api: &Api<K>, name: &str, object: K) -> Result<(),
 where
     K: Resource + Clone + std::fmt::Debug + Serialize + DeserializeOwned,
 {
-    let found = api.get_opt(name).await;
-    if found.map_err(sample_error("read", name))?.is_none() {
+    let stored = api.get_opt(name).await;
+    if stored.map_err(sample_error("read", name))?.is_none() {
         let created = api.create(&PostParams::default(), &object).await;
         created.map_err(sample_error("create", name))?;
     }
