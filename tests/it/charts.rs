@@ -17,8 +17,9 @@ mod wrong_values;
 
 use std::{
     fs,
+    io::Write as _,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::{Command, Output, Stdio},
     sync::OnceLock,
 };
 
@@ -26,8 +27,6 @@ use tempfile::TempDir;
 use zen_fabric::testing::provided;
 
 use crate::common::root;
-
-pub(crate) use golden::compare;
 
 /// Helm, with a copy of the chart, so that no test writes into the repository.
 struct Charts {
@@ -57,10 +56,8 @@ fn charts() -> &'static Charts {
 impl Charts {
     fn new(helm: PathBuf) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        copy(
-            &root().join("charts/zen-fabric"),
-            &dir.path().join("zen-fabric"),
-        );
+        let chart = dir.path().join("zen-fabric");
+        copy(&root().join("charts/zen-fabric"), &chart);
         Self { helm, dir }
     }
 
@@ -83,19 +80,39 @@ impl Charts {
     /// YAML.
     fn template(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.command(&["template", "zen-fabric"]);
-        command
-            .arg(self.chart())
-            .args(["--namespace=zen-system", "--set=crds.enabled=false"]);
-        output_of(&command.args(arguments).output().unwrap())
+        command.arg(self.chart());
+        command.args(["--namespace=zen-system", "--set=crds.enabled=false"]);
+        output_of(command.args(arguments))
     }
 }
 
-/// Returns the output of a program, or its error output if it failed.
-fn output_of(output: &Output) -> Result<String, String> {
+/// Renders the chart with Helm 3, which must accept the arguments.
+#[track_caller]
+fn render(arguments: &[&str]) -> String {
+    charts().template(arguments).unwrap()
+}
+
+/// Renders the chart with these files of values.
+fn render_files(paths: &[PathBuf]) -> String {
+    let paths = Vec::from_iter(paths.iter().map(|path| path.to_str().unwrap()));
+    render(&["--values", &paths.join(",")])
+}
+
+/// Runs a program, and returns its output, or its error output if it failed.
+fn output_of(command: &mut Command) -> Result<String, String> {
+    let output = command.output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     if output.status.success() {
         Ok(text(&output.stdout))
     } else {
         Err(text(&output.stderr))
     }
+}
+
+fn run_with_input(command: &mut Command, input: &str) -> Output {
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    let stdin = child.stdin.as_mut().unwrap();
+    stdin.write_all(input.as_bytes()).unwrap();
+    child.wait_with_output().unwrap()
 }

@@ -3,16 +3,15 @@
 
 pub(crate) mod documented;
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, process::Command};
 
 use serde_json::{Value, json};
 use zen_fabric::{api::observation_schema, cli::openapi, testing::provided};
 
-use crate::common::root;
-
-fn read(path: &Path) -> Value {
-    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
-}
+use crate::{
+    common::{root, stdout_of},
+    repository::read,
+};
 
 #[test]
 fn files_match_the_program() {
@@ -20,20 +19,12 @@ fn files_match_the_program() {
         ("openapi.json", openapi::document(), ""),
         ("observation.json", observation_schema(), " --observation"),
     ] {
-        let text = fs::read_to_string(root().join("contracts").join(file)).unwrap_or_default();
+        let text = read(format!("contracts/{file}"));
         assert!(
             text == format!("{document:#}\n"),
             "contracts/{file} is out of date: run `zen-fabric contract{argument} > contracts/{file}`"
         );
     }
-}
-
-/// Runs a program that looks for breaking changes in an API, and returns its report. `None`: there are none.
-fn complaint(command: &mut Command) -> Option<String> {
-    let output = command.output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
-    (!output.status.success()).then_some(text)
 }
 
 #[test]
@@ -49,12 +40,12 @@ fn messages_stay_as_they_were_released() {
         .arg(root().join("contracts/released/proto"))
         .current_dir(dir.path())
         .env("BUF_CACHE_DIR", dir.path().join("cache"));
-    assert_eq!(complaint(&mut command), None);
+    stdout_of(&mut command);
 }
 
 /// Returns an OpenAPI document with one response of this schema, since the program oasdiff compares only whole
 /// documents.
-fn answering(schema: &Value) -> Value {
+fn as_openapi(schema: &Value) -> Value {
     let content = json!({ "application/json": { "schema": schema } });
     json!({
         "openapi": "3.1.0",
@@ -75,19 +66,17 @@ fn documents_stay_as_they_were_released() {
         fs::write(&path, document.to_string()).unwrap();
         path
     };
-    let today = root().join("contracts");
-    let released = today.join("released");
+    let parse = |name: &str| serde_json::from_str(&read(format!("contracts/{name}"))).unwrap();
+    // Both are parsed from files, because parsing rounds the largest bounds.
+    let observation = as_openapi(&parse("released/observation.json"));
     for (released, today) in [
-        (read(&released.join("openapi.json")), openapi::document()),
-        (
-            answering(&read(&released.join("observation.json"))),
-            answering(&read(&today.join("observation.json"))),
-        ),
+        (parse("released/openapi.json"), openapi::document()),
+        (observation, as_openapi(&parse("observation.json"))),
     ] {
         let mut command = Command::new(&program);
         command.args(["breaking", "--fail-on", "ERR"]);
         command.arg(write("released.json", &released));
         command.arg(write("today.json", &today));
-        assert_eq!(complaint(&mut command), None);
+        stdout_of(&mut command);
     }
 }

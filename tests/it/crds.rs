@@ -1,43 +1,27 @@
 //! Checks that the CRD files in `crds/` match the Rust types from which they are generated.
 
-use std::{collections::BTreeSet, env, fs, path::Path};
-
 use serde_json::{Value, json};
 use zen_fabric::api::{crd_files, crds};
 
-fn folder() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("crds")
-}
+use crate::repository::{files, read};
 
 #[test]
 fn files_match_the_code() {
-    for file in crd_files().unwrap() {
-        let path = folder().join(&file.name);
-        let text = fs::read_to_string(&path).unwrap_or_default();
-        assert!(
-            text == file.text,
-            "{} is out of date: run `zen-fabric crd --out crds`",
-            path.display()
-        );
+    let generated = crd_files().unwrap();
+    for file in &generated {
+        let path = format!("crds/{}", file.name);
+        let advice = "run `zen-fabric crd --out crds`";
+        assert!(read(&path) == file.text, "{path} is out of date: {advice}");
     }
-}
-
-#[test]
-fn no_file_is_left_over() {
-    let expected: BTreeSet<String> = crd_files().unwrap().into_iter().map(|f| f.name).collect();
-    let found: BTreeSet<String> = fs::read_dir(folder())
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
-    assert_eq!(found, expected);
+    assert_eq!(files("crds", "yaml").len(), generated.len());
 }
 
 #[test]
 fn files_read_back_equal() {
     for (crd, file) in crds().iter().zip(crd_files().unwrap()) {
-        let read: Value = serde_saphyr::from_str(&file.text).unwrap();
+        let parsed: Value = serde_saphyr::from_str(&file.text).unwrap();
         let written = serde_json::to_value(crd).unwrap();
-        assert_eq!(numbers_as_floats(read), numbers_as_floats(written));
+        assert_eq!(numbers_as_floats(parsed), numbers_as_floats(written));
     }
 }
 
@@ -55,32 +39,40 @@ fn numbers_as_floats(value: Value) -> Value {
     }
 }
 
-/// Collects every part of a CRD's schema with its path.
-fn nodes(path: &str, schema: &Value, found: &mut Vec<(String, Value)>) {
-    found.push((path.to_owned(), schema.clone()));
-    for (name, below) in schema["properties"].as_object().into_iter().flatten() {
-        nodes(&format!("{path}.{name}"), below, found);
-    }
-    for keyword in ["items", "additionalProperties"] {
-        if schema[keyword].is_object() {
-            nodes(&format!("{path}[]"), &schema[keyword], found);
-        }
-    }
+/// Returns the schema in the CRD of a kind.
+pub(crate) fn schema_of(kind: &str) -> Value {
+    let crd = crds().into_iter().find(|crd| crd.spec.names.kind == kind);
+    json!(crd.unwrap().spec.versions[0].schema)["openAPIV3Schema"].take()
 }
 
-fn all_nodes() -> Vec<(String, Value)> {
-    let mut found = Vec::new();
-    for crd in crds() {
-        let schema = json!(crd.spec.versions[0].schema);
-        nodes(&crd.spec.names.kind, &schema["openAPIV3Schema"], &mut found);
+/// Returns every part of a kind's schema with its path, such as `Ingestor.spec.filters[].name`.
+pub(crate) fn schema_nodes(kind: &str) -> Vec<(String, Value)> {
+    let (mut nodes, mut pending) = (Vec::new(), vec![(kind.to_owned(), schema_of(kind))]);
+    while let Some((path, schema)) = pending.pop() {
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            pending.push((format!("{path}.{name}"), field.clone()));
+        }
+        for keyword in ["items", "additionalProperties"] {
+            if schema[keyword].is_object() {
+                pending.push((format!("{path}[]"), schema[keyword].clone()));
+            }
+        }
+        nodes.push((path, schema));
     }
-    found
+    nodes
+}
+
+/// Returns the CEL rules of one part of a schema.
+pub(crate) fn rules_of(schema: &Value) -> impl Iterator<Item = &Value> {
+    let rules = schema["x-kubernetes-validations"].as_array();
+    rules.into_iter().flatten()
 }
 
 #[test]
 fn every_field_is_explained_and_bounded() {
     let mut complaints = Vec::new();
-    for (path, node) in all_nodes() {
+    let kinds = crds().into_iter().map(|crd| crd.spec.names.kind);
+    for (path, node) in kinds.flat_map(|kind| schema_nodes(&kind)) {
         let has = |keyword: &str| node.get(keyword).is_some();
         let bounded = match node["type"].as_str() {
             Some("string") => has("maxLength") || has("enum"),
@@ -98,6 +90,9 @@ fn every_field_is_explained_and_bounded() {
         if !has("description") && !path.ends_with("[]") && path.contains('.') {
             complaints.push(format!("{path} has no description"));
         }
+        if rules_of(&node).any(|rule| !rule["message"].is_string()) {
+            complaints.push(format!("{path} has a rule without a message"));
+        }
         for keyword in ["nullable", "$ref", "anyOf", "oneOf", "allOf", "not"] {
             if has(keyword) {
                 complaints.push(format!("{path} has {keyword}"));
@@ -105,40 +100,4 @@ fn every_field_is_explained_and_bounded() {
         }
     }
     assert!(complaints.is_empty(), "{complaints:#?}");
-}
-
-#[test]
-fn every_rule_has_a_message() {
-    for (path, node) in all_nodes() {
-        let rules = node["x-kubernetes-validations"].as_array();
-        for rule in rules.into_iter().flatten() {
-            assert!(rule["message"].is_string(), "{path}: {rule}");
-        }
-    }
-}
-
-#[test]
-fn kinds_have_category_and_short_name() {
-    let names: Vec<_> = crds().into_iter().map(|crd| crd.spec.names).collect();
-    assert!(
-        names
-            .iter()
-            .all(|n| n.categories == Some(vec!["zen".to_owned()]))
-    );
-    let short: Vec<_> = names.iter().filter_map(|n| n.short_names.clone()).collect();
-    assert_eq!(
-        short,
-        [["dest"], ["igr"], ["obs"], ["rrule"], ["smap"], ["zarem"]]
-    );
-    let all = crds();
-    assert!(all.iter().all(|crd| {
-        crd.spec.versions.iter().all(|v| {
-            // A ShardMap is written whole, and reports nothing beside.
-            let status = v.subresources.as_ref().is_some_and(|s| s.status.is_some());
-            status == (crd.spec.names.kind != "ShardMap")
-                && v.additional_printer_columns
-                    .as_ref()
-                    .is_some_and(|c| !c.is_empty())
-        })
-    }));
 }

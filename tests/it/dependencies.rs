@@ -52,7 +52,7 @@ struct Package<'a> {
     source: &'a str,
 }
 
-fn package(line: &str) -> Package<'_> {
+fn parse_package(line: &str) -> Package<'_> {
     let mut parts = line.trim_end_matches(" (*)").split('|');
     let [id, licence, features] = [(); 3].map(|()| parts.next().unwrap());
     // A procedural macro is marked like a source.
@@ -79,35 +79,35 @@ fn is_allowed(expression: &str) -> bool {
 
 /// Returns the violations of the project's rules for dependencies in the output of `cargo tree`.
 fn complaints(tree: &str) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+    let mut complaints = BTreeSet::new();
     let mut versions = BTreeMap::<_, BTreeSet<_>>::new();
     // An empty line stands between the trees of two crates.
     let lines = tree.lines().filter(|line| !line.is_empty());
-    for one in lines.map(package) {
-        let Package { name, licence, .. } = one;
-        versions.entry(name).or_default().insert(one.version);
+    for package in lines.map(parse_package) {
+        let Package { name, licence, .. } = package;
+        versions.entry(name).or_default().insert(package.version);
         if let Some((_, why)) = BANNED.iter().find(|(banned, _)| *banned == name) {
-            found.insert(format!("{name} is built: {why}"));
+            complaints.insert(format!("{name} is built: {why}"));
         }
-        let is_ours = one.source.starts_with("(/");
-        if !is_ours && !one.source.is_empty() {
-            found.insert(format!("{name} isn't from crates.io: {}", one.source));
+        let is_ours = package.source.starts_with("(/");
+        if !is_ours && !package.source.is_empty() {
+            complaints.insert(format!("{name} isn't from crates.io: {}", package.source));
         }
         if !is_ours && !is_allowed(licence) && !NOTICED.contains(&(name, licence)) {
-            found.insert(format!("{name} has the licence {licence:?}"));
+            complaints.insert(format!("{name} has the licence {licence:?}"));
         }
         // Its own registry, and the text format only.
-        let mut features = one.features.split(',');
-        if name == "prometheus" && features.any(|it| ["protobuf", "push"].contains(&it)) {
-            found.insert(format!("prometheus has the features {}", one.features));
+        let mut features = package.features.split(',');
+        if name == "prometheus" && features.any(|feature| ["protobuf", "push"].contains(&feature)) {
+            complaints.insert(format!("prometheus has the features {}", package.features));
         }
     }
     for name in SINGLE {
         if versions.get(name).is_some_and(|all| all.len() > 1) {
-            found.insert(format!("{name} is built in {:?}", versions[name]));
+            complaints.insert(format!("{name} is built in {:?}", versions[name]));
         }
     }
-    found
+    complaints
 }
 
 /// Returns the packages that Cargo builds, one in each line.
@@ -132,7 +132,9 @@ fn run_and_test_share_features() {
     let test = tree(&[&test[..], &["--edges=normal,build,dev"]].concat());
     let packages = |tree| str::lines(tree).map(|line| line.trim_end_matches(" (*)"));
     let shared: BTreeSet<&str> = packages(&test).collect();
-    let again: BTreeSet<&str> = packages(&run).filter(|one| !shared.contains(one)).collect();
+    let again: BTreeSet<&str> = packages(&run)
+        .filter(|line| !shared.contains(line))
+        .collect();
     assert!(
         again.is_empty(),
         "add what they lack to the feature same-crates: {again:?}"

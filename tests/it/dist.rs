@@ -7,7 +7,10 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 use zen_fabric::testing::provided;
 
-use crate::common::{root, stdout_of};
+use crate::{
+    common::{assert_contains, root, stdout_of},
+    repository::read,
+};
 
 /// Creates the command that makes a release of a small program, which prints its arguments.
 fn release() -> Command {
@@ -27,36 +30,30 @@ fn release_is_complete() {
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path();
     let messages = stdout_of(release().arg(out));
-    stdout_of(
-        Command::new("sha256sum")
-            .args(["--check", "SHA256SUMS"])
-            .current_dir(out),
-    );
+    let run = |program: &str, arguments: [&str; 2]| {
+        stdout_of(Command::new(program).args(arguments).current_dir(out))
+    };
+    run("sha256sum", ["--check", "SHA256SUMS"]);
     let version = env!("CARGO_PKG_VERSION");
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
     assert!(size(&out.join("CHANGES.md")) > 0);
 
     let chart = out.join(format!("zen-fabric-{version}.tgz"));
     let rendered = stdout_of(Command::new(helm).args(["template", "x"]).arg(chart));
-    let digest = messages
-        .split_whitespace()
-        .find(|it| it.starts_with("sha256:"));
-    let image = format!("image: ghcr.io/owner/zen-fabric@{}\n", digest.unwrap());
-    assert!(rendered.contains(&image), "{image}: {rendered}");
+    let mut words = messages.split_whitespace();
+    let digest = words.find(|word| word.starts_with("sha256:")).unwrap();
+    let image = format!("image: ghcr.io/owner/zen-fabric@{digest}\n");
+    assert_contains(&rendered, &image);
 
-    let packages = fs::read(out.join(format!("zen-fabric-{version}.cdx.json"))).unwrap();
-    let packages: Value = serde_json::from_slice(&packages).unwrap();
+    let packages = read(out.join(format!("zen-fabric-{version}.cdx.json")));
+    let packages: Value = serde_json::from_str(&packages).unwrap();
     let mut packages = packages["components"].as_array().unwrap().iter();
-    let tokio = packages.find(|it| it["name"] == "tokio").unwrap();
+    let tokio = packages.find(|package| package["name"] == "tokio").unwrap();
     assert_eq!(tokio["licenses"][0]["expression"], "MIT");
 
     for architecture in ["x86_64", "aarch64"] {
         let name = format!("zen-fabric-{version}-linux-{architecture}");
-        stdout_of(
-            Command::new("tar")
-                .args(["-xzf", &format!("{name}.tar.gz")])
-                .current_dir(out),
-        );
+        run("tar", ["-xzf", &format!("{name}.tar.gz")]);
         let unpacked = out.join(name);
         let shown = stdout_of(Command::new(unpacked.join("zen-fabric")).arg("runs"));
         assert_eq!(shown, "runs\n");
@@ -77,10 +74,8 @@ fn release_is_complete() {
 fn release_refuses_other_tag() {
     let output = release().env("TAG", "v9.9.9").output().unwrap();
     let messages = String::from_utf8(output.stderr).unwrap();
-    assert!(
-        !output.status.success() && messages.contains("the tag is v9.9.9"),
-        "{messages}"
-    );
+    assert!(!output.status.success());
+    assert_contains(&messages, "the tag is v9.9.9");
 }
 
 #[test]

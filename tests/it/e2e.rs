@@ -1,10 +1,8 @@
 //! Tests `zen-fabric` as a running process, from the view of users, webhook senders and operators.
 
-mod clock;
 mod destinations;
 mod dev;
 mod examples;
-mod first_start;
 mod forged_requests;
 mod health;
 mod operations;

@@ -44,6 +44,7 @@ mod privileges;
 mod reference;
 mod released_paths;
 mod remediation;
+mod repository;
 mod ring;
 mod samples;
 mod sync_hook;

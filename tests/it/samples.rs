@@ -5,8 +5,6 @@
 
 mod recorded;
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use serde_json::{Value, json};
 use zen_fabric::{
@@ -14,37 +12,46 @@ use zen_fabric::{
     cli::validate::{Input, validate},
     engine::pipeline::{Compiled, Item, Verdict},
     gateway::verify::Descriptor,
-    journal::{Event, IngestorUid, LogId, Millis, Position, Record, RecordId},
+    journal::{IngestorUid, LogId, Millis, Position, Record, RecordId},
     testing::samples,
 };
 
-use crate::common::{assert_matches, journal::event};
+use crate::{
+    common::{assert_matches, journal::event},
+    repository::{assert_golden, files},
+};
+
+const UID: &str = "7d0c2f5e-0000-4000-8000-000000000001";
 
 /// Time at which the events in these tests were accepted: 2026-11-23T10:00:05Z.
 const ACCEPTED_AT: Millis = Millis(1_795_428_005_000);
 
 fn compiled(mut ingestor: Ingestor) -> Compiled {
-    ingestor.metadata.uid = Some("7d0c2f5e-0000-4000-8000-000000000001".to_owned());
+    ingestor.metadata.uid = Some(UID.to_owned());
     Compiled::new(DecisionSpec::of(&ingestor, "namespace-uid")).unwrap()
 }
 
-fn record(event_id: &str, headers: &BTreeMap<String, String>, body: Bytes) -> Record {
-    let uid = IngestorUid("7d0c2f5e-0000-4000-8000-000000000001".into());
-    Record {
-        id: RecordId {
-            log: LogId(0x7f3a),
-            position: Position(4_711),
-        },
-        event: Event {
-            event_id: event_id.into(),
-            accepted_at: ACCEPTED_AT,
-            headers: headers
-                .iter()
-                .map(|(n, v)| (n.as_str().into(), v.as_str().into()))
-                .collect(),
-            ..event(&uid, SpecDigest::of(""), body)
-        },
-    }
+/// Returns an Ingestor's verdicts on the items of an event. Asserts that no expression fails.
+fn verdicts(
+    ingestor: &Compiled,
+    event_id: &str,
+    headers: &[(&str, &str)],
+    body: Bytes,
+) -> Vec<Verdict> {
+    let mut event = event(&IngestorUid(UID.into()), SpecDigest::of(""), body);
+    (event.event_id, event.accepted_at) = (event_id.into(), ACCEPTED_AT);
+    let headers = headers.iter();
+    event.headers = headers
+        .map(|&(name, value)| (name.into(), value.into()))
+        .collect();
+    let id = RecordId {
+        log: LogId(0x7f3a),
+        position: Position(4_711),
+    };
+    let record = Record { id, event };
+    let decision = ingestor.decide(&record);
+    assert_eq!(decision.errors, [], "{record:?}");
+    decision.items
 }
 
 /// Returns the Observation in an Ingestor's decision about an event. Panics if the decision is another one, for
@@ -56,12 +63,17 @@ fn written(verdict: Verdict) -> Item {
     }
 }
 
+/// Returns the verdicts of a sample Ingestor on an event with this id and body, and the headers of `like`.
+fn sample_verdicts(name: &str, like: &samples::Event, id: &str, body: Bytes) -> Vec<Verdict> {
+    let headers = like.headers.iter().map(|(name, value)| (&**name, &**value));
+    let ingestor = compiled(samples::ingestor(name));
+    verdicts(&ingestor, id, &Vec::from_iter(headers), body)
+}
+
 /// Returns the Observations that a sample Ingestor makes of its product's event, sent with this id and this body.
 fn items(name: &str, id: &str, body: &str) -> Vec<Item> {
-    let record = record(id, &samples::event(name).headers, body.to_owned().into());
-    let decision = compiled(samples::ingestor(name)).decide(&record);
-    assert_eq!(decision.errors, [], "{name}: {body}");
-    decision.items.into_iter().map(written).collect()
+    let verdicts = sample_verdicts(name, &samples::event(name), id, body.to_owned().into());
+    verdicts.into_iter().map(written).collect()
 }
 
 fn names(name: &str, id: &str, body: &str) -> Vec<String> {
@@ -70,24 +82,15 @@ fn names(name: &str, id: &str, body: &str) -> Vec<String> {
 }
 
 /// Returns the body of the event that the product of a sample sends.
-fn usual_body(name: &str) -> String {
+fn sample_body(name: &str) -> String {
     String::from_utf8(samples::event(name).body().to_vec()).unwrap()
 }
 
-fn decide(name: &str) -> Vec<Item> {
-    let ingestor = compiled(samples::ingestor(name));
-    let events = samples::events(name).into_iter().enumerate();
-    let items = events.flat_map(|(number, event)| {
-        let id = format!("event-{}", number + 1);
-        let decision = ingestor.decide(&record(&id, &event.headers, event.body()));
-        assert_eq!(
-            decision.errors,
-            [],
-            "{name}: no expression fails on an ordinary event"
-        );
-        decision.items
-    });
-    items.map(written).collect()
+/// Returns the names of all files in `examples/`, such as `cluster/warnings`.
+fn example_names() -> Vec<String> {
+    let paths = files("examples", "yaml").into_iter();
+    let names = paths.map(|path| path.strip_prefix("examples").unwrap().with_extension(""));
+    names.map(|name| name.display().to_string()).collect()
 }
 
 #[test]
@@ -104,18 +107,8 @@ fn samples_are_valid() {
         let checked = objects - rights.len();
         assert_eq!(rest, [format!("{checked} valid, 0 invalid")]);
     };
-    let all = samples::SAMPLES.iter().chain(&samples::SOURCES);
-    let destinations = ["hello", "pagerduty", "slack", "teams", "webhook"]
-        .map(|name| format!("destinations/{name}"));
-    let destinations = destinations.each_ref().map(String::as_str);
-    let remediations = [
-        "remediation/configmap",
-        "remediation/deployment",
-        "remediation/rule",
-    ];
-    let others = ["quickstart"].into_iter().chain(remediations);
-    for name in all.copied().chain(others).chain(destinations) {
-        valid(&[input(name)], samples::objects(name).len());
+    for name in example_names() {
+        valid(&[input(&name)], samples::objects(&name).len());
     }
     // Several bring the same namespace, which is no contradiction.
     let objects = samples::SAMPLES.map(|name| samples::objects(name).len());
@@ -134,10 +127,7 @@ pub(crate) fn secret_command(name: &str) -> Option<String> {
 #[test]
 fn samples_bring_namespace_and_secret_command() {
     // The sample for GitHub uses what `dev` has made, with a secret that is already in use.
-    for name in samples::SAMPLES
-        .into_iter()
-        .filter(|name| *name != "github")
-    {
+    for name in samples::SAMPLES.iter().filter(|name| **name != "github") {
         let ingestor = samples::ingestor(name);
         let namespace = ingestor.metadata.namespace.as_deref().unwrap();
         let objects = samples::objects(name);
@@ -178,13 +168,13 @@ fn sources_bring_namespace_and_rights() {
             }
         };
         let objects = samples::objects(name);
-        let [home, role, binding, others @ .., _] = &objects[..] else {
+        let [namespace_object, role, binding, others @ .., _] = &objects[..] else {
             panic!("{name}: four objects or more");
         };
-        assert_eq!(home["metadata"]["name"], namespace, "{name}");
+        assert_eq!(namespace_object["metadata"]["name"], namespace, "{name}");
         assert_eq!(role["rules"], rules, "{name}");
         let elsewhere = format!("zen-source.{namespace}");
-        let (account, of) = if everywhere {
+        let (account, account_namespace) = if everywhere {
             let acts = &others[0]["rules"][0];
             assert_eq!(acts["resourceNames"], json!([elsewhere]), "{name}");
             (&*elsewhere, "zen-system")
@@ -192,17 +182,12 @@ fn sources_bring_namespace_and_rights() {
             assert!(others.is_empty(), "{name}");
             ("zen-source", namespace)
         };
-        let subject = json!({ "kind": "ServiceAccount", "name": account, "namespace": of });
+        let subject =
+            json!({ "kind": "ServiceAccount", "name": account, "namespace": account_namespace });
         assert_eq!(binding["subjects"], json!([subject]), "{name}");
-        assert_eq!(
-            binding["roleRef"]["name"], role["metadata"]["name"],
-            "{name}"
-        );
-        let place = if everywhere {
-            Value::Null
-        } else {
-            namespace.into()
-        };
+        let role_name = &role["metadata"]["name"];
+        assert_eq!(binding["roleRef"]["name"], *role_name, "{name}");
+        let place = json!((!everywhere).then_some(namespace));
         for object in [role, binding] {
             assert_eq!(object["metadata"]["namespace"], place, "{name}");
         }
@@ -211,51 +196,37 @@ fn sources_bring_namespace_and_rights() {
 
 #[test]
 fn every_example_is_a_sample() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
-    let files = |below: &str| -> Vec<String> {
-        let files = std::fs::read_dir(format!("{folder}/{below}")).unwrap();
-        let names = files.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let samples =
-            names.filter_map(|name| Some(format!("{below}{}", name.strip_suffix(".yaml")?)));
-        samples.collect()
-    };
-    let mut found = [files(""), files("cluster/")].concat();
-    found.sort();
+    let mut names = example_names();
+    names.retain(|name| !name.contains('/') || name.starts_with("cluster/"));
+    names.sort();
     let mut known = [&samples::SAMPLES[..], &samples::SOURCES, &["quickstart"]].concat();
     known.sort_unstable();
-    assert_eq!(found, known);
+    assert_eq!(names, known);
 }
 
 #[test]
 fn events_match_golden_files() {
     for name in samples::SAMPLES.into_iter().chain(samples::SOURCES) {
-        let made: Vec<Value> = decide(name)
-            .into_iter()
-            .map(|item| {
-                json!({
+        let mut observations = Vec::new();
+        for (number, event) in (1..).zip(samples::events(name)) {
+            let verdicts = sample_verdicts(name, &event, &format!("event-{number}"), event.body());
+            for item in verdicts.into_iter().map(written) {
+                observations.push(json!({
                     "name": item.name,
                     "labels": item.labels,
                     "spec": item.spec,
                     "dedup": format!("{:?}", item.dedup),
-                })
-            })
-            .collect();
-        let text = serde_saphyr::to_string(&made).unwrap();
-        let path = format!("tests/data/events/{name}.golden.yaml");
-        if std::env::var_os("UPDATE_GOLDEN").is_some() {
-            std::fs::write(
-                concat!(env!("CARGO_MANIFEST_DIR"), "/").to_owned() + &path,
-                &text,
-            )
-            .unwrap();
+                }));
+            }
         }
-        assert_eq!(text, samples::text(&path), "{path}");
+        let text = serde_saphyr::to_string(&observations).unwrap();
+        assert_golden(format!("tests/data/events/{name}.golden.yaml"), &text);
     }
 }
 
 #[test]
 fn falco_alerts_differ_by_content() {
-    let body = usual_body("falco");
+    let body = sample_body("falco");
     let again = body.replace("a1f4f6e2", "b2f4f6e2");
     let other = body.replace("\"proc.cmdline\": \"sh\"", "\"proc.cmdline\": \"sh -c id\"");
     assert_ne!(other, body);
@@ -286,7 +257,7 @@ fn different_events_get_different_names() {
         ("policy-reporter", "containers/0", "containers/1"),
         ("trivy-operator", r#""target": """#, r#""target": "bin/b""#),
     ] {
-        let body = usual_body(name);
+        let body = sample_body(name);
         let other = body.replacen(from, to, 1);
         assert_ne!(other, body, "{name}");
         let first = names(name, "1", &body);
@@ -297,7 +268,7 @@ fn different_events_get_different_names() {
 
 #[test]
 fn alertmanager_repeats_keep_names() {
-    let body = usual_body("alertmanager");
+    let body = sample_body("alertmanager");
     let first = names("alertmanager", "1", &body);
     assert_eq!(first, names("alertmanager", "2", &body));
     let mut resolved: Value = serde_json::from_str(&body).unwrap();
@@ -308,7 +279,7 @@ fn alertmanager_repeats_keep_names() {
 
 #[test]
 fn trivy_wrapped_reports_are_understood() {
-    let body = usual_body("trivy-operator");
+    let body = sample_body("trivy-operator");
     let wrapped = |verb: &str| format!("{{\"verb\":\"{verb}\",\"operatorObject\":{body}}}");
     let made = |body: &str| names("trivy-operator", "1", body);
     assert_eq!(made(&wrapped("update")), made(&body));
@@ -318,44 +289,20 @@ fn trivy_wrapped_reports_are_understood() {
 #[test]
 fn trivys_other_reports_are_understood() {
     let metadata = r#""metadata":{"name":"r","labels":{"trivy-operator.resource.kind":"Pod","trivy-operator.resource.name":"p","trivy-operator.resource.namespace":"n"}}"#;
-    let made = |report: &str| -> Vec<(String, String)> {
+    let made = |report: &str| -> Vec<String> {
         let body = format!("{{{metadata},\"report\":{report}}}");
-        let items = items("trivy-operator", "1", &body).into_iter();
-        items
-            .map(|item| (item.spec.event_type, format!("{:?}", item.spec.category)))
-            .collect()
+        let describe = |item: Item| format!("{} {:?}", item.spec.event_type, item.spec.category);
+        let items = items("trivy-operator", "1", &body);
+        items.into_iter().map(describe).collect()
     };
-    let found = |event: &str, category: &str| (event.to_owned(), category.to_owned());
-    assert_eq!(
-        made(
-            r#"{"checks":[
-            {"checkID":"KSV001","severity":"MEDIUM","success":false,"title":"t"},
-            {"checkID":"KSV002","severity":"HIGH","success":true,"title":"t"}]}"#
-        ),
-        [found("misconfiguration_found", "Compliance")]
-    );
-    assert_eq!(
-        made(
-            r#"{"secrets":[{"ruleID":"aws-key","severity":"CRITICAL","title":"t","target":"/a","match":"***"}]}"#
-        ),
-        [found("secret_exposed", "Security")]
-    );
-    assert_eq!(made(r#"{"components":{"bomFormat":"CycloneDX"}}"#), []);
+    let checks = r#"{"checks":[
+        {"checkID":"KSV001","severity":"MEDIUM","success":false,"title":"t"},
+        {"checkID":"KSV002","severity":"HIGH","success":true,"title":"t"}]}"#;
+    assert_eq!(made(checks), ["misconfiguration_found Compliance"]);
+    let secrets = r#"{"secrets":[{"ruleID":"aws-key","severity":"CRITICAL","title":"t","target":"/a","match":"***"}]}"#;
+    assert_eq!(made(secrets), ["secret_exposed Security"]);
+    assert!(made(r#"{"components":{"bomFormat":"CycloneDX"}}"#).is_empty());
 }
-
-/// Returns the decisions of a sample Ingestor about an unusual event, such as "write this Observation". Asserts
-/// that no expression fails.
-fn verdicts(name: &str, headers: &[(&str, &str)], body: &str) -> Vec<Verdict> {
-    let headers = headers
-        .iter()
-        .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()));
-    let record = record("1", &headers.collect(), body.to_owned().into());
-    let decision = compiled(samples::ingestor(name)).decide(&record);
-    assert_eq!(decision.errors, [], "{name}: {body}");
-    decision.items
-}
-
-const JSON: [(&str, &str); 1] = [("content-type", "application/json")];
 
 #[test]
 fn trivys_compliance_reports_are_understood() {
@@ -383,9 +330,10 @@ fn trivys_compliance_reports_are_understood() {
 fn non_events_are_filtered() {
     let heartbeat = r#"{"event":"heartbeat","time":"2026-11-23T10:00:00Z"}"#;
     let passing =
-        usual_body("policy-reporter").replace("\"status\": \"fail\"", "\"status\": \"pass\"");
+        sample_body("policy-reporter").replace("\"status\": \"fail\"", "\"status\": \"pass\"");
     for body in [heartbeat, &passing] {
-        let verdicts = verdicts("policy-reporter", &JSON, body);
+        let like = samples::event("policy-reporter");
+        let verdicts = sample_verdicts("policy-reporter", &like, "1", body.to_owned().into());
         assert_matches!(verdicts[..], [Verdict::Filtered { .. }]);
     }
 }
@@ -400,12 +348,9 @@ fn empty_values_are_absent() {
         "resource":{"apiVersion":"","kind":"","name":"","uid":""},"creationTimestamp":"1970-01-01T00:00:00Z",
         "source":"kyverno"}"#;
     for (name, body, resource) in [("falco", host, "node-1"), ("policy-reporter", result, "p")] {
-        let item = written(verdicts(name, &JSON, body).swap_remove(0));
-        let about = item.spec.resource.unwrap();
-        assert_eq!(
-            (about.namespace, about.name.as_deref()),
-            (None, Some(resource))
-        );
+        let about = items(name, "1", body).remove(0).spec.resource.unwrap();
+        assert_eq!(about.namespace, None);
+        assert_eq!(about.name.unwrap(), resource);
     }
 }
 
@@ -413,19 +358,16 @@ fn empty_values_are_absent() {
 fn github_forms_equal_json() {
     let body = r#"{"action":"created","alert":{"number":4,"severity":"critical"},"repository":{"full_name":"acme/shop"}}"#;
     let escaped: String = body.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let form = format!("payload={escaped}");
     for name in ["github", "quickstart"] {
-        let made = |kind: &str, body: &str| {
-            let headers = [
-                ("content-type", kind),
-                ("x-github-event", "dependabot_alert"),
-            ];
-            let item = written(verdicts(name, &headers, body).swap_remove(0));
+        let ingestor = compiled(samples::ingestor(name));
+        let made = |media_type: &str, body: String| {
+            let event_type = ("x-github-event", "dependabot_alert");
+            let headers = [("content-type", media_type), event_type];
+            let item = written(verdicts(&ingestor, "1", &headers, body.into()).remove(0));
             (item.name, item.spec)
         };
-        let form = made(
-            "application/x-www-form-urlencoded",
-            &format!("payload={escaped}"),
-        );
-        assert_eq!(form, made("application/json", body), "{name}");
+        let from_form = made("application/x-www-form-urlencoded", form.clone());
+        assert_eq!(from_form, made("application/json", body.into()), "{name}");
     }
 }

@@ -1,23 +1,17 @@
 //! Tests the chart's alerts and dashboard with Prometheus' own engine. Each alert fires when it should, and none
 //! when all is well. Each has an entry in docs/runbooks.md.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    io::Write as _,
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
-};
+use std::{collections::BTreeSet, process::Command};
 
 use serde_json::{Value, json};
 use zen_fabric::testing::provided;
 
-use super::{charts, objects::objects, output_of};
-use crate::common::root;
+use super::{objects::objects, render, run_with_input};
+use crate::repository::{files, read};
 
 /// Prometheus metrics of healthy gateways and cores, minute by minute. No alert may fire for them. After half an
 /// hour a gateway is replaced, and its counters go on under another address, which must not look like new failures.
-const WELL: &[&str] = &[
+const HEALTHY: &[&str] = &[
     r#"fleet_leader{pod="core-0"} 1x90"#,
     r#"fleet_leader{pod="core-1"} 0x90"#,
     r#"fleet_buckets{pod="core-0"} 512x90"#,
@@ -65,7 +59,7 @@ const WELL: &[&str] = &[
 
 /// Cases in which an alert must fire: the alert's name, the metrics, and a label with its value that the alert must
 /// have. Names of service-level alerts include their time window.
-const ILL: &[(&str, &[&str], (&str, &str))] = &[
+const FIRING: &[(&str, &[&str], (&str, &str))] = &[
     // No core tells anything.
     ("ZenFabricNoLeader", &[], ("", "")),
     ("ZenFabricNoGateway", &[], ("", "")),
@@ -295,20 +289,21 @@ const SILENT: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Evaluates Prometheus alert rules and queries with `tools/promql`.
-fn ask(rules: &str, queries: &[Value]) -> Value {
-    let mut child = Command::new(provided::find("promql").unwrap())
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let questions = json!({ "rules": rules, "queries": queries }).to_string();
-    let mut input = child.stdin.take().unwrap();
-    input.write_all(questions.as_bytes()).unwrap();
-    drop(input);
-    let answer = output_of(&child.wait_with_output().unwrap()).unwrap();
-    serde_json::from_str(&answer).unwrap()
+/// Evaluates queries with `tools/promql`, which must all be valid, and returns the labels of the series that each finds.
+/// It also checks the alert rules `rules`.
+fn evaluate(rules: &str, queries: &[Value]) -> Vec<Vec<Value>> {
+    let mut promql = Command::new(provided::find("promql").unwrap());
+    let questions = json!({ "rules": rules, "queries": queries });
+    let output = run_with_input(&mut promql, &questions.to_string());
+    assert!(output.status.success(), "{output:?}");
+    let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(answer["problems"], json!([]));
+    let results = answer["results"].as_array().unwrap().iter();
+    let labels = |(result, query): (&Value, &Value)| {
+        assert_eq!(*result, json!({ "found": result["found"] }), "{query}");
+        result["found"].as_array().unwrap().clone()
+    };
+    results.zip(queries).map(labels).collect()
 }
 
 fn query(expression: &str, series: &[&str]) -> Value {
@@ -321,10 +316,9 @@ fn query(expression: &str, series: &[&str]) -> Value {
 
 /// Returns the Prometheus rule groups of the chart.
 fn rules() -> Value {
-    let text = charts().template(&["--set=monitoring.rules.enabled=true"]);
-    let mut all = objects(&text.unwrap()).into_iter();
-    let mut rules = all.find(|it| it["kind"] == "PrometheusRule").unwrap();
-    rules["spec"].take()
+    let mut all = objects(&render(&["--set=monitoring.rules.enabled=true"]));
+    all.retain(|object| object["kind"] == "PrometheusRule");
+    all[0]["spec"].take()
 }
 
 fn text(value: &Value) -> &str {
@@ -342,61 +336,43 @@ fn title(alert: &Value) -> String {
 #[ignore = "needs helm and promql: make test-all"]
 fn alerts_fire_only_when_due() {
     let rules = rules();
-    let all = rules["groups"][0]["rules"].as_array().unwrap();
-    let find = |name: &str| all.iter().find(|one| title(one) == name).unwrap();
-    let ill = ILL
+    let alerts = rules["groups"][0]["rules"].as_array().unwrap();
+    let find = |name: &str| alerts.iter().find(|alert| title(alert) == name).unwrap();
+    let query_of = |name: &str, series| query(text(&find(name)["expr"]), series);
+
+    let queries = FIRING
         .iter()
-        .map(|(name, series, _)| query(text(&find(name)["expr"]), series));
-    let well = all.iter().map(|one| query(text(&one["expr"]), WELL));
-    let silent = SILENT.iter();
-    let silent = silent.map(|(name, series)| query(text(&find(name)["expr"]), series));
-    let queries: Vec<Value> = ill.chain(well).chain(silent).collect();
-    let answer = ask(&rules.to_string(), &queries);
-    assert_eq!(answer["problems"], json!([]));
-    let results = answer["results"].as_array().unwrap();
-    for ((name, _, (label, about)), result) in ILL.iter().zip(results) {
-        let found = result["found"].as_array().unwrap();
-        assert_eq!(found.len(), 1, "{name}: {result}");
-        assert_eq!(
-            found[0][label].as_str().unwrap_or_default(),
-            *about,
-            "{name}"
-        );
+        .map(|(name, series, _)| query_of(name, series));
+    let results = evaluate(&rules.to_string(), &Vec::from_iter(queries));
+    for ((name, _, (label, value)), result) in FIRING.iter().zip(results) {
+        let [labels] = &result[..] else {
+            panic!("{name}: {result:?}")
+        };
+        assert_eq!(labels[label].as_str().unwrap_or(""), *value, "{name}");
         // By it Alertmanager finds the team.
-        let named = found[0]
-            .get("namespace")
-            .or_else(|| find(name)["labels"].get("namespace"));
-        assert_eq!(named, Some(&json!("zen-system")), "{name}");
+        let of_rule = &find(name)["labels"]["namespace"];
+        let namespace = labels.get("namespace").unwrap_or(of_rule);
+        assert_eq!(namespace, "zen-system", "{name}");
     }
-    let named: Vec<String> = all.iter().map(title).collect();
-    let silent = SILENT.iter().map(|(name, _)| *name);
-    let silent = named.iter().map(String::as_str).chain(silent);
-    for (name, result) in silent.zip(&results[ILL.len()..]) {
-        assert_eq!(*result, json!({ "found": [] }), "{name}");
-    }
-    let tried: BTreeSet<&str> = ILL.iter().map(|(name, ..)| *name).collect();
-    let named: BTreeSet<&str> = named.iter().map(String::as_str).collect();
-    assert_eq!(tried, named);
+    let titles: BTreeSet<String> = alerts.iter().map(title).collect();
+    let tried = FIRING.iter().map(|(name, ..)| name.to_string());
+    assert_eq!(titles, tried.collect());
+
+    let healthy = titles.iter().map(|name| query_of(name, HEALTHY));
+    let silent = SILENT.iter().map(|(name, series)| query_of(name, series));
+    assert_nothing_found(&Vec::from_iter(healthy.chain(silent)));
 }
 
-/// Returns the files in a folder and its subfolders that have this extension.
-pub(super) fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            found.extend(files(&path, end));
-        } else if path.extension().is_some_and(|it| it == end) {
-            found.push(path);
-        }
+fn assert_nothing_found(queries: &[Value]) {
+    for (query, result) in queries.iter().zip(evaluate("groups: []", queries)) {
+        assert!(result.is_empty(), "{}: {result:?}", query["expression"]);
     }
-    found
 }
 
 /// Prometheus metrics during an upgrade of a region, each with the expected result of the query in `worse.promql`.
 /// An empty result lets the upgrade continue in further regions, and any other stops it.
 const WORSE: &[(&[&str], &str)] = &[
-    (WELL, ""),
+    (HEALTHY, ""),
     (
         &[r#"events_ended{pod="gateway-0",end="dead_lettered"} 0x80 1x10"#],
         "dead letters",
@@ -425,50 +401,35 @@ const WORSE: &[(&[&str], &str)] = &[
 #[test]
 #[ignore = "needs promql: make test-all"]
 fn worse_region_is_found() {
-    let asked = fs::read_to_string(root().join("deploy/regions/worse.promql")).unwrap();
-    let queries: Vec<Value> = WORSE
-        .iter()
-        .map(|(series, _)| query(&asked, series))
-        .collect();
-    let answer = ask("groups: []", &queries);
-    for ((_, expected), result) in WORSE.iter().zip(answer["results"].as_array().unwrap()) {
-        let found = result["found"].as_array().unwrap();
-        assert_eq!(found.len(), usize::from(!expected.is_empty()), "{result}");
-        let why = found.first().map_or("", |one| text(&one["why"]));
-        assert!(why.contains(expected), "{expected}: {result}");
+    let expression = read("deploy/regions/worse.promql");
+    let queries = WORSE.iter().map(|(series, _)| query(&expression, series));
+    let results = evaluate("groups: []", &Vec::from_iter(queries));
+    for ((_, expected), result) in WORSE.iter().zip(results) {
+        assert_eq!(
+            result.len(),
+            usize::from(!expected.is_empty()),
+            "{result:?}"
+        );
+        let why = result.first().map_or("", |labels| text(&labels["why"]));
+        assert!(why.contains(expected), "{expected}: {result:?}");
     }
-}
-
-/// Returns the PromQL expressions of the Grafana dashboard and the documentation.
-fn expressions() -> Vec<String> {
-    let dashboard = fs::read(root().join("charts/zen-fabric/files/dashboard.json")).unwrap();
-    let dashboard: Value = serde_json::from_slice(&dashboard).unwrap();
-    let panels = dashboard["panels"].as_array().unwrap().iter();
-    let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
-    let mut found: Vec<String> = targets
-        .map(|target| text(&target["expr"]).replace("$__rate_interval", "5m"))
-        .collect();
-    assert!(found.len() > 10);
-    for path in files(&root().join("docs"), "md") {
-        let text = fs::read_to_string(path).unwrap();
-        let blocks = text.split("```promql\n").skip(1);
-        found.extend(blocks.map(|block| block.split("```").next().unwrap().to_owned()));
-    }
-    found
 }
 
 #[test]
 #[ignore = "needs promql: make test-all"]
-fn promql_expressions_are_valid() {
-    let expressions = expressions();
-    let queries: Vec<Value> = expressions.iter().map(|one| query(one, &[])).collect();
-    let answer = ask("groups: []", &queries);
-    for (expression, result) in expressions
-        .iter()
-        .zip(answer["results"].as_array().unwrap())
-    {
-        assert_eq!(*result, json!({ "found": [] }), "{expression}");
+fn dashboard_and_documents_have_valid_promql() {
+    let dashboard =
+        read("charts/zen-fabric/files/dashboard.json").replace("$__rate_interval", "5m");
+    let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
+    let mut queries = Vec::from_iter(targets.map(|target| query(text(&target["expr"]), &[])));
+    assert!(queries.len() > 10);
+    for page in files("docs", "md").iter().map(read) {
+        let blocks = page.split("```promql\n").skip(1);
+        queries.extend(blocks.map(|block| query(block.split("```").next().unwrap(), &[])));
     }
+    assert_nothing_found(&queries);
 }
 
 #[test]
@@ -482,7 +443,7 @@ fn each_alert_has_a_runbook() {
         assert_eq!(alert["annotations"]["runbook_url"], url);
         names.insert(name);
     }
-    let runbooks = fs::read_to_string(root().join("docs/runbooks.md")).unwrap();
+    let runbooks = read("docs/runbooks.md");
     let entries = runbooks.lines().filter_map(|line| line.strip_prefix("## "));
     assert_eq!(entries.collect::<BTreeSet<_>>(), names);
 }

@@ -4,9 +4,10 @@
 
 use std::net::Ipv4Addr;
 
+use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 
-use super::{charts, objects::objects};
+use super::{objects::objects, render};
 
 /// An endpoint of a network connection: a Pod with its namespace and component, or an address outside the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -75,111 +76,74 @@ const FLOWS: &[(End, End, u16, bool)] = &[
     (CORE, OUTSIDE, 9443, false),
 ];
 
-impl End {
-    /// Returns the labels of the Pod at this end of a network connection, and the labels of the Pod's namespace.
-    /// `None`: this end is an address outside the cluster.
-    fn labels(self) -> Option<(Value, Value)> {
-        let Self::Pod(namespace, component) = self else {
-            return None;
-        };
-        let ours = namespace == "zen-system" && component != "stranger";
-        let name = if ours { "zen-fabric" } else { "other" };
-        Some((
-            json!({
-                "app.kubernetes.io/name": name, "app.kubernetes.io/instance": name,
-                "app.kubernetes.io/component": component,
-            }),
-            json!({ "kubernetes.io/metadata.name": namespace }),
-        ))
-    }
+fn pod_labels(namespace: &str, component: &str) -> Value {
+    let is_ours = namespace == "zen-system" && component != "stranger";
+    let name = if is_ours { "zen-fabric" } else { "other" };
+    json!({
+        "app.kubernetes.io/name": name, "app.kubernetes.io/instance": name,
+        "app.kubernetes.io/component": component,
+    })
+}
 
-    fn is_in(self, cidr: &str) -> bool {
-        let Self::Address(address) = self else {
-            return false;
-        };
-        let (network, length) = cidr.split_once('/').unwrap();
-        let network = network.parse::<Ipv4Addr>().unwrap().to_bits();
-        let ignored = 32 - length.parse::<u32>().unwrap();
-        let address = Ipv4Addr::from(address).to_bits();
-        (address ^ network).checked_shr(ignored).unwrap_or(0) == 0
-    }
-
-    /// Returns whether this end of a connection, a Pod or an IP address, matches `peer`. That is an entry in the
-    /// rules of a NetworkPolicy in the namespace `zen-system`.
-    fn is(self, peer: &Value) -> bool {
-        if let Some(cidr) = peer["ipBlock"]["cidr"].as_str() {
-            return self.is_in(cidr);
+/// Returns whether an end of a connection matches `peer`, an entry in the rules of a NetworkPolicy in `zen-system`.
+fn matches_peer(end: End, peer: &Value) -> bool {
+    match (end, peer["ipBlock"]["cidr"].as_str()) {
+        (End::Address(address), Some(cidr)) => {
+            let network: Ipv4Net = cidr.parse().unwrap();
+            network.contains(&Ipv4Addr::from(address))
         }
-        let (Some((pod, namespace)), Self::Pod(name, _)) = (self.labels(), self) else {
-            return false;
-        };
-        let near = match peer.get("namespaceSelector") {
-            Some(selector) => selects(selector, &namespace),
-            None => name == "zen-system",
-        };
-        near && peer.get("podSelector").is_none_or(|it| selects(it, &pod))
+        (End::Pod(namespace, component), None) => {
+            let namespace_labels = json!({ "kubernetes.io/metadata.name": namespace });
+            let is_in_namespace = match peer.get("namespaceSelector") {
+                Some(selector) => selects(selector, &namespace_labels),
+                None => namespace == "zen-system",
+            };
+            is_in_namespace && selects(&peer["podSelector"], &pod_labels(namespace, component))
+        }
+        _ => false,
     }
 }
 
-/// Returns whether a label selector matches these labels.
+/// Returns the items of a list; none if it is absent.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns whether a label selector matches these labels. An absent one matches all.
 fn selects(selector: &Value, labels: &Value) -> bool {
-    let wanted = selector["matchLabels"].as_object().into_iter().flatten();
-    let among = selector["matchExpressions"]
-        .as_array()
-        .into_iter()
-        .flatten();
-    wanted.into_iter().all(|(key, value)| labels[key] == *value)
-        && among.into_iter().all(|rule| {
-            assert_eq!(
-                rule["operator"], "In",
-                "the only operator that is known here"
-            );
-            let value = &labels[rule["key"].as_str().unwrap()];
-            rule["values"].as_array().unwrap().contains(value)
+    let mut wanted = selector["matchLabels"].as_object().into_iter().flatten();
+    wanted.all(|(key, value)| labels[key] == *value)
+        && items(&selector["matchExpressions"]).iter().all(|rule| {
+            assert_eq!(rule["operator"], "In", "the only one that is known here");
+            items(&rule["values"]).contains(&labels[rule["key"].as_str().unwrap()])
         })
 }
 
 /// Returns whether the NetworkPolicies allow `end` a connection with `other` in the given direction, `Ingress` or
 /// `Egress`.
 fn allows(policies: &[Value], direction: &str, end: End, other: End, port: u16) -> bool {
-    let Some((labels, _)) = end.labels() else {
-        return true;
-    };
-    let End::Pod("zen-system", _) = end else {
+    let End::Pod(namespace @ "zen-system", component) = end else {
         return true;
     };
     let (list, peers) = match direction {
         "Ingress" => ("ingress", "from"),
         _ => ("egress", "to"),
     };
-    let mut selecting = policies
-        .iter()
-        .map(|policy| &policy["spec"])
-        .filter(|spec| selects(&spec["podSelector"], &labels))
-        .filter(|spec| {
-            spec["policyTypes"]
-                .as_array()
-                .unwrap()
-                .contains(&direction.into())
-        })
-        .peekable();
-    selecting.peek().is_none()
-        || selecting.any(|spec| {
-            let rules = spec[list].as_array().into_iter().flatten();
-            rules.into_iter().any(|rule| {
-                let has = |name: &str, found: &dyn Fn(&Value) -> bool| match rule[name].as_array() {
-                    Some(items) if !items.is_empty() => items.iter().any(found),
-                    _ => true,
-                };
-                has(peers, &|peer| other.is(peer)) && has("ports", &|it| it["port"] == port)
-            })
-        })
+    let mut specs: Vec<&Value> = policies.iter().map(|policy| &policy["spec"]).collect();
+    specs.retain(|spec| selects(&spec["podSelector"], &pod_labels(namespace, component)));
+    specs.retain(|spec| items(&spec["policyTypes"]).contains(&direction.into()));
+    let permits = |rule: &Value| {
+        let (peers, ports) = (items(&rule[peers]), items(&rule["ports"]));
+        (peers.is_empty() || peers.iter().any(|peer| matches_peer(other, peer)))
+            && (ports.is_empty() || ports.iter().any(|entry| entry["port"] == port))
+    };
+    let mut rules = specs.iter().flat_map(|spec| items(&spec[list]));
+    specs.is_empty() || rules.any(permits)
 }
 
 #[test]
 #[ignore = "needs helm: make test-all"]
 fn policies_allow_only_needed_flows() {
-    let charts = charts();
     let values = [
         "--set=networkPolicy.enabled=true",
         "--set=networkPolicy.apiServer={10.0.0.10/32}",
@@ -187,7 +151,7 @@ fn policies_allow_only_needed_flows() {
         "--set=regions.all.local.address=local.example.com:8085",
         "--set=regions.all.us.address=us.example.com:9443,regions.all.us.ca=x",
     ];
-    let mut policies = objects(&charts.template(&values).unwrap());
+    let mut policies = objects(&render(&values));
     policies.retain(|object| object["kind"] == "NetworkPolicy");
     assert_eq!(policies.len(), 4);
     for &(from, to, port, works) in FLOWS {

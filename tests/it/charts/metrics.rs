@@ -1,8 +1,8 @@
 //! Checks that all metrics exist which the alerts, the dashboard and the documentation name.
 
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
-use super::{alerts::files, root};
+use crate::repository::{files, read};
 
 /// Returns the names of metrics in a text, without their prefix `zen_fabric_` and the suffixes of histograms.
 fn metrics(text: &str) -> BTreeSet<&str> {
@@ -27,23 +27,19 @@ fn listed(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn every_metric_exists() {
-    let sources = ["crates", "src"].map(|folder| files(&root().join(folder), "rs"));
-    let code: String = sources
-        .iter()
-        .flatten()
-        .map(|file| fs::read_to_string(file).unwrap())
-        .collect();
-    let mut texts = files(&root().join("docs"), "md");
-    texts.extend(
-        ["README.md", "CHANGELOG.md", "charts/zen-fabric/values.yaml"]
-            .map(|name| root().join(name)),
-    );
-    texts.push(root().join("charts/zen-fabric/templates/monitoring/rules.yaml"));
-    texts.push(root().join("charts/zen-fabric/files/dashboard.json"));
-    texts.push(root().join("deploy/regions/worse.promql"));
+    let sources = [files("crates", "rs"), files("src", "rs")];
+    let code: String = sources.iter().flatten().map(read).collect();
+    let others = [
+        "README.md",
+        "CHANGELOG.md",
+        "charts/zen-fabric/values.yaml",
+        "charts/zen-fabric/templates/monitoring/rules.yaml",
+        "charts/zen-fabric/files/dashboard.json",
+        "deploy/regions/worse.promql",
+    ];
     let mut count = 0;
-    for file in texts {
-        let text = fs::read_to_string(&file).unwrap();
+    for file in [files("docs", "md"), others.map(Into::into).to_vec()].concat() {
+        let text = read(&file);
         let mut names = metrics(&text);
         if file.ends_with("docs/monitoring.md") {
             let listed = listed(&text);
@@ -54,11 +50,7 @@ fn every_metric_exists() {
         names.remove("due_events");
         count += names.len();
         for name in names {
-            assert!(
-                code.contains(&format!("\"{name}\"")),
-                "{}: {name}",
-                file.display()
-            );
+            assert!(code.contains(&format!("\"{name}\"")), "{file:?}: {name}");
         }
     }
     assert!(count > 50, "{count}");

@@ -7,23 +7,23 @@ use serde_json::Value;
 
 /// Parses all Kubernetes objects in the YAML that Helm has rendered.
 pub(super) fn objects(text: &str) -> Vec<Value> {
-    let found: Vec<Value> = serde_saphyr::from_multiple(text).unwrap();
-    found.into_iter().filter(Value::is_object).collect()
+    let documents: Vec<Value> = serde_saphyr::from_multiple(text).unwrap();
+    documents.into_iter().filter(Value::is_object).collect()
 }
 
 /// Returns kind and name of a Kubernetes object, such as `Deployment zen-fabric-core`.
-pub(super) fn name(object: &Value) -> String {
+fn name(object: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let metadata = &object["metadata"];
-    let own = format!("{} {}", text(&object["kind"]), text(&metadata["name"]));
+    let name = format!("{} {}", text(&object["kind"]), text(&metadata["name"]));
     match metadata["namespace"].as_str() {
-        None | Some("zen-system") => own,
-        Some(other) => format!("{own} in {other}"),
+        None | Some("zen-system") => name,
+        Some(other) => format!("{name} in {other}"),
     }
 }
 
 /// Returns one line for each value in rendered YAML: the object, the path, the value. Items of a list are
-/// identified by name and not by index, so that a new item adds only its own lines. The labels that every object
+/// identified by name and not by index, so that a new item adds only its name lines. The labels that every object
 /// has are left out.
 pub(super) fn lines(text: &str) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();

@@ -5,23 +5,22 @@ use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf, process::Command
 
 use tempfile::TempDir;
 
-use super::{charts, copy, output_of};
-use crate::common::{assert_contains, root};
+use super::{charts, copy, objects::objects, output_of, render_files};
+use crate::{
+    common::{assert_contains, root, stdout_of},
+    repository::read,
+};
 
 #[test]
 #[ignore = "needs helm: make test-all"]
 fn every_region_renders() {
-    let charts = charts();
     let folder = root().join("deploy/regions");
-    let file = |name: &str| format!("--values={}", folder.join(name).display());
     for region in ["eu", "us"] {
-        let own = file(&format!("{region}.yaml"));
-        let all = [&file("fleet.yaml"), &file("handover.yaml"), &own];
-        let text = charts.template(&all.map(String::as_str)).unwrap();
-        assert!(text.contains(&format!("--region={region}\n")));
-        for made in ["applicationset.yaml", "README.md"] {
-            let text = fs::read_to_string(folder.join(made)).unwrap();
-            assert!(text.contains(&format!("{region}.yaml")), "{made}: {region}");
+        let own_file = format!("{region}.yaml");
+        let values = ["fleet.yaml", "handover.yaml", &own_file].map(|name| folder.join(name));
+        assert_contains(&render_files(&values), &format!("--region={region}\n"));
+        for name in ["applicationset.yaml", "README.md"] {
+            assert_contains(&read(folder.join(name)), &own_file);
         }
     }
 }
@@ -34,14 +33,17 @@ struct World(TempDir);
 impl World {
     fn new() -> Self {
         let world = Self(tempfile::tempdir().unwrap());
-        copy(&root().join("deploy/regions"), &world.folder());
-        copy(&root().join("charts"), &world.0.path().join("charts"));
-        let phase = world.0.path().join("phase");
+        copy(
+            &root().join("deploy/regions"),
+            &world.path("deploy/regions"),
+        );
+        copy(&root().join("charts"), &world.path("charts"));
+        let phase = world.path("phase");
         fs::write(&phase, "Succeeded").unwrap();
         world.gateways_run("0.2.0");
-        world.program("helm", "echo '{}'");
-        world.program("curl", "cat \"$0.answer\"; echo \"$*\" >>\"$0.log\"");
-        world.program(
+        world.mock_program("helm", "echo '{}'");
+        world.mock_program("curl", "cat \"$0.answer\"; echo \"$*\" >>\"$0.log\"");
+        world.mock_program(
             "kubectl",
             &format!(
                 "echo \"$*\" >>\"$0.log\"\ncase \"$*\" in *' get pod '*) cat {} ;; \
@@ -49,30 +51,25 @@ impl World {
                     *component=core*) sed -n 's/.*tag: \"\\(.*\\)\" }} # core/a:\\1/p' eu.yaml ;; \
                     *component=gateway*) cat {} ;; *) cat >/dev/null ;; esac",
                 phase.display(),
-                world.0.path().join("gateway").display()
+                world.path("gateway").display()
             ),
         );
-        for arguments in [
-            &["init", "--quiet"][..],
-            &["add", "."],
-            &["commit", "--quiet", "--message=Begin"],
-        ] {
-            output_of(&world.command("git").args(arguments).output().unwrap()).unwrap();
-        }
+        let commit = "git init --quiet && git add . && git commit --quiet --message=Begin";
+        stdout_of(world.command("sh").args(["-c", commit]));
         world
     }
 
     fn gateways_run(&self, version: &str) {
         let image = format!("images.example.com/zen-fabric:{version}");
-        fs::write(self.0.path().join("gateway"), image).unwrap();
+        fs::write(self.path("gateway"), image).unwrap();
     }
 
-    fn folder(&self) -> PathBuf {
-        self.0.path().join("deploy/regions")
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
     }
 
-    fn program(&self, name: &str, text: &str) {
-        let path = self.0.path().join(name);
+    fn mock_program(&self, name: &str, text: &str) {
+        let path = self.path(name);
         fs::write(&path, format!("#!/usr/bin/env bash\n{text}\n")).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -80,12 +77,12 @@ impl World {
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command
-            .current_dir(self.folder())
+            .current_dir(self.path("deploy/regions"))
             .stdin(std::process::Stdio::null())
             .env("GIT_CONFIG_GLOBAL", "/dev/null")
-            .env("HELM", self.0.path().join("helm"))
-            .env("KUBECTL", self.0.path().join("kubectl"))
-            .env("CURL", self.0.path().join("curl"))
+            .env("HELM", self.path("helm"))
+            .env("KUBECTL", self.path("kubectl"))
+            .env("CURL", self.path("curl"))
             .env("MINUTES", "0")
             // Of a `make test` around this one.
             .env_remove("MAKEFLAGS")
@@ -97,16 +94,15 @@ impl World {
         command
     }
 
-    fn make(&self, arguments: &[&str]) -> Result<String, String> {
-        let mut command = self.command("make");
-        output_of(&command.arg("--silent").args(arguments).output().unwrap())
+    fn make(&self, line: &str) -> Result<String, String> {
+        output_of(self.command("make").arg("--silent").args(line.split(' ')))
     }
 
     /// Returns the versions of the core and of the gateway in the file `eu.yaml`, and then those in `us.yaml`. Each
     /// region has such a file with its settings.
     fn versions(&self) -> Vec<String> {
         let tags = |region| {
-            let text = fs::read_to_string(self.folder().join(region)).unwrap();
+            let text = read(self.path("deploy/regions").join(region));
             let tag = |role: &str| {
                 let line = text.lines().find(|line| line.ends_with(role)).unwrap();
                 line.split('"').nth(1).unwrap().to_owned()
@@ -120,19 +116,20 @@ impl World {
 #[test]
 #[ignore = "needs helm: make test-all"]
 fn make_prints_objects_and_nothing_else() {
-    let charts = charts();
     let world = World::new();
-    let mut command = world.command("make");
-    let command = command
-        .args(["--silent", "render", "R=eu"])
-        .env("HELM", &charts.helm);
-    let text = output_of(&command.output().unwrap()).unwrap();
-    let found: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
-    assert!(
-        found.iter().all(|object| object["kind"].is_string()),
-        "{text}"
-    );
-    let kind = |name| found.iter().filter(|object| object["kind"] == name).count();
+    let mut make = world.command("make");
+    make.args(["--silent", "render", "R=eu"]);
+    let text = stdout_of(make.env("HELM", &charts().helm));
+    let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
+    for object in &objects {
+        assert!(object["kind"].is_string(), "{text}");
+    }
+    let kind = |name| {
+        objects
+            .iter()
+            .filter(|object| object["kind"] == name)
+            .count()
+    };
     assert_eq!(kind("CustomResourceDefinition"), 6);
     assert_eq!(kind("StatefulSet"), 1);
 }
@@ -140,15 +137,11 @@ fn make_prints_objects_and_nothing_else() {
 #[test]
 #[ignore = "needs helm: make test-all"]
 fn handover_introduces_regions() {
-    let charts = charts();
     let world = World::new();
-    world.make(&["handover"]).unwrap();
-    let file = |name: &str| format!("--values={}", world.folder().join(name).display());
-    let all = [file("fleet.yaml"), file("handover.yaml"), file("us.yaml")];
-    let text = charts
-        .template(&all.each_ref().map(String::as_str))
-        .unwrap();
-    let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
+    world.make("handover").unwrap();
+    let folder = world.path("deploy/regions");
+    let values = ["fleet.yaml", "handover.yaml", "us.yaml"].map(|name| folder.join(name));
+    let objects = objects(&render_files(&values));
     let regions = objects.iter().find(|object| {
         object["kind"] == "ConfigMap" && object["metadata"]["name"] == "zen-fabric-regions"
     });
@@ -166,60 +159,38 @@ fn handover_introduces_regions() {
 #[test]
 fn version_is_promoted_and_rolled_back() {
     let world = World::new();
-    let steps = [
-        (
-            ["WAVE=1", "CORE=0.3.0"],
-            ["0.3.0", "0.2.0", "0.2.0", "0.2.0"],
-        ),
-        (
-            ["WAVE=1", "GATEWAY=0.3.0"],
-            ["0.3.0", "0.3.0", "0.2.0", "0.2.0"],
-        ),
-        (
-            ["WAVE=2", "CORE=0.3.0"],
-            ["0.3.0", "0.3.0", "0.3.0", "0.2.0"],
-        ),
-    ];
-    for ([wave, version], expected) in steps {
-        if wave == "WAVE=2" {
-            let early = world.make(&["promote", wave, version]).unwrap_err();
-            assert_contains(&early, "eu.yaml wants 0.3.0");
-            world.gateways_run("0.3.0");
-        }
-        world.make(&["promote", wave, version]).unwrap();
+    let (old, new) = ("0.2.0", "0.3.0");
+    world.make("promote WAVE=1 CORE=0.3.0").unwrap();
+    assert_eq!(world.versions(), [new, old, old, old]);
+    world.make("promote WAVE=1 GATEWAY=0.3.0").unwrap();
+    assert_eq!(world.versions(), [new, new, old, old]);
+    let early = world.make("promote WAVE=2 CORE=0.3.0").unwrap_err();
+    assert_contains(&early, "eu.yaml wants 0.3.0");
+    world.gateways_run(new);
+    world.make("promote WAVE=2 CORE=0.3.0").unwrap();
+    assert_eq!(world.versions(), [new, new, new, old]);
+    // Only the second wave had somebody before it to ask.
+    for call in read(world.path("kubectl.log")).lines() {
+        assert!(call.starts_with("--context eu "), "{call}");
+    }
+
+    for expected in [[new, new, old, old], [new, old, old, old], [old; 4]] {
+        world.make("rollback").unwrap();
         assert_eq!(world.versions(), expected);
     }
-    // Only the second wave had somebody before it to ask.
-    let asked = fs::read_to_string(world.0.path().join("kubectl.log")).unwrap();
-    assert!(
-        asked.lines().all(|line| line.starts_with("--context eu ")),
-        "{asked}"
-    );
-
-    for (_, expected) in steps.iter().rev().skip(1) {
-        world.make(&["rollback"]).unwrap();
-        assert_eq!(world.versions(), *expected);
-    }
-    world.make(&["rollback"]).unwrap();
-    assert_eq!(world.versions(), ["0.2.0"; 4]);
-    let nothing = world.make(&["rollback"]).unwrap_err();
-    assert_contains(&nothing, "no promotion");
+    assert_contains(&world.make("rollback").unwrap_err(), "no promotion");
 }
 
 #[test]
 fn wave_waits_for_earlier_ones() {
     let world = World::new();
-    let early = world
-        .make(&["promote", "WAVE=1", "GATEWAY=0.3.0"])
-        .unwrap_err();
+    let early = world.make("promote WAVE=1 GATEWAY=0.3.0").unwrap_err();
     assert_contains(&early, "cores come first");
-    fs::write(world.0.path().join("phase"), "Failed").unwrap();
-    let ill = world
-        .make(&["promote", "WAVE=2", "CORE=0.3.0"])
-        .unwrap_err();
-    assert_contains(&ill, "eu isn't healthy");
+    fs::write(world.path("phase"), "Failed").unwrap();
+    let unhealthy = world.make("promote WAVE=2 CORE=0.3.0").unwrap_err();
+    assert_contains(&unhealthy, "eu isn't healthy");
     assert_eq!(world.versions(), ["0.2.0"; 4]);
-    let unnamed = world.make(&["render"]).unwrap_err();
+    let unnamed = world.make("render").unwrap_err();
     assert_contains(&unnamed, "make render R=eu");
 }
 
@@ -230,13 +201,12 @@ fn wave_waits_for_prometheus() {
         let text = format!(
             r#"{{"status":"success","data":{{"resultType":"vector","result":[{result}]}}}}"#
         );
-        fs::write(world.0.path().join("curl.answer"), text).unwrap();
+        fs::write(world.path("curl.answer"), text).unwrap();
     };
     let promote = || {
         let mut make = world.command("make");
         make.env("PROMETHEUS", "http://$REGION.invalid:9090");
-        make.args(["--silent", "promote", "WAVE=2", "CORE=0.3.0"]);
-        output_of(&make.output().unwrap())
+        output_of(make.args(["--silent", "promote", "WAVE=2", "CORE=0.3.0"]))
     };
     answer(r#"{"metric":{"why":"more events are damaged"},"value":[1,"3"]}"#);
     let worse = promote().unwrap_err();
@@ -246,6 +216,6 @@ fn wave_waits_for_prometheus() {
     answer("");
     promote().unwrap();
     assert_eq!(world.versions()[2], "0.3.0");
-    let asked = fs::read_to_string(world.0.path().join("curl.log")).unwrap();
+    let asked = read(world.path("curl.log"));
     assert_contains(&asked, "http://eu.invalid:9090/api/v1/query");
 }

@@ -3,12 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     time::Duration,
 };
 
-use super::applied::World;
-use crate::common::root;
+use super::{applied::World, render};
+use crate::repository::read;
 
 /// Allowed verbs, such as `get`, by Kubernetes resource. If a right is limited to certain objects, their names
 /// follow the resource in parentheses.
@@ -22,8 +21,8 @@ fn add(rights: &mut Rights, resource: &str, verbs: &str) {
 
 /// Returns the rights that `deploy/rbac/README.md` lists for a service account in the given places. A place is a value
 /// of the column "where" in the page's table, such as `everywhere`.
-fn named(account: &str, places: &[&str]) -> Rights {
-    let page = fs::read_to_string(root().join("deploy/rbac/README.md")).unwrap();
+fn documented(account: &str, places: &[&str]) -> Rights {
+    let page = read("deploy/rbac/README.md");
     let mut rights = Rights::new();
     for line in page.lines() {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
@@ -40,10 +39,9 @@ fn named(account: &str, places: &[&str]) -> Rights {
 
 /// Returns the rights that the API server grants a service account in a namespace.
 fn granted(world: &World, account: &str, namespace: &str) -> Rights {
-    let list = ["auth", "can-i", "--list", "--no-headers"];
-    let account = format!("--as=system:serviceaccount:zen-system:{account}");
-    let namespace = format!("--namespace={namespace}");
-    let (_, answer) = world.kubectl(&[&list[..], &[&account, &namespace]].concat(), "");
+    let user = format!("--as=system:serviceaccount:zen-system:{account}");
+    let list = format!("auth can-i --list --no-headers {user} -n {namespace}");
+    let answer = world.kubectl_ok(&list, "");
     let mut rights = Rights::new();
     // Warnings of the server have no brackets.
     for line in answer.lines().filter(|line| line.contains('[')) {
@@ -75,23 +73,16 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         "--set=drill.enabled=true,remediation.enabled=true",
         "--set-json=remediation.grants=[{\"namespace\":\"team-a\",\"resources\":[\"nodes\",\"pods\"],\"allNamespaces\":true}]",
     ];
-    let open = world.charts.template(&open).unwrap();
-    world.kubectl_ok(&["create", "--filename=-"], &open);
-    let own = [
-        &EVERYWHERE[..],
-        &[
-            "its own namespace",
-            "its own namespace, with `allNamespaces`",
-        ],
-    ]
-    .concat();
+    world.create(&render(&open));
+    let in_own_namespace = [
+        "its own namespace",
+        "its own namespace, with `allNamespaces`",
+    ];
+    let own = [EVERYWHERE, in_own_namespace].concat();
+    let gateway_own = ["everywhere", "its own namespace"];
     for (account, namespace, places) in [
         ("gateway", "default", &["everywhere"][..]),
-        (
-            "gateway",
-            "zen-system",
-            &["everywhere", "its own namespace"],
-        ),
+        ("gateway", "zen-system", &gateway_own),
         ("gateway", "team-a", &["everywhere", "`secretNamespaces`"]),
         ("core", "default", &EVERYWHERE),
         ("core", "zen-system", &own),
@@ -102,26 +93,25 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         ("drill", "default", &EVERYWHERE),
         ("drill", "zen-system", &own),
     ] {
-        let expected = named(account, places);
-        let mut found = Rights::new();
+        let expected = documented(account, places);
+        let mut actual = Rights::new();
         // The authorizer reads roles from a cache, which may be behind for a moment.
         for _ in 0..100 {
-            found = granted(world, &format!("zen-fabric-{account}"), namespace);
+            actual = granted(world, &format!("zen-fabric-{account}"), namespace);
             // Every account may ask what it may do.
             let anybody = granted(world, "nobody", namespace);
-            found.retain(|resource, verbs| anybody.get(resource) != Some(verbs));
-            if found == expected {
+            actual.retain(|resource, verbs| anybody.get(resource) != Some(verbs));
+            if actual == expected {
                 break;
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        assert_eq!(found, expected, "{account} in {namespace}");
+        assert_eq!(actual, expected, "{account} in {namespace}");
     }
     let may_patch = |account: &str, resource: &str, namespace: &str| {
-        let account = format!("--as=system:serviceaccount:{account}");
-        let namespace = format!("--namespace={namespace}");
-        let ask = ["auth", "can-i", "patch", resource, &account, &namespace];
-        world.kubectl(&ask, "").0
+        let user = format!("--as=system:serviceaccount:{account}");
+        let question = format!("auth can-i patch {resource} {user} -n {namespace}");
+        world.kubectl(&question, "").0
     };
     let elsewhere = "zen-system:zen-remediator.team-a";
     assert!(may_patch(elsewhere, "nodes", "default") && may_patch(elsewhere, "pods", "default"));

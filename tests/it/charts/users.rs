@@ -1,11 +1,11 @@
 //! Checks what people may do with the chart's kinds who have one of Kubernetes' own roles in a single namespace.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::applied::World;
-use crate::common::root;
+use crate::repository::read;
 
 /// Rights in the namespace `team-a`: verb, resource, and whether `view`, `edit` and `admin` have it.
 const RIGHTS: &[(&str, &str, [bool; 3])] = &[
@@ -21,15 +21,14 @@ const RIGHTS: &[(&str, &str, [bool; 3])] = &[
 
 /// Returns the cluster roles that Kubernetes adds to `role`, and those that it adds to them.
 fn aggregated(world: &World, role: &str) -> Vec<String> {
-    let (_, text) = world.kubectl(&["get", "clusterrole", role, "--output=json"], "");
+    let text = world.kubectl_ok(&format!("get clusterrole {role} -o json"), "");
     let text: Value = serde_json::from_str(&text).unwrap();
     let labels = &text["aggregationRule"]["clusterRoleSelectors"][0]["matchLabels"];
     let Some((label, value)) = labels.as_object().and_then(|labels| labels.iter().next()) else {
         return vec![role.to_owned()];
     };
     let selector = format!("--selector={label}={}", value.as_str().unwrap());
-    let names = ["get", "clusterroles", &selector, "--output=name"];
-    let (_, names) = world.kubectl(&names, "");
+    let names = world.kubectl_ok(&format!("get clusterroles {selector} -o name"), "");
     let names = names.lines().filter_map(|line| line.rsplit('/').next());
     names.flat_map(|name| aggregated(world, name)).collect()
 }
@@ -39,19 +38,17 @@ fn aggregated(world: &World, role: &str) -> Vec<String> {
 fn bind(world: &World, role: &str) {
     let names = aggregated(world, role);
     assert!(names.contains(&"zen-fabric-view".to_owned()), "{names:?}");
-    let bindings: Vec<Value> = names
-        .iter()
-        .map(|name| {
-            json!({
-                "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
-                "metadata": { "name": format!("{role}:{name}"), "namespace": "team-a" },
-                "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name },
-                "subjects": [{ "kind": "User", "name": format!("of-{role}") }],
-            })
+    let binding = |name: &String| {
+        json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",
+            "metadata": { "name": format!("{role}:{name}"), "namespace": "team-a" },
+            "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name },
+            "subjects": [{ "kind": "User", "name": format!("of-{role}") }],
         })
-        .collect();
+    };
+    let bindings: Vec<Value> = names.iter().map(binding).collect();
     let list = json!({ "apiVersion": "v1", "kind": "List", "items": bindings });
-    world.kubectl_ok(&["create", "--filename=-"], &list.to_string());
+    world.create(&list.to_string());
 }
 
 /// Checks what `view`, `edit` and `admin` may do in `team-a`, and nowhere else.
@@ -61,10 +58,8 @@ pub(super) fn may_do_what_their_roles_say(world: &World) {
         let user = format!("--as=of-{role}");
         let may = |verb: &str, resource: &str, namespace: &str| {
             let (resource, part) = resource.split_once('/').unwrap_or((resource, ""));
-            let part = format!("--subresource={part}");
-            let question = ["auth", "can-i", verb, resource, &part, &user];
-            let place = ["--namespace", namespace];
-            world.kubectl(&[&question[..], &place].concat(), "").0
+            let question = format!("auth can-i {verb} {resource} --subresource={part} {user}");
+            world.kubectl(&format!("{question} -n {namespace}"), "").0
         };
         // The authorizer reads roles from a cache, which may be behind for a moment.
         for _ in 0..100 {
@@ -74,18 +69,16 @@ pub(super) fn may_do_what_their_roles_say(world: &World) {
             std::thread::sleep(Duration::from_millis(100));
         }
         for (verb, resource, allowed) in RIGHTS {
-            let found = may(verb, resource, "team-a");
-            assert_eq!(found, allowed[index], "{role}: {verb} {resource}");
+            let is_allowed = may(verb, resource, "team-a");
+            assert_eq!(is_allowed, allowed[index], "{role}: {verb} {resource}");
         }
         assert!(!may("list", "observations", "default"), "{role}");
     }
 
-    let team = "--namespace=team-a";
-    for sample in ["quickstart.yaml", "destinations/slack.yaml"] {
-        let text = fs::read_to_string(root().join("examples").join(sample)).unwrap();
+    for sample in ["quickstart", "destinations/slack"] {
+        let text = read(format!("examples/{sample}.yaml"));
         let text = text.replace("namespace: demo", "namespace: team-a");
-        let create = ["create", "--filename=-", "--as=of-edit", team];
-        world.kubectl_ok(&create, &text);
+        world.kubectl_ok("create --filename=- --as=of-edit -n team-a", &text);
     }
-    world.kubectl_ok(&["get", "observations", "--as=of-edit", team], "");
+    world.kubectl_ok("get observations --as=of-edit -n team-a", "");
 }

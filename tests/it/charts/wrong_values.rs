@@ -1,112 +1,93 @@
 //! Tests that the chart refuses wrong Helm values with a message that names them.
 
-use super::charts;
+use super::{charts, render};
+use crate::common::assert_contains;
 
-/// Wrong Helm arguments for the chart, each with texts that the error message must contain.
-const WRONG: &[(&[&str], &[&str])] = &[
-    (&["--set=gatway.replicas=2"], &["gatway"]),
-    (&["--set=gateway.replica=2"], &["/gateway", "replica"]),
-    (&["--set=core.autoscaling.min=2"], &["autoscaling", "min"]),
-    (&["--set=core.replicas=three"], &["/core/replicas"]),
-    (&["--set=core.replicas=25"], &["/core/replicas"]),
-    (&["--set=gateway.replicas=0"], &["/gateway/replicas"]),
-    (
-        &["--set=core.extraArgs[0]=--worker-treads=2"],
-        &["core.extraArgs", "no flag --worker-treads"],
-    ),
-    (
-        &["--set=drill.enabled=true,drill.extraArgs[0]=--worker-threads=2"],
-        &["drill.extraArgs", "`zen-fabric drill --help`"],
-    ),
-    (
-        &["--set=gateway.persistence.size=10G"],
-        &["/gateway/persistence/size"],
-    ),
-    (
-        &["--set=gateway.persistence.size=512Mi"],
-        &["gateway.persistence.size", "at least 1Gi"],
-    ),
-    (&["--set=peerTls.mode=builtIn"], &["/peerTls/mode"]),
-    (&["--set=fleet=Mine"], &["/fleet"]),
-    (
-        &["--set=gateway.publicUrl=hooks.example.com"],
-        &["/gateway/publicUrl"],
-    ),
-    (
-        &[
-            "--set=core.autoscaling.enabled=true",
-            "--set=core.autoscaling.minReplicas=11",
-        ],
-        &["core.autoscaling.minReplicas"],
-    ),
-    (
-        &["--set=peerTls.mode=certManager"],
-        &["peerTls.certManager.issuer.name"],
-    ),
-    (&["--set=peerTls.mode=existing"], &["peerTls.existing."]),
-    (
-        &["--set=gateway.ingress.enabled=true"],
-        &["gateway.ingress.host"],
-    ),
-    (
-        &["--set=gateway.httpRoute.enabled=true"],
-        &["gateway.httpRoute.parentRefs"],
-    ),
-    (
-        &["--set=networkPolicy.enabled=true"],
-        &["networkPolicy.apiServer", "kubectl get endpointslices"],
-    ),
-    (
-        &["--set=regions.all.eu.address=eu.example.com:8085"],
-        &["regions.all names no region local"],
-    ),
-    (
-        &[
-            "--set=regions.all.local.address=local.example.com:8085",
-            "--set=regions.all.us.address=us.example.com:8085",
-        ],
-        &["regions.all.us.ca", "make handover"],
-    ),
-    (
-        &["--set=regions.all.local.address=local.example.com"],
-        &["/regions/all/local/address"],
-    ),
-    (
-        &["--set=sources[0].namespace=a,sources[0].resources[0]=ConfigMaps"],
-        &["/sources/0/resources/0"],
-    ),
-    (
-        &["--set=sources[0].namespace=a"],
-        &["/sources/0", "resources"],
-    ),
-    (
-        &["--set=gateway.tenants.replayWindow=3d"],
-        &["/gateway/tenants/replayWindow"],
-    ),
-    (&["--kube-version=1.30.9"], &["1.31"]),
-];
-
-#[test]
-#[ignore = "needs helm: make test-all"]
-fn a_wrong_value_is_named() {
-    let charts = charts();
-    for (arguments, words) in WRONG {
-        let answer = charts.template(arguments).expect_err(arguments[0]);
+/// Asserts that Helm refuses an argument with a message that contains all `parts`.
+#[track_caller]
+fn assert_refused(argument: &str, parts: &[&str]) {
+    let message = charts().template(&[argument]).expect_err(argument);
+    for part in parts {
         // Helm 3 and 4 write a path with dots or with slashes.
-        let plain = answer.replace('/', ".");
-        for word in *words {
-            let word = word.replace('/', ".");
-            assert!(
-                plain.contains(&word),
-                "{arguments:?}: no {word:?} in {answer}"
-            );
-        }
+        assert_contains(&message.replace('/', "."), part);
     }
 }
 
 #[test]
 #[ignore = "needs helm: make test-all"]
-fn global_values_are_accepted() {
-    let charts = charts();
-    charts.template(&["--set=global.region=eu"]).unwrap();
+fn invalid_value_is_named_by_its_path() {
+    for (path, value) in [
+        ("core.replicas", "three"),
+        ("core.replicas", "25"),
+        ("gateway.replicas", "0"),
+        ("gateway.persistence.size", "10G"),
+        ("peerTls.mode", "builtIn"),
+        ("fleet", "Mine"),
+        ("gateway.publicUrl", "hooks.example.com"),
+        ("regions.all.local.address", "local.example.com"),
+        ("gateway.tenants.replayWindow", "3d"),
+    ] {
+        assert_refused(&format!("--set={path}={value}"), &[&format!(".{path}")]);
+    }
+}
+
+/// Wrong values, each with texts that the error message must contain.
+const MISTAKES: &[(&str, &[&str])] = &[
+    ("gatway.replicas=2", &["gatway"]),
+    ("gateway.replica=2", &[".gateway", "replica"]),
+    ("core.autoscaling.min=2", &["autoscaling", "min"]),
+    (
+        "core.extraArgs[0]=--worker-treads=2",
+        &["core.extraArgs", "no flag --worker-treads"],
+    ),
+    (
+        "drill.enabled=true,drill.extraArgs[0]=--worker-threads=2",
+        &["drill.extraArgs", "`zen-fabric drill --help`"],
+    ),
+    (
+        "gateway.persistence.size=512Mi",
+        &["gateway.persistence.size", "at least 1Gi"],
+    ),
+    (
+        "core.autoscaling.enabled=true,core.autoscaling.minReplicas=11",
+        &["core.autoscaling.minReplicas"],
+    ),
+    (
+        "peerTls.mode=certManager",
+        &["peerTls.certManager.issuer.name"],
+    ),
+    ("peerTls.mode=existing", &["peerTls.existing."]),
+    ("gateway.ingress.enabled=true", &["gateway.ingress.host"]),
+    (
+        "gateway.httpRoute.enabled=true",
+        &["gateway.httpRoute.parentRefs"],
+    ),
+    (
+        "networkPolicy.enabled=true",
+        &["networkPolicy.apiServer", "kubectl get endpointslices"],
+    ),
+    (
+        "regions.all.eu.address=eu.example.com:8085",
+        &["regions.all names no region local"],
+    ),
+    (
+        "regions.all.local.address=a.example.com:8085,regions.all.us.address=b.example.com:8085",
+        &["regions.all.us.ca", "make handover"],
+    ),
+    (
+        "sources[0].namespace=a,sources[0].resources[0]=ConfigMaps",
+        &[".sources.0.resources.0"],
+    ),
+    ("sources[0].namespace=a", &[".sources.0", "resources"]),
+];
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn mistake_is_explained() {
+    for (values, parts) in MISTAKES {
+        assert_refused(&format!("--set={values}"), parts);
+    }
+    assert_refused("--kube-version=1.30.9", &["1.31"]);
+    // A chart that includes this one passes its global values on.
+    render(&["--set=global.region=eu"]);
 }

@@ -35,22 +35,25 @@ pub(crate) fn assert_observation(event: &Value) {
     assert_eq!(event["dataschema"], OBSERVATION_SCHEMA);
     let schema = observation_schema();
     assert_eq!(schema["$id"], OBSERVATION_SCHEMA);
-    assert_eq!(fault(&schema, &event["data"]), None, "{}", event["data"]);
+    assert_eq!(
+        schema_fault(&schema, &event["data"]),
+        None,
+        "{}",
+        event["data"]
+    );
 }
 
 fn answer_fault(answer: &Value, headers: &[(String, String)], body: &[u8]) -> Option<String> {
     let find = |name: &str| {
-        headers
-            .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+        let mut headers = headers.iter();
+        headers.find(|(key, _)| key.eq_ignore_ascii_case(name))
     };
     for (name, header) in answer["headers"].as_object().into_iter().flatten() {
         let header = resolved(header);
+        let is_integer = header["schema"]["type"] == "integer";
         match find(name) {
             None if header["required"] == true => return Some(format!("{name} is missing")),
-            Some((_, value))
-                if header["schema"]["type"] == "integer" && value.parse::<u64>().is_err() =>
-            {
+            Some((_, value)) if is_integer && value.parse::<u64>().is_err() => {
                 return Some(format!("{name} is no number"));
             }
             _ => {}
@@ -64,7 +67,7 @@ fn answer_fault(answer: &Value, headers: &[(String, String)], body: &[u8]) -> Op
         return Some(format!("{essence} isn't described"));
     };
     if essence.ends_with("json") {
-        return fault(&content["schema"], &serde_json::from_slice(body).unwrap());
+        return schema_fault(&content["schema"], &serde_json::from_slice(body).unwrap());
     }
     None
 }
@@ -72,7 +75,7 @@ fn answer_fault(answer: &Value, headers: &[(String, String)], body: &[u8]) -> Op
 /// Returns the value to which a `$ref` in the OpenAPI document points.
 fn resolved(value: &Value) -> &Value {
     match value["$ref"].as_str() {
-        Some(place) => DOCUMENT.pointer(&place[1..]).unwrap(),
+        Some(pointer) => resolved(DOCUMENT.pointer(&pointer[1..]).unwrap()),
         None => value,
     }
 }
@@ -80,17 +83,18 @@ fn resolved(value: &Value) -> &Value {
 /// Returns how a value violates a JSON schema, or `None` if it matches. Knows only the keywords that our schemas
 /// use. A field that the schema does not describe is a violation, unless the schema allows such fields or describes
 /// none at all.
-fn fault(schema: &Value, value: &Value) -> Option<String> {
-    if let Some(place) = schema["$ref"].as_str() {
-        return fault(DOCUMENT.pointer(&place[1..]).unwrap(), value);
-    }
+fn schema_fault(schema: &Value, value: &Value) -> Option<String> {
+    let schema = resolved(schema);
     if let Some(any) = schema["anyOf"].as_array() {
-        let faults: Option<Vec<_>> = any.iter().map(|one| fault(one, value)).collect();
+        let faults: Option<Vec<_>> = any
+            .iter()
+            .map(|option| schema_fault(option, value))
+            .collect();
         return faults.map(|faults| faults.join(", or "));
     }
     let allowed = schema["enum"].as_array();
     if allowed.is_some_and(|all| !all.contains(value))
-        || schema.get("const").is_some_and(|one| one != value)
+        || schema.get("const").is_some_and(|fixed| fixed != value)
     {
         return Some(format!("{value} isn't listed"));
     }
@@ -107,23 +111,19 @@ fn fault(schema: &Value, value: &Value) -> Option<String> {
         return Some(format!("{value} is no {}", schema["type"]));
     }
     let required = schema["required"].as_array().into_iter().flatten();
-    if let Some(name) = required
-        .map(|name| name.as_str().unwrap())
-        .find(|name| value.get(name).is_none())
-    {
+    let mut required = required.filter_map(Value::as_str);
+    if let Some(name) = required.find(|name| value.get(name).is_none()) {
         return Some(format!("{name} is missing"));
     }
     let mut items = value.as_array().into_iter().flatten();
-    if let Some(found) = items.find_map(|item| fault(&schema["items"], item)) {
-        return Some(found);
+    if let Some(fault) = items.find_map(|item| schema_fault(&schema["items"], item)) {
+        return Some(fault);
     }
     let fields = schema["properties"].as_object()?;
-    value
-        .as_object()?
-        .iter()
-        .find_map(|(name, value)| match fields.get(name) {
-            Some(schema) => fault(schema, value).map(|found| format!("{name}: {found}")),
-            None if schema["additionalProperties"] == true => None,
-            None => Some(format!("{name} isn't described")),
-        })
+    let mut entries = value.as_object()?.iter();
+    entries.find_map(|(name, value)| match fields.get(name) {
+        Some(schema) => schema_fault(schema, value).map(|fault| format!("{name}: {fault}")),
+        None if schema["additionalProperties"] == true => None,
+        None => Some(format!("{name} isn't described")),
+    })
 }

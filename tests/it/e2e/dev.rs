@@ -3,7 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, ExitStatus},
+    process::Command,
 };
 
 use k8s_openapi::api::core::v1::Secret;
@@ -37,8 +37,7 @@ pub(crate) struct Ready {
     pub(crate) regions: Option<String>,
 }
 
-/// A child process of `zen-fabric dev`, which runs a core. `dev` lists it in the JSON file that its flag
-/// `--ready-file` names.
+/// A core that `zen-fabric dev` runs as a child process, as its ready file lists it.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Child {
     pub(crate) role: String,
@@ -48,7 +47,7 @@ pub(crate) struct Child {
 
 /// A running `zen-fabric dev`. The process is killed when this value is dropped.
 pub(crate) struct Dev {
-    process: Process,
+    pub(crate) process: Process,
     pub(crate) ready: Ready,
 }
 
@@ -75,20 +74,12 @@ impl Dev {
         configure: impl FnOnce(&mut Command) -> &mut Command,
     ) -> Self {
         let _ = fs::remove_file(data.with_extension("ready.json"));
-        let mut process = Self::spawn(data, |command| configure(command.arg("--api-port=0")));
+        let mut process = Process::run("dev", data, |command| {
+            configure(command.args(["--gateway-port=0", "--api-port=0"]))
+        });
         let ready: Ready = process.ready().await;
         assert_eq!(ready.pid, process.child.id());
         Self { process, ready }
-    }
-
-    /// Starts `zen-fabric dev`, and doesn't wait.
-    pub(crate) fn spawn(
-        data: &Path,
-        configure: impl FnOnce(&mut Command) -> &mut Command,
-    ) -> Process {
-        Process::run("dev", data, |command| {
-            configure(command.arg("--gateway-port=0"))
-        })
     }
 
     /// Returns the child processes (cores) that the ready file currently lists.
@@ -102,40 +93,23 @@ impl Dev {
         listed.children
     }
 
-    /// Returns what `zen-fabric dev` has printed so far.
     pub(crate) fn output(&self) -> String {
         self.process.output()
     }
 
     /// Kills `zen-fabric dev` with SIGKILL, and waits until it has exited.
-    pub(crate) fn kill(mut self) {
-        self.process.child.kill().unwrap();
-        self.process.child.wait().unwrap();
-    }
-
-    /// Sends SIGTERM to `zen-fabric dev`.
-    pub(crate) fn terminate(&self) {
-        self.signal(Signal::TERM);
+    pub(crate) fn kill(self) {
+        drop(self.process);
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
         send_signal(self.ready.pid, signal).unwrap();
     }
 
-    /// Returns whether `zen-fabric dev` still runs.
-    pub(crate) fn runs(&mut self) -> bool {
-        self.process.child.try_wait().unwrap().is_none()
-    }
-
-    /// Waits until `zen-fabric dev` has exited, after [`Dev::terminate`].
-    pub(crate) async fn ended(&mut self) -> ExitStatus {
-        self.process.ended().await
-    }
-
     /// Sends SIGTERM, and asserts that `zen-fabric dev` exits with status 0.
     pub(crate) async fn stop(&mut self) {
-        self.terminate();
-        let status = self.ended().await;
+        self.signal(Signal::TERM);
+        let status = self.process.ended().await;
         assert!(status.success(), "{status}:\n{}", self.output());
     }
 
@@ -176,7 +150,7 @@ impl Dev {
     }
 
     pub(crate) async fn observations(&self) -> Api<Observation> {
-        Api::namespaced(self.client().await, "demo")
+        self.api().await
     }
 
     /// Returns all Observations in the namespace `demo`.

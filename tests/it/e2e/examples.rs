@@ -1,7 +1,7 @@
 //! Tests `examples/` as a user works with it: `kubectl apply -f` of every file, in any order, on a fresh
 //! `zen-fabric dev`. Each sender's events follow, signed as it signs them, and the commands in the files' comments.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{collections::BTreeSet, process::Command};
 
 use http::{Request, StatusCode};
 use http_body_util::Full;
@@ -9,7 +9,6 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use zen_fabric::{
     api::{Ingestor, Observation},
     ops::time::{Clock as _, SystemClock},
@@ -23,7 +22,7 @@ use super::dev::Dev;
 use crate::{
     common::{
         api::ApiExt as _,
-        create, eventually, found, proof, until,
+        create, eventually, found, proof, root, stdout_of, until,
         web::{Answer, Sender},
     },
     samples::secret_command,
@@ -31,38 +30,6 @@ use crate::{
 
 /// The value that the simulated user puts into each Secret of the sample manifests.
 const SECRET: &str = "a secret of the user";
-
-struct Kubectl {
-    program: PathBuf,
-    kubeconfig: PathBuf,
-    /// The simulated user's copies of the sample manifests.
-    files: TempDir,
-}
-
-impl Kubectl {
-    fn run(&self, arguments: &[&str]) -> std::process::Output {
-        let mut command = Command::new(&self.program);
-        let command = command
-            .arg("--kubeconfig")
-            .arg(&self.kubeconfig)
-            .arg("--cache-dir")
-            .arg(self.files.path().join("cache"))
-            .args(arguments)
-            .env("HOME", self.files.path())
-            .env_remove("KUBECONFIG");
-        command.output().unwrap()
-    }
-
-    fn apply(&self, sample: &str) {
-        let file = self.files.path().join(format!("{sample}.yaml"));
-        let done = self.run(&["apply", "-f", file.to_str().unwrap()]);
-        let messages = String::from_utf8_lossy(&done.stderr);
-        assert!(
-            done.status.success() && messages.is_empty(),
-            "{sample}: {messages}"
-        );
-    }
-}
 
 /// Returns the names of all sample manifests in a random order that follows from the seed.
 fn shuffled(seed: u64) -> Vec<&'static str> {
@@ -101,58 +68,51 @@ fn timeless_fields(spec: &Value) -> String {
 fn golden(name: &str) -> BTreeSet<String> {
     let text = samples::text(&format!("tests/data/events/{name}.golden.yaml"));
     let expected: Vec<Value> = serde_saphyr::from_str(&text).unwrap();
-    expected
-        .iter()
-        .map(|one| timeless_fields(&one["spec"]))
-        .collect()
+    let specs = expected.iter().map(|observation| &observation["spec"]);
+    specs.map(timeless_fields).collect()
 }
 
 #[tokio::test]
 #[ignore = "needs kubectl: make test-all"]
 async fn samples_apply_and_observe() {
     let program = provided::find("kubectl").unwrap();
-    let (_dir, dev) = Dev::fresh(&[]).await;
-    let kubectl = Kubectl {
-        program,
-        kubeconfig: dev.ready.kubeconfig.clone(),
-        files: tempfile::tempdir().unwrap(),
+    let (home, dev) = Dev::fresh(&[]).await;
+    let kubectl = || {
+        let mut command = Command::new(&program);
+        command.arg("--kubeconfig").arg(&dev.ready.kubeconfig);
+        command.env("HOME", home.path()).current_dir(root());
+        command
+    };
+    let apply = |name: &str| {
+        let file = format!("examples/{name}.yaml");
+        let output = kubectl().args(["apply", "-f", &file]).output().unwrap();
+        let messages = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), &*messages), (Some(0), ""), "{name}");
     };
     let (_, made_by_dev) = dev.sample().await;
     let client = dev.client().await;
-    let file = |name: &str| kubectl.files.path().join(format!("{name}.yaml"));
 
     // Until the user has created the Secrets, they let nobody in.
-    for name in shuffled(1) {
-        fs::write(file(name), samples::text(&format!("examples/{name}.yaml"))).unwrap();
-        kubectl.apply(name);
-    }
+    shuffled(1).into_iter().for_each(apply);
     let flux = samples::ingestor("flux");
     found("an endpoint says that its Secret is missing", async || {
         let all: Api<Ingestor> = Api::namespaced(client.clone(), "demo");
         let conditions = all.get("flux").await.unwrap().status?.conditions;
-        let mut reasons = conditions.iter().map(|it| it.reason.as_str());
-        reasons.any(|it| it == "SecretMissing").then_some(())
+        let mut conditions = conditions.into_iter();
+        conditions.find(|condition| condition.reason == "SecretMissing")
     })
     .await;
     let refused = send(&dev, &flux, SECRET, &samples::event("flux"), "1").await;
     assert_eq!(refused.status, StatusCode::SERVICE_UNAVAILABLE);
 
-    for name in samples::SAMPLES {
-        let command = secret_command(name).unwrap_or_default();
+    for command in samples::SAMPLES.into_iter().filter_map(secret_command) {
         let words = command.split(' ').skip(1);
-        let words: Vec<String> = words.map(|word| word.replace("VALUE", SECRET)).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        assert!(
-            words.is_empty() || kubectl.run(&words).status.success(),
-            "{name}"
-        );
+        stdout_of(kubectl().args(words.map(|word| word.replace("VALUE", SECRET))));
     }
     // Applied again, the samples leave the Secrets as they are.
-    for name in shuffled(2) {
-        kubectl.apply(name);
-    }
+    shuffled(2).into_iter().for_each(apply);
     // Both are demo/github: the one for real use shall be the last.
-    kubectl.apply("github");
+    apply("github");
     for name in samples::SAMPLES {
         let ingestor = samples::ingestor(name);
         let webhook = ingestor.spec.source.webhook.as_ref().unwrap();
@@ -175,11 +135,10 @@ async fn samples_apply_and_observe() {
         let namespace = ingestor.namespace().unwrap();
         let all: Api<Observation> = Api::namespaced(client.clone(), &namespace);
         let made = found(&format!("the events of {name} are observed"), async || {
-            let all = all.items().await;
-            let ours = all
-                .iter()
-                .filter(|one| one.name_any().starts_with(&format!("{source}-")));
-            let made: BTreeSet<_> = ours.map(|one| timeless_fields(&json!(one.spec))).collect();
+            let mut items = all.items().await;
+            items.retain(|item| item.name_any().starts_with(&format!("{source}-")));
+            let made =
+                BTreeSet::from_iter(items.iter().map(|item| timeless_fields(&json!(item.spec))));
             (made.len() >= expected.len()).then_some(made)
         })
         .await;
@@ -190,9 +149,8 @@ async fn samples_apply_and_observe() {
 /// Returns the shell command that starts with `begin` from the comments of a sample manifest.
 fn command(sample: &str, begin: &str) -> String {
     let text = samples::text(&format!("examples/{sample}.yaml"));
-    let lines = text
-        .lines()
-        .skip_while(|line| !line.starts_with(&format!("#   {begin}")));
+    let first = format!("#   {begin}");
+    let lines = text.lines().skip_while(|line| !line.starts_with(&first));
     let lines = lines.map_while(|line| line.strip_prefix("#   "));
     lines.map(|line| format!("{line}\n")).collect()
 }
@@ -210,11 +168,8 @@ async fn template_scripts_work() {
     let run = |shell: &str, script: &str| {
         assert!(script.lines().count() > 3, "{script}");
         let mut command = Command::new(shell);
-        let command = command
-            .arg("-c")
-            .arg(script)
-            .env("SECRET", SECRET)
-            .env("URL", &url);
+        command.args(["-c", script]);
+        command.env("SECRET", SECRET).env("URL", &url);
         command.output().unwrap()
     };
     // Until the gateway serves it, curl ends with an error, as the script wants it to.
@@ -228,6 +183,6 @@ async fn template_scripts_work() {
         (all.len() >= 2).then_some(all)
     })
     .await;
-    let types: BTreeSet<_> = made.iter().map(|one| &*one.spec.event_type).collect();
+    let types: BTreeSet<_> = made.iter().map(|item| &*item.spec.event_type).collect();
     assert_eq!(types, BTreeSet::from(["backup_done", "backup_failed"]));
 }

@@ -13,6 +13,7 @@ use std::{
 };
 
 use rustix::process::Signal;
+use serde_json::Value;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -20,9 +21,9 @@ use tokio::{
 
 use super::{
     dev::{Child, Dev},
-    process::send_signal,
+    process::{Installation, Process, closed_port, send_signal},
 };
-use crate::common::{assert_contains, found, until};
+use crate::common::{api::Cluster, assert_contains, found, install, until};
 
 async fn connect(dev: &Dev) -> TcpStream {
     let address = dev.ready.gateway.trim_start_matches("http://");
@@ -39,13 +40,6 @@ async fn stops_in_order(mut dev: Dev) {
 }
 
 #[tokio::test]
-async fn idle_connection_delays_no_stop() {
-    let (_dir, dev) = Dev::fresh(&[]).await;
-    let _idle = connect(&dev).await;
-    stops_in_order(dev).await;
-}
-
-#[tokio::test]
 async fn slow_drain_leaves_time_to_stop() {
     let flags = [
         "--drain-timeout=500ms",
@@ -55,9 +49,8 @@ async fn slow_drain_leaves_time_to_stop() {
     let (_dir, dev) = Dev::fresh(&flags).await;
     let mut mute = connect(&dev).await;
     // After this preface the client never reads, nor answers what it is asked.
-    mute.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")
-        .await
-        .unwrap();
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    mute.write_all(preface).await.unwrap();
     stops_in_order(dev).await;
 }
 
@@ -69,33 +62,34 @@ async fn only_second_ctrl_c_aborts() {
         "--grace-period=30m",
     ];
     let (_dir, mut dev) = Dev::fresh(&flags).await;
-    let mut holds = connect(&dev).await;
+    let mut open_request = connect(&dev).await;
     let head = "POST /hooks/demo/github HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n\
         Content-Length: 2\r\nExpect: 100-continue\r\n\r\n";
-    holds.write_all(head.as_bytes()).await.unwrap();
+    open_request.write_all(head.as_bytes()).await.unwrap();
     // The gateway waits for a body that never comes.
-    let mut asked = [0; 12];
-    holds.read_exact(&mut asked).await.unwrap();
-    assert_eq!(&asked, b"HTTP/1.1 100");
-    dev.terminate();
+    let mut status_line = [0; 12];
+    open_request.read_exact(&mut status_line).await.unwrap();
+    assert_eq!(&status_line, b"HTTP/1.1 100");
+    dev.signal(Signal::TERM);
     dev.until_printed("draining; a second Ctrl-C aborts").await;
     for signal in [Signal::TERM, Signal::TERM, Signal::INT] {
         dev.signal(signal);
         tokio::time::sleep(Duration::from_millis(100)).await;
-        assert!(dev.runs(), "{}", dev.output());
+        assert_eq!(dev.process.child.try_wait().unwrap(), None);
     }
     dev.signal(Signal::INT);
-    let status = dev.ended().await;
+    let status = dev.process.ended().await;
     let output = dev.output();
     assert_eq!(status.code(), Some(1), "{status}:\n{output}");
     assert_contains(&output, "aborted by a second SIGINT");
 }
 
 #[tokio::test]
-async fn repeated_sigterm_changes_nothing() {
+async fn idle_connection_and_repeated_sigterm_change_nothing() {
     let (_dir, dev) = Dev::fresh(&[]).await;
+    let _idle = connect(&dev).await;
     let children = dev.children();
-    dev.terminate();
+    dev.signal(Signal::TERM);
     dev.until_printed("draining").await;
     // A signal to a whole process group comes to the children like this.
     for _ in 0..3 {
@@ -169,8 +163,11 @@ async fn probes_answer_during_start() {
     let _api = mute_api(&kubeconfig).await;
     let ready_file = data.with_extension("ready.json");
     fs::write(&ready_file, r#"{"pid":1}"#).unwrap();
-    let flags = ["--kubeconfig", kubeconfig.to_str().unwrap()];
-    let mut process = Dev::spawn(&data, |command| command.args(flags));
+    let mut process = Process::run("dev", &data, |command| {
+        command
+            .args(["--gateway-port=0", "--kubeconfig"])
+            .arg(&kubeconfig)
+    });
     let readyz = found("the API is what is waited for", async || {
         if let Some(status) = process.child.try_wait().unwrap() {
             panic!("ended with {status}: {}", process.output());
@@ -192,15 +189,48 @@ async fn probes_answer_during_start() {
     assert!(!ready_file.exists(), "nothing is ready");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn waits_for_missing_crds() {
+    let cluster = Cluster::without_crds().await;
+    let installation = Installation::new(&cluster.kubeconfig).await;
+    let mut gateway = installation.gateway("", &[]);
+    let (nobody, _socket) = closed_port();
+    let pod = "--pod-name=core-0 --pod-uid=uid --region=eu --namespace=default";
+    let flags = format!("{pod} --peer-port=0 --gateways={nobody}");
+    let mut core = installation.start("core", &flags, &[]);
+    // Long enough for dozens of attempts.
+    tokio::time::sleep(Duration::from_secs(8)).await;
+    for (process, wants) in [
+        (&gateway, "Ingestors"),
+        (&core, "Ingestors"),
+        (&core, "ShardMaps"),
+    ] {
+        let output = process.output();
+        let line = format!("the definition of {wants} is not installed in this cluster");
+        // Readiness, which is told after 5 s, names the same reason.
+        let lines = output.lines().filter(|text| text.contains(&line));
+        let watches = lines.filter(|text| !text.contains("not ready yet"));
+        assert_eq!(watches.count(), 1, "{line}:\n{output}");
+        assert!(output.lines().count() < 20, "{output}");
+        let ready = process.ask("/readyz").await.text();
+        assert_contains(&ready, "zen-fabric crd | kubectl apply");
+    }
+
+    install(&cluster.client, &[]).await;
+    gateway.ready::<Value>().await;
+    core.ready::<Value>().await;
+    let output = core.output();
+    assert_contains(&output, "there is no ShardMap, and no core remembers one");
+    assert!(!output.contains("the ShardMap is lost"), "{output}");
+}
+
 /// Returns the soft and hard limit for core dumps of a process, as the kernel reports them.
 #[cfg(target_os = "linux")]
 fn core_limit(pid: u32) -> Vec<String> {
     let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
-    let line = limits
-        .lines()
-        .find(|line| line.starts_with("Max core file size"));
-    let fields = line.unwrap().split_whitespace();
-    fields.skip(4).take(2).map(str::to_owned).collect()
+    let (_, rest) = limits.split_once("Max core file size").unwrap();
+    let fields = rest.split_whitespace();
+    fields.take(2).map(str::to_owned).collect()
 }
 
 #[cfg(target_os = "linux")]

@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 use crate::{
     command::{Output, zen_fabric},
@@ -116,6 +117,13 @@ pub(crate) fn is_running(pid: u32) -> bool {
 
 fn to_pid(pid: u32) -> Pid {
     Pid::from_raw(pid.try_into().unwrap()).unwrap()
+}
+
+/// Returns an address that refuses connections, and the socket that keeps others from taking it.
+pub(crate) fn closed_port() -> (String, TcpSocket) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    (socket.local_addr().unwrap().to_string(), socket)
 }
 
 /// A folder with certificates, as `docs/install.md` describes, for gateways and cores that run as processes of their

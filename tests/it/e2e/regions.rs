@@ -4,15 +4,17 @@
 use std::{fs, path::Path};
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt as _, api::ListParams};
+use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use zen_fabric::api::{Ingestor, Observation, annotations::EVENT_ID};
 
-use super::dev::Dev;
+use super::{dev::Dev, process::closed_port};
 use crate::{
     command::{Output, zen_fabric},
     common::{
-        api::ingestor_manifest, assert_contains, create, eventually, found, namespace, web::Sender,
+        api::{ApiExt as _, ingestor_manifest},
+        assert_contains, create, eventually, found, namespace,
+        web::Sender,
     },
 };
 
@@ -69,15 +71,15 @@ async fn until_observed(at: &Dev, id: &str) {
     let all: Api<Observation> = Api::namespaced(at.client().await, "payments");
     let wanted = format!("github/{id}");
     found(&format!("{id} has its Observation there"), async || {
-        let all = all.list(&ListParams::default()).await.ok()?;
-        let ids = all.items.iter().map(|one| one.annotations().get(EVENT_ID));
+        let items = all.items().await;
+        let ids = items.iter().map(|item| item.annotations().get(EVENT_ID));
         ids.flatten().any(|id| *id == wanted).then_some(())
     })
     .await;
 }
 
 /// Waits until the output of `zen-fabric region status` contains `wanted`.
-async fn status(at: &Dev, dir: &Path, wanted: &str) {
+async fn until_status_has(at: &Dev, dir: &Path, wanted: &str) {
     let line = format!("region status --data-dir {}", dir.display());
     found(wanted, async || {
         let Output { out, err, .. } = zen_fabric(&line).await;
@@ -93,15 +95,16 @@ async fn events_fail_over_to_next_region() {
     let dir = tempfile::tempdir().unwrap();
     let path = |region: &str| dir.path().join(region);
     // The file is read again once their addresses are known.
-    write_addresses(dir.path(), ["127.0.0.1:1", "127.0.0.1:1"]);
+    let (nobody, _socket) = closed_port();
+    write_addresses(dir.path(), [&nobody, &nobody]);
     let eu = start(dir.path(), "eu").await;
     let us = start(dir.path(), "us").await;
     let at = |dev: &Dev| dev.ready.regions.clone().unwrap();
     write_addresses(dir.path(), [&at(&eu), &at(&us)]);
     apply(&eu).await;
     apply(&us).await;
-    status(&us, &path("us"), "eu yes").await;
-    status(&eu, &path("eu"), "us yes").await;
+    until_status_has(&us, &path("us"), "eu yes").await;
+    until_status_has(&eu, &path("eu"), "us yes").await;
     send(&us, "first").await;
     until_observed(&eu, "first").await;
 
@@ -109,11 +112,11 @@ async fn events_fail_over_to_next_region() {
     assert_contains(&drained, "no events are left of the 1 Ingestors");
     // The sample has no other region.
     assert_contains(&drained, "demo/github");
-    status(&us, &path("us"), "eu no: it is drained").await;
+    until_status_has(&us, &path("us"), "eu no: it is drained").await;
     send(&eu, "drained").await;
     until_observed(&us, "drained").await;
     eu.run("region undrain", "").await.ok();
-    status(&us, &path("us"), "eu yes").await;
+    until_status_has(&us, &path("us"), "eu yes").await;
     send(&us, "back").await;
     until_observed(&eu, "back").await;
 
@@ -132,5 +135,5 @@ async fn events_fail_over_to_next_region() {
     eu.kill();
     send(&us, "lost").await;
     until_observed(&us, "lost").await;
-    status(&us, &path("us"), "eu no: it doesn't answer").await;
+    until_status_has(&us, &path("us"), "eu no: it doesn't answer").await;
 }

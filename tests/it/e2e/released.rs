@@ -28,8 +28,8 @@ async fn stored(dev: &Dev) -> BTreeMap<String, (usize, Option<i64>)> {
     let ingestors: Vec<Ingestor> = Api::all(client).items().await;
     let counts = |ingestor: &Ingestor| {
         let (name, uid) = (ingestor.name_any(), ingestor.uid());
-        let own = |one: &&Observation| one.annotations().get(INGESTOR_UID) == uid.as_ref();
-        let count = observations.iter().filter(own).count();
+        let is_own = |item: &&Observation| item.annotations().get(INGESTOR_UID) == uid.as_ref();
+        let count = observations.iter().filter(is_own).count();
         let counters = ingestor.status.clone().and_then(|status| status.counters);
         (name, (count, counters.map(|counters| counters.accepted)))
     };

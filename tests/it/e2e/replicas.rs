@@ -95,9 +95,8 @@ async fn killed_core_loses_nothing() {
     let takeover = format!("buckets of {name} are owned by ");
     dev.until_printed(&takeover).await;
     let again = found("it is started again", async || {
-        dev.children()
-            .into_iter()
-            .find(|child| child.name == name && child.pid != pid)
+        let mut children = dev.children().into_iter();
+        children.find(|child| child.name == name && child.pid != pid)
     })
     .await;
     let next_life = format!("{name}#2 (pid {}) works", again.pid);
@@ -117,25 +116,22 @@ async fn killed_core_loses_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn core_is_drained_and_undrained() {
     let (dir, mut dev) = Dev::fresh(&["--replicas=3"]).await;
-    let seen = found("all are members", async || {
-        let seen = status(&dir).await;
-        (0..3)
-            .all(|n| buckets(&seen, &format!("core-{n}")) > 0)
-            .then_some(seen)
+    let shares = found("all are members", async || {
+        let status = status(&dir).await;
+        let shares = ["core-0", "core-1", "core-2"].map(|pod| buckets(&status, pod));
+        (!shares.contains(&0)).then_some(shares)
     })
     .await;
-    let total: u64 = (0..3).map(|n| buckets(&seen, &format!("core-{n}"))).sum();
-    assert_eq!(total, 1024, "{seen:#}");
+    assert_eq!(shares.iter().sum::<u64>(), 1024, "{shares:?}");
     let text = run(&dir, "status").await.ok();
     for word in [
         "core-0#1", "core-1#1", "core-2#1", "leader", "open", "Active",
     ] {
-        assert!(text.contains(word), "{word} is not in\n{text}");
+        assert_contains(&text, word);
     }
 
     run(&dir, "drain core-1").await.prints(0, "core-1");
-    let seen = status(&dir).await;
-    assert_eq!(buckets(&seen, "core-1"), 0, "{seen:#}");
+    assert_eq!(buckets(&status(&dir).await, "core-1"), 0);
     assert_eq!(dev.children().len(), 3, "it stays");
     run(&dir, "undrain core-1").await.ok();
     let has_work = async || buckets(&status(&dir).await, "core-1") > 0;

@@ -28,20 +28,14 @@ async fn collector(authority: &Path) -> (String, Received) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let received = Received::default();
-    let keep = Arc::clone(&received);
+    let sink = Arc::clone(&received);
+    let service = service_fn(move |request| export(request, Arc::clone(&sink)));
     tokio::spawn(async move {
-        loop {
-            let (stream, _) = listener.accept().await.unwrap();
-            let (acceptor, keep) = (acceptor.clone(), Arc::clone(&keep));
-            tokio::spawn(async move {
-                let Ok(stream) = acceptor.accept(stream).await else {
-                    return;
-                };
-                let service = service_fn(move |request| export(request, Arc::clone(&keep)));
-                let connection = http2::Builder::new(TokioExecutor::new())
-                    .serve_connection(TokioIo::new(stream), service);
-                let _ = connection.await;
-            });
+        while let Ok((stream, _)) = listener.accept().await {
+            if let Ok(stream) = acceptor.accept(stream).await {
+                let server = http2::Builder::new(TokioExecutor::new());
+                tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
+            }
         }
     });
     (format!("https://localhost:{port}"), received)
@@ -68,9 +62,8 @@ async fn spans_reach_tls_collector() {
     let authority = dir.path().join("authority.pem");
     let (endpoint, received) = collector(&authority).await;
     let mut dev = Dev::start_as(&dir.path().join("data"), |command| {
-        command
-            .args(["--otlp-endpoint", &endpoint])
-            .env("SSL_CERT_FILE", &authority)
+        command.env("SSL_CERT_FILE", &authority);
+        command.args(["--otlp-endpoint", &endpoint])
     })
     .await;
     let body = r#"{"repository":{"full_name":"octo/hello"}}"#;

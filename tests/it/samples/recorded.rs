@@ -3,7 +3,7 @@
 //!
 //! With `UPDATE_GOLDEN=1` the tables are written anew; look at the difference.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs};
 
 use bytes::Bytes;
 use serde_json::json;
@@ -13,7 +13,8 @@ use zen_fabric::{
     testing::{provided, samples},
 };
 
-use super::{compiled, record, written};
+use super::{compiled, verdicts, written};
+use crate::repository::assert_golden;
 
 /// Products that send webhooks, each with the header that has the event's type.
 const SENDERS: [(&str, &str); 8] = [
@@ -42,15 +43,11 @@ fn mapping(sender: &str) -> Compiled {
 
 /// Returns the columns of a golden table that tell which Observation an event becomes; `None` if a filter drops it.
 fn outcome(mapping: &Compiled, header: &str, event: &str, body: Bytes) -> Option<[String; 5]> {
-    let headers = [("content-type", "application/json"), (header, event)];
-    let headers = headers.into_iter().filter(|(name, _)| !name.is_empty());
-    let headers: BTreeMap<_, _> = headers
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect();
-    let mut decision = mapping.decide(&record("1", &headers, body));
-    assert_eq!(decision.errors, [], "{event}");
-    let verdict = decision.items.pop().expect("one Observation");
-    assert!(decision.items.is_empty(), "{event}: exactly one");
+    let mut headers = vec![("content-type", "application/json"), (header, event)];
+    headers.retain(|(name, _)| !name.is_empty());
+    let [verdict] = verdicts(mapping, "1", &headers, body)
+        .try_into()
+        .expect("one item");
     if let Verdict::Filtered { .. } = verdict {
         return None;
     }
@@ -63,19 +60,9 @@ fn outcome(mapping: &Compiled, header: &str, event: &str, body: Bytes) -> Option
         "/category",
     ];
     Some(columns.map(|column| {
-        let value = spec.pointer(column).and_then(|it| it.as_str());
+        let value = spec.pointer(column).and_then(|value| value.as_str());
         value.unwrap_or("-").to_owned()
     }))
-}
-
-fn compare(made: &str, table: &str) {
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write(Path::new(env!("CARGO_MANIFEST_DIR")).join(table), made).unwrap();
-    }
-    for (made, golden) in made.lines().zip(samples::text(table).lines()) {
-        assert_eq!(made, golden);
-    }
-    assert_eq!(made, samples::text(table));
 }
 
 #[test]
@@ -101,7 +88,7 @@ fn recorded_payloads_have_their_golden_observations() {
         count -= fs::read_dir(folder.join(sender)).unwrap().count();
     }
     assert_eq!(count, 0, "the table has a row for each payload");
-    compare(&made, TABLE);
+    assert_golden(TABLE, &made);
 }
 
 #[test]
@@ -117,16 +104,12 @@ fn githubs_examples_have_their_golden_observations() {
         let [kind, resource, about, severity, category] = outcome;
         assert!(!["-", "", "unknown"].contains(&&*about), "{event} {action}");
         let columns = [event, action, &kind, &resource, &severity, &category];
-        *outcomes
-            .entry(columns.map(String::as_str).join("\t"))
-            .or_default() += 1;
+        let row = columns.map(String::as_str).join("\t");
+        *outcomes.entry(row).or_default() += 1;
     }
-    let lines = outcomes
-        .iter()
-        .map(|(line, count)| format!("{line}\t{count}\n"));
-    let header = "event\taction\teventType\tresource\tseverity\tcategory\tpayloads\n";
-    compare(
-        &(header.to_owned() + &lines.collect::<String>()),
-        "tests/data/octokit/golden.tsv",
-    );
+    let mut table = "event\taction\teventType\tresource\tseverity\tcategory\tpayloads\n".to_owned();
+    for (row, count) in outcomes {
+        table += &format!("{row}\t{count}\n");
+    }
+    assert_golden("tests/data/octokit/golden.tsv", &table);
 }
