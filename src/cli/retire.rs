@@ -50,22 +50,13 @@ enum Error {
     #[error(
         "{left} events still wait after {waited:?}: those of Ingestors that are paused or held wait until that ends, and cores must run and reach the gateway (zen-fabric check). It stays retired, and this command can be repeated"
     )]
-    Left { left: u64, waited: Duration },
+    EventsWait { left: u64, waited: Duration },
     #[error(
         "the gateway still accepts requests after {waited:?}, until load balancers have noticed. You can repeat this command"
     )]
-    Leaving { waited: Duration },
+    StillAccepting { waited: Duration },
     #[error("only a `zen-fabric gateway` can be retired")]
     NoGateway,
-}
-
-impl Error {
-    fn timed_out(retirement: Retirement, waited: Duration) -> Self {
-        match retirement.waiting {
-            0 => Self::Leaving { waited },
-            left => Self::Left { left, waited },
-        }
-    }
 }
 
 /// Converts the error of a request to the gateway for the user. The status 404 means that the asked process is no
@@ -93,10 +84,10 @@ fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
 /// Returns a sentence about the result of `zen-fabric retire --undo`. If the gateway doesn't run, this removes the
 /// file in the journal's folder that marks the gateway as retired.
 fn undo_message(
-    asked: Result<Retirement, process::Error>,
+    answer: Result<Retirement, process::Error>,
     journal: Option<PathBuf>,
 ) -> Result<&'static str, Failure> {
-    match (asked, journal) {
+    match (answer, journal) {
         (Ok(retirement), _) if retirement.retired => {
             Ok("the gateway restarts, and then accepts events again")
         }
@@ -110,6 +101,7 @@ fn undo_message(
     }
 }
 
+/// Retires the gateway and waits until its journal is empty, or takes the retirement back.
 pub(super) async fn run(
     args: &Args,
     environment: &Environment,
@@ -118,22 +110,20 @@ pub(super) async fn run(
     let data_dir = replicas::data_dir(args.data_dir.as_deref(), environment)?;
     let client = Client::new(&data_dir, args.admin_url.as_deref())?;
     if args.undo {
-        let asked = client.undo_retirement().await;
+        let answer = client.undo_retirement().await;
         // Where nobody answers at the process's own address, none runs.
-        let dir = args
-            .admin_url
-            .is_none()
-            .then(|| journal_dir(data_dir, environment));
-        writeln!(streams.out, "{}", undo_message(asked, dir)?)?;
+        let is_local = args.admin_url.is_none();
+        let dir = is_local.then(|| journal_dir(data_dir, environment));
+        writeln!(streams.out, "{}", undo_message(answer, dir)?)?;
         return Ok(Exit::Success);
     }
     let mut retirement = client.retire(args.end).await.map_err(user_error)?;
-    let so_far = if retirement.retired {
+    let state = if retirement.retired {
         "the gateway accepts no more events"
     } else {
         "the gateway will accept no more events once load balancers have noticed"
     };
-    writeln!(streams.out, "{so_far}; {} events wait", retirement.waiting)?;
+    writeln!(streams.out, "{state}; {} events wait", retirement.waiting)?;
     let waiting = async {
         let mut reported_at = SystemClock.instant();
         while !retirement.retired || retirement.waiting > 0 {
@@ -147,10 +137,14 @@ pub(super) async fn run(
         }
         Ok::<_, Failure>(())
     };
-    if let Ok(outcome) = tokio::time::timeout(args.timeout, waiting).await {
-        outcome?;
-    } else {
-        return Err(Error::timed_out(retirement, args.timeout).into());
+    let waited = args.timeout;
+    match (
+        tokio::time::timeout(waited, waiting).await,
+        retirement.waiting,
+    ) {
+        (Ok(outcome), _) => outcome?,
+        (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),
+        (Err(_), left) => return Err(Error::EventsWait { left, waited }.into()),
     }
     if retirement.letters > 0 {
         writeln!(

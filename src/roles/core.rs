@@ -1,6 +1,6 @@
 //! Runs the role `core`: one of the replicas that share the work, in a process of its own.
 
-use std::{io, os::fd::AsFd as _};
+use std::{convert::Infallible, io, os::fd::AsFd as _};
 
 use serde::Serialize;
 use tokio::net::unix::pipe;
@@ -10,7 +10,7 @@ use super::{
     base::Base,
     clock,
     error::Error,
-    process, ready,
+    process,
     replica::{self, Replica},
 };
 use config::Config;
@@ -20,10 +20,7 @@ use ops::{
     shutdown::{Budget, Draining},
 };
 
-/// Role of a core in the list of child processes that `zen-fabric dev` writes to a JSON file (flag `--ready-file`).
-pub(super) const ROLE: &str = "core";
-
-/// Contents of the JSON file that a core writes as soon as it is ready, if the flag `--ready-file` names one.
+/// Contents of a core's ready file.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Ready<'a> {
@@ -33,13 +30,12 @@ struct Ready<'a> {
     holder: &'a str,
 }
 
-/// The running parts of a core's process: the admin port and other basic services, and the replica, which processes
-/// events.
+/// The running parts of a core's process.
 struct Running {
     base: Base,
     replica: Replica,
     /// Standard input, if the process is to stop at its end.
-    input: Option<pipe::Receiver>,
+    stdin: Option<pipe::Receiver>,
 }
 
 /// Runs a core until a signal; with `until_input_ends` also until standard input ends, which is when the process
@@ -51,18 +47,19 @@ pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Re
     process::run(&config, start(&config, until_input_ends), &printer).await
 }
 
+/// Starts the admin port and the replica. With `until_input_ends`, it also watches standard input.
 async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error> {
-    let input = until_input_ends.then(open_stdin).transpose()?;
+    let stdin = until_input_ends.then(open_stdin).transpose()?;
     let base = Base::start(config, replica::GATES).await?;
-    clock::follow(config, &base).await?;
-    let token = base.token(config)?;
+    clock::monitor_skew(config, &base).await?;
+    let token = base.write_token(config)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
     let replica = Replica::start_standalone(config, &base, client).await?;
     base.routes.attach(replica.routes(token));
     Ok(Running {
         base,
         replica,
-        input,
+        stdin,
     })
 }
 
@@ -72,17 +69,17 @@ fn open_stdin() -> io::Result<pipe::Receiver> {
     pipe::Receiver::from_owned_fd(input)
 }
 
-/// Waits until the other end of standard input is closed; for ever if `input` is `None`.
-async fn stdin_closed(input: Option<&pipe::Receiver>) {
-    let Some(input) = input else {
+/// Waits until the other end of standard input is closed; for ever if `stdin` is `None`.
+async fn stdin_closed(stdin: Option<&pipe::Receiver>) {
+    let Some(stdin) = stdin else {
         return std::future::pending().await;
     };
-    let mut some = [0; 64];
+    let mut buffer = [0; 64];
     loop {
-        if input.readable().await.is_err() {
+        if stdin.readable().await.is_err() {
             return;
         }
-        match input.try_read(&mut some) {
+        match stdin.try_read(&mut buffer) {
             Ok(0) => return,
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => return,
             Ok(_) | Err(_) => {}
@@ -96,43 +93,39 @@ impl process::Running for Running {
             biased;
             task = self.base.tasks.broken() => Error::Panicked(task),
             error = self.replica.broken() => error,
-            () = stdin_closed(self.input.as_ref()) => Error::Orphaned,
+            () = stdin_closed(self.stdin.as_ref()) => Error::Orphaned,
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
-        self.base.ready().await;
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
+        self.base.wait_until_ready().await;
         let holder = self.replica.holder();
         let ready = Ready {
             pid: std::process::id(),
             admin: &self.base.admin_url(),
-            peer: self.replica.peer(),
+            peer: self.replica.peer_address(),
             holder: &holder,
         };
         let text = format!(
             "{holder} works; peers {}, admin {}\n",
             ready.peer, ready.admin
         );
-        let printed = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) =
-            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
-        {
-            return error;
-        }
+        printer.tell(text).await?;
+        process::write_ready_file(config, &ready)?;
         std::future::pending().await
     }
 
     /// Stops the core. Each of its buckets stays with it until another core takes the bucket over. If none does, the
     /// core finishes only the events that it is already processing.
     async fn stop(self, draining: Draining, _: &Config, budget: &Budget) -> Result<(), Error> {
-        let ending = async {
+        let shutdown = async {
             // An eighth is enough for the admin port and the last spans.
             self.replica.stop(budget.left() * 7 / 8).await;
             if self.base.tasks.stop(budget.half()).await.is_err() {
                 warn!("the admin port did not close in time");
             }
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }

@@ -12,17 +12,17 @@ mod receiver;
 pub mod sample;
 mod takeover;
 
-use std::{path::Path, pin::pin, time::Duration};
+use std::{convert::Infallible, path::Path, pin::pin, time::Duration};
 
 use serde::Serialize;
 use tracing::warn;
 
-use self::{api::ApiServer, children::Listed, cores::Cores, hints::Hints, receiver::Receiver};
+use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, receiver::Receiver};
 use super::{
     base::Base,
     error::Error,
     ingress::{self, Ingress},
-    process, ready, regions,
+    process, regions,
 };
 use base::tasks::Tasks;
 use config::{Bytes, Config, Loaded};
@@ -45,7 +45,7 @@ struct Ready<'a> {
     /// Address at which gateways of other regions reach this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     regions: Option<&'a str>,
-    children: Vec<Listed>,
+    children: Vec<ChildInfo>,
 }
 
 /// All running parts of `zen-fabric dev`. Their groups of tasks are stopped one after the other.
@@ -55,20 +55,18 @@ struct Running {
     api_tasks: Tasks,
     ingress: Ingress,
     /// Address at which gateways of other regions reach this one.
-    regions: Option<String>,
+    region_address: Option<String>,
     cores: Cores,
-    /// HTTP endpoint of the sample Destination that `dev` creates. It receives Observations, and prints them on the
-    /// terminal.
+    /// Receiver of the sample Destination, whose messages are printed on the terminal.
     chat: Receiver,
     /// Secret with which events to the sample Ingestor are signed. `None`: a user has deleted the sample, or
     /// changed its Secret.
     secret: Option<String>,
-    /// Link to the web page that shows the events.
-    link: String,
+    page_link: String,
 }
 
 /// Memory for the newest accepted events, which the web page on the admin port shows.
-const RECENT: Bytes = Bytes(32 * 1_024 * 1_024);
+const RECENT_BYTES: Bytes = Bytes(32 * 1_024 * 1_024);
 
 /// Runs the API, a gateway and the cores on this machine until a stop signal, and prints what a new user can do
 /// next.
@@ -82,30 +80,28 @@ pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
         loaded.config.gateway.shutdown_delay = Duration::ZERO;
     }
     if !loaded.is_set("recent-bytes") {
-        loaded.config.gateway.recent_bytes = RECENT;
+        loaded.config.gateway.recent_bytes = RECENT_BYTES;
     }
     // Wrong settings make this fail, so it comes before anything is started, made or overwritten.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
-    options.receivers = receiver::networks();
+    options.receivers = receiver::loopback_networks();
     let gateway = gateway::Prepared::of(options).await?;
-    Box::pin(process::run(
-        &loaded.config,
-        start(&loaded, gateway),
-        &printer,
-    ))
-    .await
+    let starting = start(&loaded, gateway);
+    Box::pin(process::run(&loaded.config, starting, &printer)).await
 }
 
+/// Starts the parts of `dev` in the order in which they need each other: journal, API, gateway, cores.
 async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, Error> {
     let config = &loaded.config;
     let gates = ingress::GATES.into_iter().chain(["api"]);
     let base = Base::start(config, gates.chain(cores::gates(&config.fleet))).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.token(config)?;
+    let token = base.write_token(config)?;
     // An open page goes on after a restart.
-    let page = Token::write_page(&config.data_dir, true)?;
-    let link = page.link(&base.admin_url());
+    let keeps_old_token = true;
+    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
+    let page_link = page_token.link(&base.admin_url());
     let gate = base.readiness.gate("api");
     gate.shut("waiting for the API server and its kinds");
     let api_tasks = Tasks::new();
@@ -118,25 +114,22 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journal, api.client.clone(), &base).await?;
     let cores = Cores::start(loaded, &base, &api, &ingress).await?;
-    let with = (&ingress, api.client.clone());
-    let (regions, shown) = regions::serve(config, regions, with, &base).await?;
-    let routes = ingress
-        .routes(token.clone(), page, config, &base)
-        .merge(shown);
-    base.routes.attach(match cores.routes(token) {
-        Some(more) => routes.merge(more),
-        None => routes,
-    });
+    let client = api.client.clone();
+    let (region_address, region_routes) =
+        regions::serve(config, regions, &ingress, client, &base).await?;
+    let routes = ingress.routes(token.clone(), page_token, config, &base);
+    let routes = routes.merge(region_routes).merge(cores.routes(token));
+    base.routes.attach(routes);
     Ok(Running {
         base,
         api,
         api_tasks,
         ingress,
-        regions,
+        region_address,
         cores,
         chat,
         secret,
-        link,
+        page_link,
     })
 }
 
@@ -157,25 +150,23 @@ impl process::Running for Running {
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         let mut ready = pin!(async {
-            tokio::join!(self.cores.ready(), self.base.ready());
+            tokio::join!(self.cores.ready(), self.base.wait_until_ready());
         });
         loop {
             tokio::select! {
                 () = &mut ready => break,
                 // A core that fails at every start never gets ready, and is reported here.
-                line = self.cores.line() => warn!("{line}"),
+                line = self.cores.next_message() => warn!("{line}"),
             }
         }
-        let printed = printer.tell(self.hints(config)).await.map_err(Error::from);
-        if let Err(error) = printed.and_then(|()| self.write_ready_file(config)) {
-            return error;
-        }
+        printer.tell(self.hints(config)).await?;
+        self.write_ready_file(config)?;
         loop {
             tokio::select! {
-                line = self.cores.line() => printer.line(&line),
-                message = self.chat.message() => printer.line(&message),
+                line = self.cores.next_message() => printer.line(&line),
+                message = self.chat.next_message() => printer.line(&message),
                 () = self.cores.changed() => if let Err(error) = self.write_ready_file(config) {
                     // The process works on, whether or not the ready file can be written.
                     warn!(%error, "what became of a core can't be told");
@@ -188,8 +179,8 @@ impl process::Running for Running {
     /// events, the cores finish those that they process, the journal closes, and then the API. Each step must leave
     /// time for the later ones, so the journal is closed properly even if senders or the API server hang.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
-        let notice = ingress::notice(config, &draining);
-        let ending = async {
+        let notice = ingress::shutdown_notice(config, &draining);
+        let shutdown = async {
             let deadline = config.gateway.drain_timeout;
             self.ingress.drain(notice, deadline).await;
             self.cores.stop(budget.half()).await;
@@ -199,7 +190,7 @@ impl process::Running for Running {
             self.api_tasks.stop(budget.half()).await.ok();
             drop(self.api.embedded);
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }
@@ -207,37 +198,26 @@ impl process::Running for Running {
 impl Running {
     /// Returns the text that tells a new user what to do next.
     fn hints(&self, config: &Config) -> String {
-        let program = std::env::current_exe()
-            .ok()
-            .and_then(|path| path.to_str().map(str::to_owned));
-        let gateway = config
-            .gateway
-            .public_url
-            .as_deref()
-            .unwrap_or_else(|| self.ingress.gateway.url());
+        let program = std::env::current_exe().ok();
+        let program = program.as_deref().and_then(Path::to_str);
+        let gateway = self.ingress.gateway.url();
+        let examples = [hints::INFORMER_EXAMPLE, hints::REMEDIATION_EXAMPLE];
         let hints = Hints {
-            gateway: self.ingress.gateway.url(),
+            gateway,
+            public_url: config.gateway.public_url.as_deref().unwrap_or(gateway),
             admin: &self.base.admin_url(),
-            page: &self.link,
-            api: &self.api.url,
-            kubeconfig: &self.api.kubeconfig,
+            page: &self.page_link,
+            api: &self.api,
             data_dir: &config.data_dir,
-            program: program.as_deref().unwrap_or("zen-fabric"),
-            sample: self
-                .secret
-                .as_deref()
-                .map(|secret| hints::Sample::new(gateway, secret)),
-            has_examples: [hints::FOLLOWER, hints::REMEDIATION]
-                .iter()
-                .all(|file| Path::new(file).is_file()),
-            owns_api: self.api.embedded.is_some(),
+            program: program.unwrap_or("zen-fabric"),
+            secret: self.secret.as_deref(),
+            has_examples: examples.iter().all(|file| Path::new(file).is_file()),
             cores: &self.cores.list(),
         };
         hints.to_string()
     }
 
-    /// Writes the file that the flag `--ready-file` names, with the addresses of `dev` and the child processes that
-    /// run.
+    /// Writes the ready file, with the addresses of `dev` and the child processes that run.
     fn write_ready_file(&self, config: &Config) -> Result<(), Error> {
         let ready = Ready {
             pid: std::process::id(),
@@ -246,10 +226,10 @@ impl Running {
             api: &self.api.url,
             kubeconfig: &self.api.kubeconfig,
             data_dir: &config.data_dir,
-            regions: self.regions.as_deref(),
+            regions: self.region_address.as_deref(),
             children: self.cores.list(),
         };
-        ready::write(config.ready_file.as_deref(), &ready)
+        process::write_ready_file(config, &ready)
     }
 }
 

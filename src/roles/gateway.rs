@@ -1,6 +1,6 @@
 //! Runs the role `gateway`: the endpoints that receive events, the journal, and the port on which cores read it.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use serde::Serialize;
 
@@ -9,7 +9,7 @@ use super::{
     clock,
     error::Error,
     ingress::{self, Ingress},
-    process, ready, regions,
+    process, regions,
     retirement::{self, GatewayRetirement},
 };
 use config::Config;
@@ -33,16 +33,15 @@ struct Ready<'a> {
     regions: Option<&'a str>,
 }
 
-/// The running parts of a gateway's process: the admin port and other basic services, the server for webhooks with
-/// its journal, and what retires the gateway before it is removed.
+/// The running parts of a gateway's process.
 struct Running {
     base: Base,
     ingress: Ingress,
     /// Address at which cores read the journal.
-    journal: String,
+    journal_address: String,
     /// Address at which gateways of other regions reach this one.
-    regions: Option<String>,
-    leaving: Arc<GatewayRetirement>,
+    region_address: Option<String>,
+    retirement: Arc<GatewayRetirement>,
 }
 
 /// Runs a gateway until a signal.
@@ -57,51 +56,42 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     process::run(&config, start(&config, gateway), &printer).await
 }
 
+/// Starts the parts of a gateway in the order in which they need each other.
 async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, Error> {
     let base = Base::start(config, ingress::GATES).await?;
     // Before the journal is opened, which forgets what is too old.
-    clock::follow(config, &base).await?;
+    clock::monitor_skew(config, &base).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.token(config)?;
-    let page = Token::write_page(&config.data_dir, false)?;
+    let token = base.write_token(config)?;
+    let keeps_old_token = false;
+    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
     let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
-    let dir = config.journal_dir();
-    let gateway = if retirement::is_retired(&dir) {
+    let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()
     } else {
         gateway
     };
-    let credentials = ingress::credentials(super::peer_files(&config.fleet), &base).await?;
+    let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journal, client.clone(), &base).await?;
     let served = ingress.serve_journal(config, credentials, client.clone(), &base);
-    let (journal, _) = served.await?;
-    let (regions, shown) = regions::serve(config, regions, (&ingress, client), &base).await?;
-    let leaving = GatewayRetirement::new(
-        ingress.gateway.clone(),
-        Arc::clone(&ingress.journal),
-        (base.readiness.clone(), base.tasks.clone()),
-        &config.gateway,
-        &dir,
-    );
-    let leaving = Arc::new(leaving);
-    let open = admin::gateway::open(Arc::<GatewayRetirement>::clone(&leaving));
-    let retiring = admin::retire::routes(Arc::<GatewayRetirement>::clone(&leaving), token.clone());
-    base.routes.attach(
-        ingress
-            .routes(token, page, config, &base)
-            .merge(retiring)
-            .merge(open)
-            .merge(shown),
-    );
+    let (journal_address, _) = served.await?;
+    let (region_address, region_routes) =
+        regions::serve(config, regions, &ingress, client, &base).await?;
+    let retirement = Arc::new(GatewayRetirement::new(config, &ingress, &base));
+    let status = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
+    let retire = admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
+    let routes = ingress.routes(token, page_token, config, &base);
+    let routes = routes.merge(retire).merge(status).merge(region_routes);
+    base.routes.attach(routes);
     Ok(Running {
         base,
         ingress,
-        journal,
-        regions,
-        leaving,
+        journal_address,
+        region_address,
+        retirement,
     })
 }
 
@@ -114,25 +104,21 @@ impl process::Running for Running {
         }
     }
 
-    async fn announce(&self, config: &Config, printer: &Printer) -> Error {
-        self.base.ready().await;
+    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
+        self.base.wait_until_ready().await;
         let ready = Ready {
             pid: std::process::id(),
             gateway: self.ingress.gateway.url(),
             admin: &self.base.admin_url(),
-            journal: &self.journal,
-            regions: self.regions.as_deref(),
+            journal: &self.journal_address,
+            regions: self.region_address.as_deref(),
         };
         let text = format!(
             "gateway {} accepts events; journal {}, admin {}\n",
             ready.gateway, ready.journal, ready.admin
         );
-        let printed = printer.tell(text).await.map_err(Error::from);
-        if let Err(error) =
-            printed.and_then(|()| ready::write(config.ready_file.as_deref(), &ready))
-        {
-            return error;
-        }
+        printer.tell(text).await?;
+        process::write_ready_file(config, &ready)?;
         std::future::pending().await
     }
 
@@ -140,19 +126,19 @@ impl process::Running for Running {
     /// they don't finish stay in the journal.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
         // Nobody has to notice that a gateway ends which accepts nothing.
-        let notice = if self.leaving.standing().retired {
+        let notice = if self.retirement.standing().retired {
             Duration::ZERO
         } else {
-            ingress::notice(config, &draining)
+            ingress::shutdown_notice(config, &draining)
         };
-        let ending = async {
+        let shutdown = async {
             let deadline = config.gateway.drain_timeout;
             self.ingress.drain(notice, deadline).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
             self.ingress.close(budget.half()).await;
         };
-        draining.drain(budget.left(), ending).await?;
+        draining.drain(budget.left(), shutdown).await?;
         Ok(())
     }
 }

@@ -4,20 +4,24 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use axum::{Router, middleware};
 use kube::Client;
-use tokio::{net::TcpListener, sync::watch};
+use tokio::sync::watch;
 use tonic::service::Routes;
 
 use super::{
     base::Base,
     error::{Error, peer_failed, write_failed},
-    journal_gate,
-    map::{self, Newest},
-    options,
+    journal_gate, listen,
+    map::{self, MapWatch},
+    pod_name, spawn_until_stopped,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
-use config::{Bytes, Config};
+use config::{Bytes, Config, SyncMode};
 use gateway::{Gateway, Surroundings};
-use journal::{Journal as _, Local, outgoing::StoredObservations, wal::Wal};
+use journal::{
+    Journal as _, Local,
+    outgoing::StoredObservations,
+    wal::{self, Wal},
+};
 use ops::{
     admin::{
         self,
@@ -38,7 +42,7 @@ pub(super) struct Ingress {
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet: Arc<page::Fleet>,
     /// Number of Observations that a core has last reported, which the web page shows.
-    stored: watch::Sender<StoredObservations>,
+    observation_count: watch::Sender<StoredObservations>,
     pub(super) tasks: Tasks,
 }
 
@@ -49,7 +53,7 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
     require_volume_size(&path, config)?;
-    let (folder, options) = (path.clone(), options::journal(config));
+    let (folder, options) = (path.clone(), journal_options(config));
     let clock = Arc::clone(&base.clock);
     // Reading a long log takes time, during which it would hold up other tasks.
     let opening = tokio::task::spawn_blocking(move || Wal::open(&folder, options, clock));
@@ -61,12 +65,32 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     base.registry.register(Box::new(metrics))?;
     gate.open();
     let largest = config.largest_record();
-    journal_gate::follow(Arc::clone(&journal), largest, gate, &base.tasks);
+    journal_gate::shut_while_full(Arc::clone(&journal), largest, gate, &base.tasks);
     Ok(journal)
 }
 
+/// Returns the options of the journal. One Ingestor may use a quarter of its idempotency keys.
+fn journal_options(config: &Config) -> wal::Options {
+    let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
+    wal::Options {
+        segment_bytes: config.journal.segment_bytes.0,
+        total_bytes: config.journal.total_bytes.0,
+        share_bytes: config.journal_share().0,
+        record_bytes: config.largest_record().as_usize(),
+        keys,
+        keys_per_ingestor: keys / 4,
+        letter_bytes: config.journal.letter_bytes.0,
+        letter_age: config.journal.letter_age,
+        durability: match config.journal.sync {
+            SyncMode::Durable => wal::Durability::Synced,
+            SyncMode::UnsafeNoSync => wal::Durability::Unsafe,
+        },
+        ..wal::Options::default()
+    }
+}
+
 /// Loads the certificate by which other gateways and cores know this process.
-pub(super) async fn credentials(
+pub(super) async fn load_credentials(
     files: peer::Files,
     base: &Base,
 ) -> Result<Arc<peer::Credentials>, Error> {
@@ -75,7 +99,7 @@ pub(super) async fn credentials(
 }
 
 /// Returns how long the gateway still accepts requests after the process was asked to stop.
-pub(super) fn notice(config: &Config, draining: &Draining) -> Duration {
+pub(super) fn shutdown_notice(config: &Config, draining: &Draining) -> Duration {
     if draining.leaves_time() {
         config.gateway.notice()
     } else {
@@ -86,7 +110,7 @@ pub(super) fn notice(config: &Config, draining: &Draining) -> Duration {
 /// Minimum number of segments (files of the journal) for which the volume must have room. Two are the newest
 /// segments, whose events still wait to be processed. The third takes copies of events that still wait in older
 /// segments, so that these can be deleted.
-const SEGMENTS: u64 = 3;
+const MIN_SEGMENTS: u64 = 3;
 
 /// Refuses a volume that is so small that the journal would soon take no more events, for good.
 fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
@@ -95,7 +119,7 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
         return Ok(());
     };
     let size = volume.f_blocks.saturating_mul(volume.f_frsize);
-    let needed = config.journal.segment_bytes.0.saturating_mul(SEGMENTS);
+    let needed = config.journal.segment_bytes.0.saturating_mul(MIN_SEGMENTS);
     // Some file systems don't know their size and say 0.
     if size == 0 || size >= needed {
         return Ok(());
@@ -130,7 +154,7 @@ impl Ingress {
             journal,
             gateway,
             fleet: Arc::default(),
-            stored: watch::Sender::default(),
+            observation_count: watch::Sender::default(),
             tasks,
         })
     }
@@ -143,23 +167,15 @@ impl Ingress {
         credentials: Arc<peer::Credentials>,
         client: Client,
         base: &Base,
-    ) -> Result<(String, Newest), Error> {
+    ) -> Result<(String, MapWatch), Error> {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
-        let listener = TcpListener::bind(address)
-            .await
-            .map_err(|source| Error::Listen {
-                what: "cores",
-                address,
-                setting: "journal-port",
-                source,
-            })?;
-        let bound = listener.local_addr()?;
+        let (listener, bound) = listen(address, "cores", "journal-port").await?;
         let newest = map::follow(client, fleet, &base.registry, &self.tasks)?;
-        self.show_fleet(newest.clone(), Arc::clone(&base.clock));
-        let view = Arc::new(map::View::new(newest.clone(), &self.tasks));
-        let source = Arc::new(self.source().of_gateway(super::pod(config).into()));
+        self.feed_page_fleet(newest.clone(), Arc::clone(&base.clock));
+        let view = Arc::new(map::BucketOwners::new(newest.clone(), &self.tasks));
+        let source = Arc::new(self.local_source().of_gateway(pod_name(config).into()));
         let limit = self.gateway.source_limit();
         let service =
             remote::server::service_within(limit, source, view, &base.registry, &self.tasks)?;
@@ -171,50 +187,56 @@ impl Ingress {
             &self.tasks,
             peer::Bounds::default(),
         );
-        Ok((bound.to_string(), newest))
+        Ok((bound, newest))
     }
 
     /// Returns the journal for a core that runs in this process.
-    pub(super) fn source(&self) -> Local {
+    pub(super) fn local_source(&self) -> Local {
         let journal = Arc::<Wal>::clone(&self.journal);
         Local::new(journal, self.gateway.facts())
             .until(self.gateway.draining())
             .sending(self.gateway.sender())
-            .reporting_to(self.stored.clone())
+            .reporting_to(self.observation_count.clone())
     }
 
     /// Returns the admin port's routes for the dead letters and for the web page that shows events. `token` gives
-    /// access to the dead letters only, and `page` to both.
-    pub(super) fn routes(&self, token: Token, page: Token, config: &Config, base: &Base) -> Router {
+    /// access to the dead letters only, and `page_token` to both.
+    pub(super) fn routes(
+        &self,
+        token: Token,
+        page_token: Token,
+        config: &Config,
+        base: &Base,
+    ) -> Router {
         let events = Events {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
         };
-        let shown = page::Page {
+        let state = page::Page {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
             recent: self.gateway.recent(),
             fleet: Arc::clone(&self.fleet),
-            stored: self.stored.subscribe(),
+            stored: self.observation_count.subscribe(),
             clock: Arc::clone(&base.clock),
-            gateway: super::pod(config),
+            gateway: pod_name(config),
             letter_age: config.journal.letter_age,
             since: base.clock.now(),
             memory: page::Memory::default(),
         };
-        let guarded = middleware::from_fn_with_state(page.clone(), token::guard);
+        let guarded = middleware::from_fn_with_state(page_token.clone(), token::guard);
         let files = page::files().layer(middleware::from_fn(token::from_here));
-        admin::events::routes(events, token.or(&page))
-            .merge(page::routes(Arc::new(shown)).layer(guarded))
+        admin::events::routes(events, token.or(&page_token))
+            .merge(page::routes(Arc::new(state)).layer(guarded))
             .merge(files)
             .layer(middleware::map_response(page::safe))
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
-    fn show_fleet(&self, mut newest: Newest, clock: Arc<dyn Clock>) {
-        let (fleet, stop) = (Arc::clone(&self.fleet), self.tasks.token());
-        self.tasks.spawn("page fleet", async move {
-            while let Some(Ok(())) = stop.run_until_cancelled(newest.changed()).await {
+    fn feed_page_fleet(&self, mut newest: MapWatch, clock: Arc<dyn Clock>) {
+        let fleet = Arc::clone(&self.fleet);
+        spawn_until_stopped(&self.tasks, "page fleet", async move {
+            while newest.changed().await.is_ok() {
                 if let Some(map) = newest.borrow_and_update().clone() {
                     fleet.seen(map, clock.now());
                 }
@@ -252,14 +274,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn journal_defaults_match_config() {
+        let options = journal_options(&Config::default());
+        let defaults = wal::Options::default();
+        assert!(options.record_bytes <= defaults.record_bytes);
+        assert_eq!(options.validate(), Ok(()));
+        let options = wal::Options {
+            record_bytes: defaults.record_bytes,
+            ..options
+        };
+        assert_eq!(options, defaults);
+    }
+
+    #[test]
     fn small_volume_is_refused_with_needed_size() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         require_volume_size(dir.path(), &config).unwrap();
         config.journal.segment_bytes = Bytes(1 << 50);
-        let message = require_volume_size(dir.path(), &config)
-            .unwrap_err()
-            .to_string();
+        let error = require_volume_size(dir.path(), &config).unwrap_err();
+        let message = error.to_string();
         assert!(message.contains(&Bytes(3 << 50).to_string()), "{message}");
     }
 }

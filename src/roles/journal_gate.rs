@@ -6,6 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use super::spawn_until_stopped;
 use base::tasks::Tasks;
 use config::Bytes;
 use journal::{Journal as _, Stats, wal::Wal};
@@ -16,48 +17,43 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The journal counts as full when less than this part of its size limit is free: 1/1,024. At 8 GiB this is 8 MiB,
 /// which a busy gateway fills within the seconds that a load balancer takes to send elsewhere.
-const FULL: u64 = 1_024;
+const FULL_DIVISOR: u64 = 1_024;
 
 /// A full journal counts as ready again when this part of its size limit is free: 1/32.
-const ROOM: u64 = 32;
+const ROOM_DIVISOR: u64 = 32;
 
-/// Makes the process count as not ready, by the readiness gate `gate`, while the journal has no room for an event
-/// of the size `largest`. Goes on until `tasks` stop.
-pub(super) fn follow(journal: Arc<Wal>, largest: Bytes, gate: Gate, tasks: &Tasks) {
-    let stop = tasks.token();
-    tasks.spawn("journal room", async move {
-        let mut why = None;
-        let looking = async {
-            loop {
-                let now = refusal_reason(&journal.stats(), largest, why.is_some());
-                if now != why {
-                    match &now {
-                        Some(why) => gate.shut(why.clone()),
-                        None => gate.open(),
-                    }
-                    why = now;
+/// Keeps `gate` shut while the journal has no room for a record of the largest size, until `tasks` stop.
+pub(super) fn shut_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
+    spawn_until_stopped(tasks, "journal room", async move {
+        let mut last_reason = None;
+        loop {
+            let reason = refusal_reason(&journal.stats(), largest_record, last_reason.is_some());
+            if reason != last_reason {
+                match &reason {
+                    Some(why) => gate.shut(why.clone()),
+                    None => gate.open(),
                 }
-                tokio::time::sleep(POLL_INTERVAL).await;
+                last_reason = reason;
             }
-        };
-        stop.run_until_cancelled(looking).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     });
 }
 
 /// Returns why the journal may refuse events, for example because it is almost full; `None` if it has room for
-/// every event. `before` says whether it had no room at the last check: it then needs more free space to count as
+/// every event. `was_full` says whether it had no room at the last check: it then needs more free space to count as
 /// having room again.
-fn refusal_reason(stats: &Stats, largest: Bytes, before: bool) -> Option<String> {
+fn refusal_reason(stats: &Stats, largest_record: Bytes, was_full: bool) -> Option<String> {
     if let Some(why) = &stats.unavailable {
         return Some(format!("{why}; senders get 503"));
     }
     let limit = stats.limit_bytes;
-    let least = if before {
-        (limit / ROOM).max(2 * largest.0)
+    let min_room = if was_full {
+        (limit / ROOM_DIVISOR).max(2 * largest_record.0)
     } else {
-        (limit / FULL).max(largest.0)
+        (limit / FULL_DIVISOR).max(largest_record.0)
     };
-    (stats.room_bytes < least).then(|| {
+    (stats.room_bytes < min_room).then(|| {
         format!(
             "it is full (limit {}): senders get 503 until cores have processed some of the {} waiting events",
             Bytes(limit),
@@ -73,27 +69,25 @@ mod tests {
     #[test]
     fn full_journal_needs_headroom_to_be_ready() {
         const MIB: u64 = 1_024 * 1_024;
-        let of = |room_bytes| Stats {
+        let with_room = |room_bytes| Stats {
             room_bytes,
             limit_bytes: 1_024 * MIB,
             backlog: 7,
             ..Stats::default()
         };
-        for (room, before, refused) in [
+        for (room, was_full, refused) in [
             (2 * MIB, false, false),
             (MIB - 1, false, true),
             (2 * MIB, true, true),
             (32 * MIB, true, false),
         ] {
-            let why = refusal_reason(&of(room), Bytes(1_024), before);
-            assert_eq!(why.is_some(), refused, "{room} {before}: {why:?}");
+            let why = refusal_reason(&with_room(room), Bytes(1_024), was_full);
+            assert_eq!(why.is_some(), refused, "{room} {was_full}: {why:?}");
         }
-        assert!(refusal_reason(&of(2 * MIB), Bytes(3 * MIB), false).is_some());
-        let reason = refusal_reason(&of(0), Bytes(1_024), false).unwrap();
-        assert!(
-            reason.contains("1GiB") && reason.contains("7 waiting events"),
-            "{reason}"
-        );
+        assert!(refusal_reason(&with_room(2 * MIB), Bytes(3 * MIB), false).is_some());
+        let reason = refusal_reason(&with_room(0), Bytes(1_024), false).unwrap();
+        assert!(reason.contains("1GiB"), "{reason}");
+        assert!(reason.contains("7 waiting events"), "{reason}");
     }
 
     #[test]
@@ -104,9 +98,6 @@ mod tests {
             ..Stats::default()
         };
         let reason = refusal_reason(&stats, Bytes(1_024), false).unwrap();
-        assert!(
-            reason.starts_with("the journal's disk has no room"),
-            "{reason}"
-        );
+        assert_eq!(reason, "the journal's disk has no room; senders get 503");
     }
 }

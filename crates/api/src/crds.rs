@@ -5,7 +5,7 @@ use kube::CustomResourceExt as _;
 
 use super::{
     Destination, Ingestor, Observation, RemediationRule, ShardMap, ZenAgentRemediation,
-    schema::tidy,
+    schema::remove_unsupported,
 };
 
 /// A `CustomResourceDefinition` as a file.
@@ -19,17 +19,18 @@ pub struct CrdFile {
 
 /// Returns every `CustomResourceDefinition`, in the order of the kinds' names.
 ///
-/// Use this and not the derive's own `crd()`: `schema::tidy` removes what API servers warn about.
+/// Use this and not the derive's own `crd()`: `schema::remove_unsupported` removes what API servers warn about.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![
-        without_unknown_keywords(Destination::crd()),
-        without_unknown_keywords(Ingestor::crd()),
-        without_unknown_keywords(Observation::crd()),
-        without_unknown_keywords(RemediationRule::crd()),
-        without_unknown_keywords(ShardMap::crd()),
-        without_unknown_keywords(ZenAgentRemediation::crd()),
-    ]
+    let derived = [
+        Destination::crd(),
+        Ingestor::crd(),
+        Observation::crd(),
+        RemediationRule::crd(),
+        ShardMap::crd(),
+        ZenAgentRemediation::crd(),
+    ];
+    derived.into_iter().map(without_unknown_keywords).collect()
 }
 
 /// Returns the files with the `CustomResourceDefinition`s, as the repository's folder `crds/` has them.
@@ -37,10 +38,10 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
 /// # Errors
 /// A `CustomResourceDefinition` can't be written as YAML. This never happens with those of [`crds`].
 pub fn crd_files() -> Result<Vec<CrdFile>, serde_saphyr::ser::Error> {
-    crds().iter().map(file).collect()
+    crds().iter().map(to_file).collect()
 }
 
-fn file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Error> {
+fn to_file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Error> {
     let text = serde_saphyr::to_string(crd)?;
     Ok(CrdFile {
         name: format!("{}_{}.yaml", crd.spec.group, crd.spec.names.plural),
@@ -54,13 +55,10 @@ fn file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser::Er
 /// back is returned unchanged; a test shows that this never happens.
 fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let tidied = serde_json::to_value(&crd).and_then(|mut value| {
-        let schemas = value
-            .pointer_mut("/spec/versions")
-            .and_then(serde_json::Value::as_array_mut)
-            .into_iter()
-            .flatten()
-            .filter_map(|version| version.pointer_mut("/schema/openAPIV3Schema"));
-        schemas.for_each(tidy);
+        // Each kind has one version.
+        if let Some(schema) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
+            remove_unsupported(schema);
+        }
         serde_json::from_value(value)
     });
     tidied.unwrap_or(crd)

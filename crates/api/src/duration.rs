@@ -46,10 +46,10 @@ pub enum Error {
 /// # Errors
 /// The text is empty, or doesn't match [`PATTERN`] ([`Error::Grammar`]).
 pub fn parse(text: &str) -> Result<Duration, Error> {
-    let total = seconds(text).ok_or_else(|| Error::Grammar {
+    let seconds = parse_seconds(text).ok_or_else(|| Error::Grammar {
         text: text.chars().take(2 * MAX_LENGTH).collect(),
     })?;
-    Ok(Duration::from_secs(total))
+    Ok(Duration::from_secs(seconds))
 }
 
 /// Reads a duration that must lie within `bounds`.
@@ -90,25 +90,26 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
-fn seconds(text: &str) -> Option<u64> {
+/// Returns the seconds of a duration such as `1h30m`; `None` if the text is malformed.
+fn parse_seconds(text: &str) -> Option<u64> {
     // Each unit with its seconds and its most digits, in the order in which the units must come.
     let units = [('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
-    let mut rest = text;
+    let mut unparsed = text;
     let mut total = 0_u64;
-    for (unit, factor, most_digits) in units {
-        let Some((digits, after)) = rest.split_once(unit) else {
+    for (unit, factor, max_digits) in units {
+        let Some((digits, after)) = unparsed.split_once(unit) else {
             continue;
         };
-        let wellformed = (1..=most_digits).contains(&digits.len())
+        let is_number = (1..=max_digits).contains(&digits.len())
             && digits.bytes().all(|byte| byte.is_ascii_digit());
-        if !wellformed {
+        if !is_number {
             return None;
         }
         let amount: u64 = digits.parse().ok()?;
         total = total.checked_add(amount.checked_mul(factor)?)?;
-        rest = after;
+        unparsed = after;
     }
-    (rest.is_empty() && !text.is_empty()).then_some(total)
+    (unparsed.is_empty() && !text.is_empty()).then_some(total)
 }
 
 #[cfg(test)]
@@ -134,30 +135,13 @@ mod tests {
 
     #[test]
     fn refuses_ambiguous_durations() {
-        for text in [
-            "",
-            "10",
-            "s",
-            "h",
-            "1d",
-            "1.5h",
-            "-1h",
-            "+1h",
-            "10 m",
-            "10ms",
-            "1m1h",
-            "1h1h",
-            "1H",
-            "10000h",
-            "\u{0661}s",
-            "1s ",
-            " 1s",
-            "999999999999999999999s",
-        ] {
-            assert!(
-                matches!(parse(text), Err(Error::Grammar { .. })),
-                "{text:?}"
-            );
+        let malformed = ["", "10", "s", "h", "1.5h", "-1h", "+1h", "1m1h", "1h1h"];
+        let other_units = ["1d", "10ms", "1H"];
+        let foreign_characters = ["10 m", "1s ", " 1s", "\u{0661}s"];
+        let too_long = ["10000h", "999999999999999999999s"];
+        for text in [&malformed[..], &other_units, &foreign_characters, &too_long].concat() {
+            let is_refused = matches!(parse(text), Err(Error::Grammar { .. }));
+            assert!(is_refused, "{text:?}");
         }
     }
 

@@ -26,7 +26,6 @@ const TIMESTAMP: &str = r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9
 /// Maximum length of a time's text, in characters: that of the longest text that the pattern [`TIMESTAMP`] matches.
 const TIMESTAMP_LENGTH: usize = 35;
 
-/// Returns a CEL rule for `x-kubernetes-validations`.
 pub(super) fn rule(expression: &str, message: &str) -> Value {
     json!({ "rule": expression, "message": message })
 }
@@ -40,14 +39,10 @@ pub(super) fn rule_at(field_path: &str, expression: &str, message: &str) -> Valu
 /// Adds a CEL rule to an object's schema: exactly one of its fields must be set.
 pub(super) fn exactly_one(schema: &mut Schema) {
     let fields = schema.get("properties").and_then(Value::as_object);
-    let names: Vec<&str> = fields
-        .into_iter()
-        .flat_map(|fields| fields.keys().map(String::as_str))
-        .collect();
-    let has: Vec<String> = names
-        .iter()
-        .map(|name| format!("has(self.{name})"))
-        .collect();
+    let names = fields.into_iter().flatten().map(|(name, _)| name.as_str());
+    let names: Vec<&str> = names.collect();
+    let has = names.iter().map(|name| format!("has(self.{name})"));
+    let has: Vec<String> = has.collect();
     let rule = rule(
         &format!("[{}].filter(x, x).size() == 1", has.join(", ")),
         &format!("exactly one scheme must be set: {}", names.join(", ")),
@@ -81,8 +76,10 @@ pub(super) fn timestamp(_: &mut SchemaGenerator) -> Schema {
 
 /// Returns the schema of a status's list `conditions`, with the bounds that Kubernetes documents for the type
 /// `Condition`.
-pub(super) fn conditions(generate: &mut SchemaGenerator) -> Schema {
-    let time = timestamp(generate);
+pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
+    let mut time = timestamp(generator);
+    let description = "When `status` last changed.";
+    time.insert("description".to_owned(), description.into());
     json_schema!({
         "type": "array",
         "maxItems": 16,
@@ -109,7 +106,7 @@ pub(super) fn conditions(generate: &mut SchemaGenerator) -> Schema {
                     "minimum": 0,
                     "description": "The generation of the spec that this is about.",
                 },
-                "lastTransitionTime": with_description(time, "When `status` last changed."),
+                "lastTransitionTime": time,
                 "reason": {
                     "type": "string",
                     "description": "Why, in one word for programs.",
@@ -127,17 +124,11 @@ pub(super) fn conditions(generate: &mut SchemaGenerator) -> Schema {
     })
 }
 
-fn with_description(mut schema: Schema, description: &str) -> Schema {
-    schema.insert("description".to_owned(), description.into());
-    schema
-}
-
 /// Returns the schema of the status code with which an endpoint answers accepted events.
 pub(super) fn response_status(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "enum": [200, 202, 204] })
 }
 
-/// Pattern of a replica's name `pod#incarnation`, whose second part counts the starts of the replica.
 const HOLDER_PATTERN: &str =
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*#[1-9][0-9]*$";
 
@@ -162,12 +153,12 @@ pub(super) fn secret_key(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Returns the schema of the counters in a `ShardMap` that may be 0: terms, versions and epochs.
-pub(super) fn counting(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn counter(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "minimum": 0, "maximum": COUNTING })
 }
 
 /// Returns the schema of a replica's incarnation, which counts the runs of the replica from 1.
-pub(super) fn counting_from_one(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn incarnation(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "minimum": 1, "maximum": COUNTING })
 }
 
@@ -175,7 +166,7 @@ pub(super) fn counting_from_one(_: &mut SchemaGenerator) -> Schema {
 /// drops a `null` before it sets defaults, so that neither CEL rules nor programs that read the object ever see
 /// one. Also removes formats that the server warns about (`int64`, `uint32`, …), because the schemas have bounds
 /// instead.
-pub(super) fn tidy(schema: &mut Value) {
+pub(super) fn remove_unsupported(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
             // A property may itself be named `nullable` or `format`. Its value is then an object,
@@ -187,9 +178,9 @@ pub(super) fn tidy(schema: &mut Value) {
             if format.is_some_and(|format| format != "date-time") {
                 object.remove("format");
             }
-            object.values_mut().for_each(tidy);
+            object.values_mut().for_each(remove_unsupported);
         }
-        Value::Array(items) => items.iter_mut().for_each(tidy),
+        Value::Array(items) => items.iter_mut().for_each(remove_unsupported),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -10,7 +10,7 @@ pub enum Progress {
     Waits,
     Ended(End),
     /// The event was processed, but the journal doesn't keep the result any more.
-    Forgotten,
+    ResultExpired,
     /// The request repeated a delivery that came before.
     Repeated,
 }
@@ -19,28 +19,28 @@ pub enum Progress {
 /// of the event. `None`: its payload wasn't kept, or the rules have changed since it was accepted.
 #[must_use]
 pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
-    let (mut made, mut dead, mut filter) = (Vec::new(), None, None);
+    let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
-            Verdict::Write(item) => made.push(&item.spec),
-            Verdict::Dead(letter) => dead = dead.or(Some(&letter.message)),
+            Verdict::Write(item) => observations.push(&item.spec),
+            Verdict::Dead(letter) => failure = failure.or_else(|| Some(letter.message.clone())),
             Verdict::Filtered { filter: name } => filter = filter.or(Some(name)),
         }
     }
     let end = match progress {
         Progress::Ended(end) => Some(end),
-        Progress::Forgotten if !made.is_empty() => Some(End::Observed),
-        Progress::Forgotten if dead.is_some() => Some(End::DeadLettered),
-        Progress::Forgotten if filter.is_some() => Some(End::Filtered),
-        Progress::Waits | Progress::Forgotten | Progress::Repeated => None,
+        Progress::ResultExpired if !observations.is_empty() => Some(End::Observed),
+        Progress::ResultExpired if failure.is_some() => Some(End::DeadLettered),
+        Progress::ResultExpired if filter.is_some() => Some(End::Filtered),
+        Progress::Waits | Progress::ResultExpired | Progress::Repeated => None,
     };
     let (kind, word, rest) = match end {
-        None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".to_owned()),
+        None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".into()),
         None if progress == Progress::Repeated => {
             (Kind::None, "Repeated", "this delivery came before".into())
         }
         None => (Kind::None, "Processed", String::new()),
-        Some(End::Observed) => (Kind::Made, "Observation", about(&made)),
+        Some(End::Observed) => (Kind::Made, "Observation", summarize(&observations)),
         Some(End::Filtered) => {
             let rest = filter.map(|filter| format!("by {filter}"));
             (Kind::None, "Filtered", rest.unwrap_or_default())
@@ -49,39 +49,28 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
             let rest = "in an Observation that was there";
             (Kind::None, "Counted", rest.to_owned())
         }
-        Some(End::DeadLettered) => (
-            Kind::Bad,
-            "Not processed",
-            dead.cloned().unwrap_or_default(),
-        ),
+        Some(End::DeadLettered) => (Kind::Bad, "Not processed", failure.unwrap_or_default()),
     };
+    let event_type = observations.first().map(|spec| spec.event_type.clone());
     Row {
-        event: made
-            .first()
-            .map(|spec| spec.event_type.clone())
-            .unwrap_or_default(),
+        event: event_type.unwrap_or_default(),
         kind,
         word,
         rest,
     }
 }
 
-/// Returns severity and resource of the first Observation that an event became, and how many more Observations it
-/// became.
-fn about(made: &[&api::ObservationSpec]) -> String {
-    let Some(first) = made.first() else {
+/// Returns severity and resource of the first Observation of an event, and how many more it became.
+fn summarize(observations: &[&api::ObservationSpec]) -> String {
+    let Some(first) = observations.first() else {
         return String::new();
     };
     let severity = serde_json::to_value(first.severity).unwrap_or_default();
     let mut parts = vec![severity.as_str().unwrap_or_default().to_owned()];
-    parts.extend(
-        first
-            .resource
-            .as_ref()
-            .and_then(|resource| resource.name.clone()),
-    );
-    if made.len() > 1 {
-        parts.push(format!("and {} more", made.len() - 1));
+    let resource = first.resource.as_ref();
+    parts.extend(resource.and_then(|resource| resource.name.clone()));
+    if observations.len() > 1 {
+        parts.push(format!("and {} more", observations.len() - 1));
     }
     parts.join(", ")
 }

@@ -1,7 +1,6 @@
 //! Serves the page and its data over HTTP. The caller of [`routes`] protects the data with a token.
 
 mod attempt;
-mod event;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -13,7 +12,7 @@ use std::{
 use api::DecisionSpec;
 use axum::{
     Json, Router,
-    extract::{DefaultBodyLimit, Query, State},
+    extract::{DefaultBodyLimit, Path, Query, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -33,22 +32,21 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
-    letters::{self, Letters, Reading},
+    letters::{self, Letters, Scan},
     needs::{self, Endpoint},
     rows::{self, Progress},
 };
 
-/// Maximum number of events that the web page gets in one response. The same limit applies to the dead letters in
-/// it.
-const ROWS: usize = 200;
+/// Maximum number of events in one response, and of dead letters.
+const MAX_ROWS: usize = 200;
 
-/// Maximum number of Ingestors whose mappings (rules for events) the page's server remembers. Beyond it, all are
-/// forgotten and read again.
-const MAPPINGS: usize = 4_096;
+/// Maximum number of cached mappings. Beyond it, all are forgotten and read again.
+const MAX_MAPPINGS: usize = 4_096;
 
-/// Maximum size, in bytes, of the text that users can try as an Ingestor's new mapping: the rules by which its
-/// events become Observations.
-const TEXT: usize = 64 * 1_024;
+const MAX_MAPPING_BYTES: usize = 64 * 1_024;
+
+/// Maximum number of bytes that the page shows of a payload that isn't text.
+const MAX_HEX_BYTES: usize = 1_024;
 
 /// Content security policy of the page. Scripts and styles come only from the server, and no text can become
 /// markup.
@@ -67,27 +65,25 @@ pub struct Page {
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway: String,
-    /// Time for which the journal keeps dead letters (events that could not be processed).
+    /// Time for which the journal keeps dead letters.
     pub letter_age: Duration,
     /// Start time of the gateway's process.
     pub since: Millis,
     pub memory: Memory,
 }
 
-/// Data that the server of the web page remembers from one request to the next, such as the compiled rules of the
-/// Ingestors and the list of dead letters.
+/// Data that the page's server keeps from one request to the next.
 #[derive(Debug, Default)]
 pub struct Memory {
-    known: Mutex<Remembered>,
+    cache: Mutex<Cache>,
     /// Locked while a request reads dead letters.
-    reading: tokio::sync::Mutex<Reading>,
-    /// Locked while a user of the page tries changed rules by which events become Observations, so that only one
-    /// attempt runs at a time.
-    attempt: tokio::sync::Mutex<()>,
+    letter_scan: tokio::sync::Mutex<Scan>,
+    /// Lets only one changed mapping be tried at a time.
+    attempt_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Remembered {
+struct Cache {
     mappings: HashMap<IngestorUid, Mapping>,
     /// For each Ingestor with unprocessed events: a time, and the total number of processed events at which all
     /// events that waited at that time are done. Once the Ingestor has reached this number, both are set again for
@@ -107,14 +103,13 @@ struct Mapping {
 
 /// Row of the page's list of events, in the form in which the browser receives it.
 #[derive(Serialize)]
-struct Shown {
+struct ListRow {
     id: String,
     at: i64,
     ingestor: String,
     #[serde(flatten)]
     row: Row,
-    /// Details of the event, as names and values. The web page shows them when a user selects the event in its
-    /// list.
+    /// Names and values that the page shows when a user selects the event.
     facts: Vec<(&'static str, String)>,
 }
 
@@ -124,23 +119,21 @@ pub fn files() -> Router {
         get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
     };
     let (html, script) = ("text/html; charset=utf-8", "text/javascript; charset=utf-8");
+    let css = "text/css; charset=utf-8";
     Router::new()
         .route("/", file(html, include_str!("page.html")))
         .route("/page.js", file(script, include_str!("page.js")))
-        .route(
-            "/page.css",
-            file("text/css; charset=utf-8", include_str!("page.css")),
-        )
+        .route("/page.css", file(css, include_str!("page.css")))
 }
 
 /// Serves the data that the page shows, such as the list of events.
 pub fn routes(page: Arc<Page>) -> Router {
     Router::new()
         .route("/page/events", get(events))
-        .route("/page/events/{id}", get(event::event))
+        .route("/page/events/{id}", get(event_details))
         .route("/page/try", post(attempt::attempt))
         .route("/page/fleet", get(fleet))
-        .layer(DefaultBodyLimit::max(TEXT + 4_096))
+        .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
         .with_state(page)
 }
 
@@ -159,11 +152,11 @@ pub async fn safe(mut response: Response) -> Response {
 }
 
 async fn fleet(State(page): State<Arc<Page>>) -> Json<Value> {
-    Json(page.fleet.picture(page.clock.now()))
+    Json(page.fleet.to_json(page.clock.now()))
 }
 
 #[derive(Deserialize)]
-struct Asked {
+struct EventsQuery {
     /// Name of the Ingestor whose events the response lists. Empty: all Ingestors.
     #[serde(default)]
     ingestor: String,
@@ -172,113 +165,146 @@ struct Asked {
     event: String,
 }
 
-async fn events(State(page): State<Arc<Page>>, Query(asked): Query<Asked>) -> Response {
-    page.read_letters().await;
-    // An expression may take long, and other requests wait for this thread.
-    let events = tokio::task::spawn_blocking(move || page.events(&asked));
-    match events.await {
-        Ok(events) => Json(events).into_response(),
+async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
+    page.scan_letters().await;
+    json_in_background("list events", move || page.events_json(&query)).await
+}
+
+/// Returns a recent event with its headers and its payload.
+async fn event_details(State(page): State<Arc<Page>>, Path(id): Path<u64>) -> Response {
+    let Some(entry) = page.recent.get(id) else {
+        let why = "This event isn't kept any more. Newer events of its Ingestor are.\n";
+        return (StatusCode::NOT_FOUND, why).into_response();
+    };
+    let (kept, event) = (&entry.kept, &entry.kept.record.event);
+    let payload = match std::str::from_utf8(&event.body) {
+        _ if !kept.has_payload => "The payload was too large to be kept.".to_owned(),
+        Ok(text) => text.to_owned(),
+        Err(_) => {
+            let first = event.body.iter().take(MAX_HEX_BYTES);
+            let first: String = first.map(|byte| format!("{byte:02x} ")).collect();
+            format!("{} bytes, beginning with:\n{first}", event.body.len())
+        }
+    };
+    Json(json!({
+        "client": kept.client.map_or_else(|| "another region".to_owned(), |client| client.to_string()),
+        "eventId": event.event_id,
+        "headers": event.headers,
+        "query": event.query,
+        "payload": payload,
+    }))
+    .into_response()
+}
+
+/// Answers with the result of `work` as JSON. It gets a thread of its own, since an expression may take long.
+async fn json_in_background<T: Serialize + Send + 'static>(
+    action: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Response {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => Json(result).into_response(),
         Err(error) => {
-            let why = format!("list events: {error}\n");
+            let why = format!("{action}: {error}\n");
             (StatusCode::INTERNAL_SERVER_ERROR, why).into_response()
         }
     }
 }
 
 impl Page {
-    fn events(&self, asked: &Asked) -> Value {
-        let ingestor = asked.ingestor.as_str();
-        let facts = self.facts.all();
+    /// Returns the page's data: the headline, and rows for recent events, refused requests and dead letters.
+    fn events_json(&self, query: &EventsQuery) -> Value {
+        let ingestor = query.ingestor.as_str();
+        let facts = self.facts.all().into_iter();
         let endpoints = self.endpoints();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
-        let letters = self.memory.known.lock().letters.all();
-        let dead: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
-        let mut newest = self.recent.newest(ingestor, ROWS);
+        let letters = self.memory.cache.lock().letters.all();
+        let dead_ids: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
+        let mut newest = self.recent.newest(ingestor, MAX_ROWS);
         // If the payload was too large to be kept, the dead letter's own row leads to it: the journal has it.
         newest.retain(|Entry { kept, .. }| {
-            kept.has_payload || kept.is_repeat || !dead.contains(&kept.record.id)
+            kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
         });
         // The row of a repeated delivery doesn't tell what became of the event.
-        let kept = newest.iter().filter(|entry| !entry.kept.is_repeat);
-        let kept: HashSet<_> = kept.map(|entry| entry.kept.record.id).collect();
-        let mut rows: Vec<_> = newest.into_iter().map(|entry| self.shown(entry)).collect();
-        for endpoint in endpoints.iter().filter(|one| is_wanted(&one.name)) {
-            rows.extend(refused(endpoint));
-        }
-        let letters = letters.into_iter().rev().filter_map(|letter| {
-            let name = self.name(&letter.ingestor);
-            (is_wanted(&name) && !kept.contains(&letter.id.record))
-                .then(|| unprocessed(name, letter))
+        let originals = newest.iter().filter(|entry| !entry.kept.is_repeat);
+        let listed_ids: HashSet<_> = originals.map(|entry| entry.kept.record.id).collect();
+        let mut rows: Vec<_> = newest.iter().map(|entry| self.list_row(entry)).collect();
+        let wanted = endpoints
+            .iter()
+            .filter(|endpoint| is_wanted(&endpoint.name));
+        rows.extend(wanted.flat_map(refusal_rows));
+        let letter_rows = letters.into_iter().rev().filter_map(|letter| {
+            let name = self.ingestor_name(&letter.ingestor);
+            let is_listed = listed_ids.contains(&letter.id.record);
+            (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
-        rows.extend(letters.take(ROWS));
+        rows.extend(letter_rows.take(MAX_ROWS));
         let (headline, needs) = needs::needs(&endpoints, self.clock.now(), self.letter_age);
-        let urls = facts
-            .into_iter()
-            .map(|(uid, facts)| (self.name(&uid), facts.endpoint));
+        let urls = facts.map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
         json!({
             "gateway": self.gateway,
             "since": self.since.0,
             "isRecording": self.recent.is_on(),
-            "isNew": endpoints.iter().all(|one| one.tally.last_accepted_at.is_none() && one.refused.is_empty()),
+            "isNew": endpoints.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
             "headline": headline,
             "needs": needs,
             "stored": *self.stored.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
-            "opened": self.opened(&asked.event),
+            "opened": self.opened_row(&query.event),
         })
     }
 
     /// Returns the row of the event that the user has opened. The list may not have it: it may show another
     /// Ingestor, or only newer events.
-    fn opened(&self, id: &str) -> Option<Shown> {
+    fn opened_row(&self, id: &str) -> Option<ListRow> {
         if let Ok(number) = id.parse::<u64>() {
-            return self.recent.get(number).map(|entry| self.shown(entry));
+            return self.recent.get(number).map(|entry| self.list_row(&entry));
         }
         let name = id.parse::<LetterName>().ok()?;
-        let letters = self.memory.known.lock().letters.all();
+        let letters = self.memory.cache.lock().letters.all();
         let letter = letters.into_iter().find(|letter| letter.id == name.0)?;
-        Some(unprocessed(self.name(&letter.ingestor), letter))
+        let ingestor = self.ingestor_name(&letter.ingestor);
+        Some(dead_letter_row(ingestor, letter))
     }
 
-    /// Returns the rules by which an Ingestor's events become Observations at present (its mapping). They are read
-    /// and compiled again only when they have changed.
+    /// Returns the Ingestor's mapping in force. It is read and compiled again only when it has changed.
     fn mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
         let spec = self.journal.spec_in_force(uid)?;
-        let mut known = self.memory.known.lock();
-        let before = known.mappings.get(uid);
-        if let Some(same) = before.filter(|mapping| mapping.digest == spec.digest) {
-            return Some(same.clone());
+        let mut cache = self.memory.cache.lock();
+        let cached = cache.mappings.get(uid);
+        if let Some(current) = cached.filter(|mapping| mapping.digest == spec.digest) {
+            return Some(current.clone());
         }
         let parsed: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
-        if known.mappings.len() >= MAPPINGS {
-            known.mappings.clear();
+        if cache.mappings.len() >= MAX_MAPPINGS {
+            cache.mappings.clear();
         }
         let mapping = Mapping {
             digest: spec.digest,
             name: format!("{}/{}", parsed.ingestor.namespace, parsed.ingestor.name).into(),
             compiled: Compiled::new(parsed).ok(),
         };
-        known.mappings.insert(uid.clone(), mapping.clone());
+        cache.mappings.insert(uid.clone(), mapping.clone());
         Some(mapping)
     }
 
-    /// Returns `namespace/name` of an Ingestor. If the journal has no settings of the Ingestor, which contain its
-    /// name, returns its UID.
-    fn name(&self, uid: &IngestorUid) -> String {
+    /// Returns `namespace/name` of an Ingestor, or its UID if the journal has no spec of it.
+    fn ingestor_name(&self, uid: &IngestorUid) -> String {
         let mapping = self.mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
     }
 
     /// Computes again what becomes of an event. `None`: the rules under which it was accepted aren't the Ingestor's
     /// present ones any more.
-    fn decision(&self, record: &Record) -> Option<Decision> {
+    fn decide_again(&self, record: &Record) -> Option<Decision> {
         let mapping = self.mapping(&record.event.ingestor)?;
         let is_same = mapping.digest == record.event.spec;
         Some(mapping.compiled.filter(|_| is_same)?.decide(record))
     }
 
-    fn row(&self, entry: &Entry) -> Row {
+    /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
+    /// changes.
+    fn result_row(&self, entry: &Entry) -> Row {
         let record = &entry.kept.record;
         let progress = match &entry.row {
             Some((row, true)) => return row.clone(),
@@ -287,30 +313,27 @@ impl Page {
             _ => match self.journal.ended(record.id).now_or_never() {
                 None => Progress::Waits,
                 Some(Some(ended)) => Progress::Ended(ended.end),
-                Some(None) => Progress::Forgotten,
+                Some(None) => Progress::ResultExpired,
             },
         };
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
             return row.clone();
         }
-        let decision = entry
-            .kept
-            .has_payload
-            .then(|| self.decision(record))
-            .flatten();
-        let row = rows::row(progress, decision.as_ref());
-        self.recent
-            .show(entry.id, row.clone(), progress != Progress::Waits);
+        let decision = entry.kept.has_payload.then(|| self.decide_again(record));
+        let row = rows::row(progress, decision.flatten().as_ref());
+        let is_final = progress != Progress::Waits;
+        self.recent.show(entry.id, row.clone(), is_final);
         row
     }
 
-    fn shown(&self, entry: Entry) -> Shown {
-        let mut row = self.row(&entry);
+    /// Returns a recent event as the browser receives it.
+    fn list_row(&self, entry: &Entry) -> ListRow {
+        let mut row = self.result_row(entry);
         if !entry.kept.is_repeat {
-            let known = self.memory.known.lock();
-            known.letters.correct(&mut row, entry.kept.record.id);
+            let cache = self.memory.cache.lock();
+            cache.letters.correct_row(&mut row, entry.kept.record.id);
         }
-        Shown {
+        ListRow {
             id: entry.id.to_string(),
             at: entry.kept.record.event.accepted_at.0,
             ingestor: entry.kept.ingestor.to_string(),
@@ -321,72 +344,70 @@ impl Page {
 
     /// Reads dead letters from the journal, unless all were read a short time ago. If there are many, the next
     /// requests read on. While a request reads them, others get those that were read before.
-    async fn read_letters(&self) {
-        let Ok(mut reading) = self.memory.reading.try_lock() else {
+    async fn scan_letters(&self) {
+        let Ok(mut scan) = self.memory.letter_scan.try_lock() else {
             return;
         };
-        let begun = self.clock.instant();
-        if !reading.is_due(begun) {
+        let request_start = self.clock.instant();
+        if !scan.is_due(request_start) {
             return;
         }
         let letters = loop {
-            let next = self.journal.letters(reading.after, letters::AT_ONCE).await;
-            if let ControlFlow::Break(letters) = reading.add(next, begun, self.clock.instant()) {
+            let batch = self.journal.letters(scan.cursor, letters::BATCH_SIZE).await;
+            let now = self.clock.instant();
+            if let ControlFlow::Break(letters) = scan.add_batch(batch, request_start, now) {
                 break letters;
             }
         };
         if let Some(letters) = letters {
-            self.memory.known.lock().letters = letters;
+            self.memory.cache.lock().letters = letters;
         }
     }
 
+    /// Returns the state of each Ingestor that this gateway knows, and remembers since when it has a backlog.
     fn endpoints(&self) -> Vec<Endpoint> {
         let now = self.clock.now();
         let tallies: HashMap<_, _> = self.journal.tallies().into_iter().collect();
         let facts: HashMap<_, _> = self.facts.all().into_iter().collect();
-        let all: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
+        let uids: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
         let mut endpoints = Vec::new();
         let mut backlogs = HashMap::new();
-        for uid in all {
-            let name = self.name(uid);
+        for uid in uids {
+            let name = self.ingestor_name(uid);
             let tally = tallies.get(uid).copied().unwrap_or_default();
-            let known = self.memory.known.lock();
+            let cache = self.memory.cache.lock();
             if tally.backlog > 0 {
-                let before = known.backlogs.get(uid).copied();
-                let lasts = before.filter(|(_, until)| ended(&tally) < *until);
-                backlogs.insert(
-                    uid.clone(),
-                    lasts.unwrap_or_else(|| (now, ended(&tally) + tally.backlog)),
-                );
+                let previous = cache.backlogs.get(uid).copied();
+                let processed = processed_count(&tally);
+                let ongoing = previous.filter(|(_, done_at)| processed < *done_at);
+                let backlog = ongoing.unwrap_or((now, processed + tally.backlog));
+                backlogs.insert(uid.clone(), backlog);
             }
-            let letters = known.letters.of(uid);
+            let letters = cache.letters.count_and_oldest(uid);
+            let facts = facts.get(uid);
             endpoints.push(Endpoint {
                 name,
                 tally,
-                refused: facts
-                    .get(uid)
-                    .map(|facts| facts.refused_requests.clone())
-                    .unwrap_or_default(),
-                waits_since: backlogs.get(uid).map(|(since, _)| *since),
-                writes_held: facts.get(uid).and_then(|facts| facts.writes_held.clone()),
-                letters: letters.map_or(0, |(count, _)| *count),
-                first_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
+                refused: facts.map_or_else(Vec::new, |facts| facts.refused_requests.clone()),
+                backlog_since: backlogs.get(uid).map(|(since, _)| *since),
+                writes_held: facts.and_then(|facts| facts.writes_held.clone()),
+                letter_count: letters.map_or(0, |(count, _)| *count),
+                oldest_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
             });
         }
-        self.memory.known.lock().backlogs = backlogs;
+        self.memory.cache.lock().backlogs = backlogs;
         endpoints
     }
 }
 
 /// Returns the number of an Ingestor's processed events, whatever the result.
-const fn ended(tally: &Tally) -> u64 {
+const fn processed_count(tally: &Tally) -> u64 {
     tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered + tally.damaged
 }
 
-/// Returns lines for the web page's list of events: one for each reason for which an Ingestor's endpoint has
-/// refused requests.
-fn refused(endpoint: &Endpoint) -> impl Iterator<Item = Shown> {
-    endpoint.refused.iter().map(|refused| Shown {
+/// Returns one row for each reason for which an endpoint has refused requests.
+fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
+    endpoint.refused.iter().map(|refused| ListRow {
         id: format!("refused/{}/{}", endpoint.name, refused.reason),
         at: refused.last_at.0,
         ingestor: endpoint.name.clone(),
@@ -404,11 +425,9 @@ fn refused(endpoint: &Endpoint) -> impl Iterator<Item = Shown> {
     })
 }
 
-/// Returns a line for the web page's list of events, about an event that couldn't be processed (dead letter). It is
-/// for events that are too old for the server's memory of the latest ones, or too large for it, so that fewer details
-/// are known.
-fn unprocessed(ingestor: String, letter: LetterSummary) -> Shown {
-    Shown {
+/// Returns the row of a dead letter whose event is too old or too large to be among the recent events.
+fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
+    ListRow {
         id: LetterName(letter.id).to_string(),
         at: letter.accepted_at.0,
         ingestor,

@@ -1,19 +1,20 @@
 //! Runs the cores of `zen-fabric dev`: as child processes, or a single one in the process of `dev` itself.
 
-use std::{collections::VecDeque, fs, io, path::Path, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fs, path::Path, sync::Arc, time::Duration};
 
 use axum::Router;
 
 use super::{
     api::ApiServer,
-    children::{self, Children, Listed, Notice, World},
+    children::{self, ChildInfo, Children, Notice},
     takeover::Takeovers,
 };
 use crate::roles::{
     base::Base,
     error::{Error, peer_failed, write_failed},
     ingress::{self, Ingress},
-    map::Newest,
+    map::MapWatch,
+    remove_if_exists,
     replica::{self, Replica},
 };
 use base::time::Clock;
@@ -24,16 +25,12 @@ use ops::{
 };
 use peer::{PeerIdentity, Role};
 
-/// Prefix of the names of the simulated Pods in which `dev` runs its cores, such as `core-0`.
-const PREFIX: &str = "core";
-
 /// Name of the readiness gate by which `dev` counts as not ready until each of its cores has been ready once.
 const GATE: &str = "cores";
 
 /// The cores that `dev` runs, in its own process or as child processes.
 pub(super) enum Cores {
-    /// The only core, which runs in the same process as the command `zen-fabric dev` itself.
-    Within(Box<Replica>),
+    InProcess(Box<Replica>),
     Children(Box<ChildCores>),
 }
 
@@ -48,7 +45,7 @@ pub(super) struct ChildCores {
 /// Data for the terminal's messages about restarted cores and their buckets.
 struct TakeoverMessages {
     takeovers: Takeovers,
-    map: Newest,
+    map: MapWatch,
     fleet: Arc<page::Fleet>,
     lines: VecDeque<String>,
 }
@@ -63,6 +60,7 @@ pub(super) fn gates(fleet: &config::Fleet) -> Vec<&'static str> {
 }
 
 impl Cores {
+    /// Starts the cores, each with a certificate of a new CA: a single one in this process, several as child processes.
     pub(super) async fn start(
         loaded: &Loaded,
         base: &Base,
@@ -80,19 +78,19 @@ impl Cores {
             authority.issue(&identity).map_err(peer_failed)
         };
         let dir = config.data_dir.join(config::CORES_DIR);
-        forget_addresses(&dir)?;
+        remove_admin_urls(&dir)?;
         if config.fleet.replicas == 1 {
-            let pod = format!("{PREFIX}-0");
-            let uid = children::uid(&dir.join(&pod))?;
-            let files = issue(Role::Core, Some(&pod))?;
-            let (client, pod) = (api.client.clone(), (&*pod, &*uid));
+            let pod = "core-0";
+            let uid = children::pod_uid(&dir.join(pod))?;
+            let files = issue(Role::Core, Some(pod))?;
+            let (client, pod) = (api.client.clone(), (pod, &*uid));
             let replica =
                 Replica::start_in_process(config, base, client, pod, files, ingress).await?;
-            return Ok(Self::Within(Box::new(replica)));
+            return Ok(Self::InProcess(Box::new(replica)));
         }
         let gate = base.readiness.gate(GATE);
         gate.shut("waiting for each core to become a member of the fleet");
-        let credentials = ingress::credentials(issue(Role::Gateway, None)?, base).await?;
+        let credentials = ingress::load_credentials(issue(Role::Gateway, None)?, base).await?;
         let (journal, map) = ingress
             .serve_journal(config, credentials, api.client.clone(), base)
             .await?;
@@ -103,20 +101,15 @@ impl Cores {
             "--peer-port=0".to_owned(),
             "--admin-port=0".to_owned(),
         ]);
-        let world = World {
-            program: std::env::current_exe()?,
-            flags,
-            dir,
-            prefix: PREFIX,
-            clock: Arc::clone(&base.clock),
-        };
-        let children = Children::start(&world, config.fleet.replicas, |pod| {
+        let clock = Arc::clone(&base.clock);
+        let children = Children::start(config.fleet.replicas, &dir, clock, |pod| {
             let files = issue(Role::Core, Some(&pod.0))?;
-            Ok(vec![
+            let peer_flags = [
                 format!("--peer-ca={}", files.ca.display()),
                 format!("--peer-cert={}", files.certificate.display()),
                 format!("--peer-key={}", files.key.display()),
-            ])
+            ];
+            Ok([&flags[..], &peer_flags].concat())
         })?;
         let messages = TakeoverMessages {
             takeovers: Takeovers::default(),
@@ -134,46 +127,43 @@ impl Cores {
 
     /// Returns the admin port's routes of a core that runs in the process of `dev`. A core in a child process has
     /// an admin port of its own.
-    pub(super) fn routes(&self, token: Token) -> Option<Router> {
+    pub(super) fn routes(&self, token: Token) -> Router {
         match self {
-            Self::Within(replica) => Some(replica.routes(token)),
-            Self::Children(_) => None,
+            Self::InProcess(replica) => replica.routes(token),
+            Self::Children(_) => Router::new(),
         }
     }
 
     /// Waits until each core has been ready once.
     pub(super) async fn ready(&self) {
-        match self {
-            // Its gates are among those of this process, for which the caller waits, too.
-            Self::Within(_) => {}
-            Self::Children(family) => {
-                family.children.ready().await;
-                family.gate.open();
-            }
+        // The gates of a core in this process are among those for which the caller waits, too.
+        if let Self::Children(cores) = self {
+            cores.children.ready().await;
+            cores.gate.open();
         }
     }
 
     /// Returns the cores that run as child processes.
-    pub(super) fn list(&self) -> Vec<Listed> {
+    pub(super) fn list(&self) -> Vec<ChildInfo> {
         match self {
-            Self::Within(_) => Vec::new(),
-            Self::Children(family) => family.children.list(),
+            Self::InProcess(_) => Vec::new(),
+            Self::Children(cores) => cores.children.list(),
         }
     }
 
     /// Waits until a core's child process starts or ends.
     pub(super) async fn changed(&self) {
         match self {
-            Self::Within(_) => std::future::pending().await,
-            Self::Children(family) => family.children.changed().await,
+            Self::InProcess(_) => std::future::pending().await,
+            Self::Children(cores) => cores.children.changed().await,
         }
     }
 
     /// Returns the next message about the cores for the terminal.
-    pub(super) async fn line(&self) -> String {
+    pub(super) async fn next_message(&self) -> String {
         match self {
-            Self::Within(_) => std::future::pending().await,
-            Self::Children(family) => family.line().await,
+            Self::InProcess(_) => std::future::pending().await,
+            Self::Children(cores) => cores.next_message().await,
         }
     }
 
@@ -181,66 +171,55 @@ impl Cores {
     /// returns why.
     pub(super) async fn broken(&self) -> Error {
         match self {
-            Self::Within(replica) => replica.broken().await,
-            Self::Children(family) => Error::Panicked(family.children.broken().await),
+            Self::InProcess(replica) => replica.broken().await,
+            Self::Children(cores) => Error::Panicked(cores.children.broken().await),
         }
     }
 
     /// Lets the cores finish the events that they process, and ends them within `grace`.
     pub(super) async fn stop(&self, grace: Duration) {
         match self {
-            Self::Within(replica) => replica.stop(grace).await,
-            Self::Children(family) => family.children.stop(grace).await,
+            Self::InProcess(replica) => replica.stop(grace).await,
+            Self::Children(cores) => cores.children.stop(grace).await,
         }
     }
 }
 
 /// Removes the files with the addresses of earlier cores' admin ports. The command line would otherwise send its
 /// requests there.
-fn forget_addresses(dir: &Path) -> Result<(), Error> {
+fn remove_admin_urls(dir: &Path) -> Result<(), Error> {
     let Ok(entries) = fs::read_dir(dir) else {
         return Ok(());
     };
     for entry in entries.flatten() {
         let path = entry.path().join(URL_FILE);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(write_failed(&path)(error));
-            }
-            Ok(()) | Err(_) => {}
-        }
+        remove_if_exists(&path).map_err(write_failed(&path))?;
     }
     Ok(())
 }
 
 impl ChildCores {
-    async fn line(&self) -> String {
+    /// Returns the next line about a core that has ended or works again, or about a completed takeover.
+    async fn next_message(&self) -> String {
         let mut messages = self.messages.lock().await;
         loop {
             if let Some(line) = messages.lines.pop_front() {
                 return line;
             }
-            let TakeoverMessages {
-                takeovers,
-                map,
-                fleet,
-                lines,
-            } = &mut *messages;
+
             tokio::select! {
-                notice = self.children.notice() => lines.push_back(match notice {
+                notice = self.children.notice() => return match notice {
                     Notice::Died { pod, pid, how, at } => {
-                        takeovers.died(&pod, at);
+                        messages.takeovers.record_death(&pod, at);
                         format!("{pod} (pid {pid}) ended: {how}")
                     }
-                    Notice::Works { holder, pid } => format!("{holder} (pid {pid}) works"),
-                }),
-                Ok(()) = map.changed() => {
-                    let now = self.clock.instant();
-                    let seen = map.borrow_and_update();
-                    let done = seen.as_ref().map(|map| takeovers.observe_map(map, now));
-                    for takeover in done.iter().flatten() {
-                        fleet.tell(self.clock.now(), takeover.to_string());
-                        lines.push_back(takeover.to_string());
+                    Notice::Restarted { holder, pid } => format!("{holder} (pid {pid}) works"),
+                },
+                Ok(()) = messages.map.changed() => {
+                    let Some(map) = messages.map.borrow_and_update().clone() else { continue };
+                    for takeover in messages.takeovers.observe_map(&map, self.clock.instant()) {
+                        messages.fleet.tell(self.clock.now(), takeover.to_string());
+                        messages.lines.push_back(takeover.to_string());
                     }
                 }
             }

@@ -10,7 +10,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource, ResourceExt as _,
-    api::{ObjectMeta, Patch, PatchParams, PostParams},
+    api::{Patch, PatchParams, PostParams},
     runtime::wait::{await_condition, conditions::is_crd_established},
 };
 use rand::RngExt as _;
@@ -44,47 +44,33 @@ const ESTABLISH_WITHIN: Duration = Duration::from_secs(30);
 /// Reason why the CRDs or the sample objects could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A CRD could not be installed.
     #[error("cannot install the kind {name}")]
     Install {
-        /// Name of the CRD that could not be installed.
         name: String,
-        /// Error of the request to the API server that should install the CRD.
         #[source]
         source: kube::Error,
     },
-    /// A CRD was installed, but the API server does not serve its kind.
     #[error(
         "the kind {name} was installed, but the API server does not serve it after {ESTABLISH_WITHIN:?}"
     )]
-    NotEstablished {
-        /// The CRD's name.
-        name: String,
-    },
-    /// The cluster lacks this project's CRDs, and `--install-crds` was not given.
+    NotEstablished { name: String },
     #[error(
         "the API server does not know the kind {name}: install it with `zen-fabric crd | kubectl apply -f -`, or start with --install-crds"
     )]
-    NotInstalled {
-        /// The CRD's name.
-        name: String,
-    },
-    /// An object of the sample, with which `dev` lets new users send events at once, could not be created or read.
+    NotInstalled { name: String },
     #[error("cannot {attempt} {object}")]
     Sample {
         attempt: &'static str,
         object: String,
-        /// Answer of the API server.
         #[source]
         source: kube::Error,
     },
-    /// The sample Ingestor in this binary is no valid YAML.
     #[error("the sample Ingestor of this build is not valid YAML: {0}")]
     Malformed(String),
 }
 
 /// Installs this project's CRDs, or replaces older versions of them, and waits until all their kinds are served.
-pub(super) async fn install_crds(client: &Client) -> Result<(), Error> {
+pub(in crate::roles) async fn install_crds(client: &Client) -> Result<(), Error> {
     let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
     for mut crd in api::crds() {
         let name = crd.name_any();
@@ -92,23 +78,19 @@ pub(super) async fn install_crds(client: &Client) -> Result<(), Error> {
             name: name.clone(),
             source,
         };
-        match crds.get_opt(&name).await.map_err(install)? {
-            None => crds
-                .create(&PostParams::default(), &crd)
-                .await
-                .map_err(install)?,
+        let params = PostParams::default();
+        let written = match crds.get_opt(&name).await.map_err(install)? {
+            None => crds.create(&params, &crd).await,
             Some(existing) => {
                 crd.metadata.resource_version = existing.metadata.resource_version;
-                crds.replace(&name, &PostParams::default(), &crd)
-                    .await
-                    .map_err(install)?
+                crds.replace(&name, &params, &crd).await
             }
         };
+        written.map_err(install)?;
         let established = await_condition(crds.clone(), &name, is_crd_established());
-        match tokio::time::timeout(ESTABLISH_WITHIN, established).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(_)) | Err(_) => return Err(Error::NotEstablished { name }),
-        }
+        let Ok(Ok(_)) = tokio::time::timeout(ESTABLISH_WITHIN, established).await else {
+            return Err(Error::NotEstablished { name });
+        };
     }
     Ok(())
 }
@@ -118,12 +100,10 @@ pub(super) async fn require_crds(client: &Client) -> Result<(), Error> {
     let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
     for crd in api::crds() {
         let name = crd.name_any();
-        let found = crds.get_opt(&name).await.map_err(|source| Error::Install {
-            name: name.clone(),
-            source,
-        })?;
-        if found.is_none() {
-            return Err(Error::NotInstalled { name });
+        match crds.get_opt(&name).await {
+            Ok(Some(_)) => {}
+            Ok(None) => return Err(Error::NotInstalled { name }),
+            Err(source) => return Err(Error::Install { name, source }),
         }
     }
     Ok(())
@@ -145,27 +125,25 @@ const DIGEST: &str = "zen.io/dev-sample-sha256";
 
 /// Creates the sample objects if the namespace `demo` does not exist yet, or was left half-made. A sample that was
 /// changed or deleted stays as it is. Returns the value of the sample's Secret, if it exists and `dev` has
-/// generated it. The sample Destination sends to the URL `chat`.
+/// generated it. The sample Destination sends to the URL `chat_url`.
 pub(super) fn seed<'a>(
     client: &'a Client,
-    chat: &'a str,
+    chat_url: &'a str,
 ) -> BoxFuture<'a, Result<Option<String>, Error>> {
     // Boxed, since it calls the API for many kinds of objects, whose futures take 17 KiB together.
-    Box::pin(create_sample(client, chat))
+    Box::pin(create_sample(client, chat_url))
 }
 
-async fn create_sample(client: &Client, chat: &str) -> Result<Option<String>, Error> {
+/// Does the work of [`seed`]. The namespace's annotation [`PROGRESS`] says what is left to do.
+async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
-    let found = namespaces
-        .get_opt(NAMESPACE)
-        .await
-        .map_err(failed("read the namespace", NAMESPACE))?;
-    let namespace = match found {
+    let stored = namespaces.get_opt(NAMESPACE).await;
+    let namespace = match stored.map_err(sample_error("read the namespace", NAMESPACE))? {
         Some(namespace) => namespace,
         None => namespaces
             .create(&PostParams::default(), &new_namespace())
             .await
-            .map_err(failed("create the namespace", NAMESPACE))?,
+            .map_err(sample_error("create the namespace", NAMESPACE))?,
     };
     let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
     let ingestors: Api<Ingestor> = Api::namespaced(client.clone(), NAMESPACE);
@@ -173,94 +151,80 @@ async fn create_sample(client: &Client, chat: &str) -> Result<Option<String>, Er
     match namespace.annotations().get(PROGRESS).map(String::as_str) {
         Some(MADE) => {}
         Some(BEGUN) => {
-            ensure(&secrets, SECRET, new_secret()).await?;
-            ensure(&ingestors, NAME, ingestor()?).await?;
-            ensure(&destinations, CHAT, destination()?).await?;
-            let made = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
+            create_if_missing(&secrets, SECRET, new_secret()).await?;
+            create_if_missing(&ingestors, NAME, new_ingestor()?).await?;
+            create_if_missing(&destinations, CHAT, new_destination()?).await?;
+            let patch = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
             namespaces
-                .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(made))
+                .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(patch))
                 .await
-                .map_err(failed("annotate the namespace", NAMESPACE))?;
+                .map_err(sample_error("annotate the namespace", NAMESPACE))?;
         }
         // The namespace is somebody else's, whose Secret must not be printed.
         Some(_) | None => return Ok(None),
     }
-    point_destination_at(&destinations, &secrets, chat).await?;
-    let sample = ingestors.get_opt(NAME).await;
-    let Some(sample) = sample.map_err(failed("read the Ingestor", NAME))? else {
+    point_destination_at(&destinations, &secrets, chat_url).await?;
+    let stored = ingestors.get_opt(NAME).await;
+    let Some(stored) = stored.map_err(sample_error("read the Ingestor", NAME))? else {
         return Ok(None);
     };
-    let newest = ingestor()?;
-    if is_unchanged_older_sample(&sample, &newest) {
+    let newest = new_ingestor()?;
+    if is_unchanged_older_sample(&stored, &newest) {
         let annotations = json!({ LAST_APPLIED: last_applied()? });
-        let today = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
         ingestors
-            .patch(NAME, &PatchParams::default(), &Patch::Merge(today))
+            .patch(NAME, &PatchParams::default(), &Patch::Merge(patch))
             .await
-            .map_err(failed("bring up to date the Ingestor", NAME))?;
+            .map_err(sample_error("bring up to date the Ingestor", NAME))?;
     }
     let secret = secrets.get_opt(SECRET).await;
-    let secret = secret.map_err(failed("read the Secret", SECRET))?;
+    let secret = secret.map_err(sample_error("read the Secret", SECRET))?;
     Ok(secret.and_then(generated_secret_value))
 }
 
-/// Writes the URL `chat`, at which this process receives the messages of the sample Destination, into the
+/// Writes the URL `chat_url`, at which this process receives the messages of the sample Destination, into the
 /// Destination's Secret. The URL's port changes with each start.
 async fn point_destination_at(
     destinations: &Api<Destination>,
     secrets: &Api<Secret>,
-    chat: &str,
+    chat_url: &str,
 ) -> Result<(), Error> {
-    let found = destinations.get_opt(CHAT).await;
-    if found
-        .map_err(failed("read the Destination", CHAT))?
-        .is_some()
-    {
-        ensure(
-            secrets,
-            CHAT,
-            Secret {
-                metadata: ObjectMeta {
-                    name: Some(CHAT.to_owned()),
-                    ..ObjectMeta::default()
-                },
-                ..Secret::default()
-            },
-        )
-        .await?;
-        let url = Patch::Merge(json!({ "stringData": { "url": chat } }));
+    let destination = destinations.get_opt(CHAT).await;
+    let destination = destination.map_err(sample_error("read the Destination", CHAT))?;
+    if destination.is_some() {
+        create_if_missing(secrets, CHAT, named(CHAT)).await?;
+        let url = Patch::Merge(json!({ "stringData": { "url": chat_url } }));
         let written = secrets.patch(CHAT, &PatchParams::default(), &url).await;
-        written.map_err(failed("write the Secret", CHAT))?;
+        written.map_err(sample_error("write the Secret", CHAT))?;
     }
     Ok(())
 }
 
 /// Creates the namespace `name`, unless it exists. The objects of the fleet, such as its Leases, are in it.
-pub(super) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), Error> {
-    let namespace = Namespace {
-        metadata: ObjectMeta {
-            name: Some(name.to_owned()),
-            ..ObjectMeta::default()
-        },
-        ..Namespace::default()
-    };
-    ensure(&Api::all(client.clone()), name, namespace).await
+pub(in crate::roles) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), Error> {
+    create_if_missing::<Namespace>(&Api::all(client.clone()), name, named(name)).await
 }
 
-/// Creates an object, unless one of its name exists.
-async fn ensure<K>(api: &Api<K>, name: &str, object: K) -> Result<(), Error>
+/// Returns an object that has only a name.
+fn named<K: Resource + Default>(name: &str) -> K {
+    let mut object = K::default();
+    object.meta_mut().name = Some(name.to_owned());
+    object
+}
+
+async fn create_if_missing<K>(api: &Api<K>, name: &str, object: K) -> Result<(), Error>
 where
     K: Resource + Clone + std::fmt::Debug + Serialize + DeserializeOwned,
 {
-    let found = api.get_opt(name).await;
-    if found.map_err(failed("read", name))?.is_none() {
+    let stored = api.get_opt(name).await;
+    if stored.map_err(sample_error("read", name))?.is_none() {
         let created = api.create(&PostParams::default(), &object).await;
-        created.map_err(failed("create", name))?;
+        created.map_err(sample_error("create", name))?;
     }
     Ok(())
 }
 
-fn failed(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error) -> Error {
+fn sample_error(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error) -> Error {
     let object = format!("{object} of the sample in {NAMESPACE}");
     move |source| Error::Sample {
         attempt,
@@ -269,23 +233,15 @@ fn failed(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error) -> Er
     }
 }
 
+/// Returns the sample's namespace, marked as half-made.
 fn new_namespace() -> Namespace {
-    Namespace {
-        metadata: ObjectMeta {
-            name: Some(NAMESPACE.to_owned()),
-            annotations: Some(
-                [
-                    (PROGRESS.to_owned(), BEGUN.to_owned()),
-                    // The files of samples have this namespace, too. `kubectl apply` removes the fields that
-                    // this annotation lists and the file lacks: none.
-                    (LAST_APPLIED.to_owned(), "{}\n".to_owned()),
-                ]
-                .into(),
-            ),
-            ..ObjectMeta::default()
-        },
-        ..Namespace::default()
-    }
+    let mut namespace: Namespace = named(NAMESPACE);
+    let annotations = namespace.annotations_mut();
+    annotations.insert(PROGRESS.to_owned(), BEGUN.to_owned());
+    // The files of samples have this namespace, too. `kubectl apply` removes the fields that this annotation lists
+    // and the file lacks: none.
+    annotations.insert(LAST_APPLIED.to_owned(), "{}\n".to_owned());
+    namespace
 }
 
 /// Returns the value of the sample's Secret, unless a user has replaced the generated one.
@@ -301,14 +257,14 @@ fn digest_of(value: &str) -> String {
 }
 
 /// Returns the sample Ingestor, with the annotation that `kubectl apply` would have left.
-fn ingestor() -> Result<Ingestor, Error> {
-    let mut ingestor: Ingestor = read(INGESTOR)?;
+fn new_ingestor() -> Result<Ingestor, Error> {
+    let mut ingestor: Ingestor = parse_yaml(INGESTOR)?;
     let annotations = ingestor.annotations_mut();
     annotations.insert(LAST_APPLIED.to_owned(), last_applied()?);
     Ok(ingestor)
 }
 
-fn destination() -> Result<Destination, Error> {
+fn new_destination() -> Result<Destination, Error> {
     let destination = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": CHAT },
         "spec": { "slack": { "secretRef": { "name": CHAT } }, "every": "1s" },
@@ -318,38 +274,33 @@ fn destination() -> Result<Destination, Error> {
 
 /// Returns the sample Ingestor's manifest in the form in which `kubectl apply` stores it.
 fn last_applied() -> Result<String, Error> {
-    read::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
+    parse_yaml::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
 }
 
-fn read<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
+fn parse_yaml<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
     serde_saphyr::from_str(file).map_err(|error| Error::Malformed(error.to_string()))
 }
 
-/// Returns whether an earlier build has created the sample Ingestor `found`, and no user has changed it since.
+/// Returns whether an earlier build has created the sample Ingestor `stored`, and no user has changed it since.
 /// Earlier builds didn't set the annotation of `kubectl apply`, and left the endpoint's media type and maximum size
 /// at their defaults.
-fn is_unchanged_older_sample(found: &Ingestor, sample: &Ingestor) -> bool {
+fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
     let mut earlier = sample.spec.clone();
     if let Some(webhook) = &mut earlier.source.webhook {
         webhook.content_types = vec!["application/json".to_owned()];
         webhook.max_body_bytes = 1_048_576;
     }
-    !found.annotations().contains_key(LAST_APPLIED) && found.spec == earlier
+    !stored.annotations().contains_key(LAST_APPLIED) && stored.spec == earlier
 }
 
 /// Creates a Secret with 160 random bits, as hexadecimal text.
 fn new_secret() -> Secret {
     let bytes: [u8; 20] = rand::rng().random();
     let value = hex(&bytes);
-    Secret {
-        metadata: ObjectMeta {
-            name: Some(SECRET.to_owned()),
-            annotations: Some([(DIGEST.to_owned(), digest_of(&value))].into()),
-            ..ObjectMeta::default()
-        },
-        string_data: Some([(SECRET_KEY.to_owned(), value)].into()),
-        ..Secret::default()
-    }
+    let mut secret: Secret = named(SECRET);
+    secret.metadata.annotations = Some([(DIGEST.to_owned(), digest_of(&value))].into());
+    secret.string_data = Some([(SECRET_KEY.to_owned(), value)].into());
+    secret
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ pub struct Field {
     pub expression: Option<String>,
     /// Replacements for the expression's result: a result that equals a key becomes its value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "replacements")]
+    #[schemars(schema_with = "replacements_schema")]
     pub map: BTreeMap<String, String>,
     /// Value that is used if the expression fails, or gives null or nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ pub struct Field {
     pub default: Option<String>,
 }
 
-fn replacements(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+fn replacements_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",
         "maxProperties": MAP_ENTRIES,
@@ -120,14 +120,13 @@ pub struct Filter {
 
 /// Rules by which events count as duplicates.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [rule(
     "(self.strategy == 'event') == (!has(self.fields) || self.fields.size() == 0)",
     "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none",
 )]))]
 pub struct Dedup {
     /// How many Observations the events make. `event`: one for each event id; `fingerprint`: one for each fingerprint and window; `aggregate`: the same, and it counts its events. A delivery that two gateways accepted counts once, with the exceptions in docs/contract.md.
-    #[serde(default)]
     pub strategy: Strategy,
     /// Values that make up the fingerprint: names of fields of the Observation, or CEL expressions. Within a window, events with equal values are duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -138,7 +137,6 @@ pub struct Dedup {
     )]
     pub fields: Vec<String>,
     /// Length of the dedup window, 10s to 24h. Only events within one window can be duplicates. Windows follow one another without overlap, and the time of acceptance decides to which one an event belongs.
-    #[serde(default = "ten_minutes")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
@@ -150,16 +148,12 @@ pub struct Dedup {
     pub window: String,
 }
 
-fn ten_minutes() -> String {
-    "10m".to_owned()
-}
-
 impl Default for Dedup {
     fn default() -> Self {
         Self {
             strategy: Strategy::Event,
             fields: Vec::new(),
-            window: ten_minutes(),
+            window: "10m".to_owned(),
         }
     }
 }
@@ -197,7 +191,7 @@ pub struct ObservationOutput {
     pub ttl_seconds_after_creation: Option<u32>,
     /// Labels of every Observation. The prefix `zen.io/` is reserved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(schema_with = "labels")]
+    #[schemars(schema_with = "labels_schema")]
     pub labels: BTreeMap<String, String>,
     /// Maximum number of Observations that are created or updated per minute; further events wait in the journal. Absent: no limit. 0: nothing is written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -205,7 +199,7 @@ pub struct ObservationOutput {
     pub max_per_minute: Option<u32>,
 }
 
-fn labels(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+fn labels_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",
         "maxProperties": LABELS,

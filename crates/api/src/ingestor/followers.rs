@@ -9,7 +9,7 @@ use super::{Gap, Ingestor, Missed};
 
 /// Maximum number of Ingestors that `zen-fabric status` lists by name, among those that follow objects or logs of
 /// the cluster: as many as fit on a screen.
-const NAMED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// Summary of the Ingestors that follow objects or logs.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -42,36 +42,37 @@ pub struct Follower {
 }
 
 impl Follower {
+    /// Returns the progress of an Ingestor that follows objects or logs; `None` if it has a webhook, or is disabled.
     fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         ingestor.spec.source.inside()?;
         if !ingestor.spec.enabled {
             return None;
         }
         let status = ingestor.status.as_ref();
-        let followed = status.and_then(|status| status.source.as_ref());
+        let source = status.and_then(|status| status.source.as_ref());
         let meta = &ingestor.metadata;
         Some(Self {
             namespace: meta.namespace.clone().unwrap_or_default(),
             ingestor: meta.name.clone().unwrap_or_default(),
-            seen: followed.map_or(0, |one| one.seen),
-            behind_since: followed.and_then(|one| one.behind_since.clone()),
-            last_gap: followed.and_then(|one| one.last_gap.clone()),
+            seen: source.map_or(0, |source| source.seen),
+            behind_since: source.and_then(|source| source.behind_since.clone()),
+            last_gap: source.and_then(|source| source.last_gap.clone()),
         })
     }
 
     /// Returns a sort key by which the Ingestors that need attention come first: those that have been behind the
     /// cluster for longest, and then those that missed changes last. All times have the same format, so that their
     /// texts sort like the times.
-    fn rank(&self) -> impl Ord + use<> {
-        let behind = self.behind_since.clone();
+    fn urgency_key(&self) -> impl Ord + use<> {
+        let behind_since = self.behind_since.clone();
         // A gap of replaced versions doesn't count: the newest version of each object was told.
         let gap = self.last_gap.as_ref();
         let gap = gap.filter(|gap| gap.missed != Missed::Replaced);
-        let missed = gap.map(|gap| gap.until.clone());
+        let gap_end = gap.map(|gap| gap.until.clone());
         (
-            behind.is_none(),
-            behind,
-            Reverse(missed),
+            behind_since.is_none(),
+            behind_since,
+            Reverse(gap_end),
             Reverse(self.seen),
         )
     }
@@ -83,15 +84,11 @@ impl Follower {
 pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Followers {
     let all = ingestors.into_iter().filter_map(Follower::for_ingestor);
     let mut first: Vec<Follower> = all.collect();
-    first.sort_by_cached_key(Follower::rank);
-    let (count, behind) = (
-        first.len(),
-        first
-            .iter()
-            .filter(|one| one.behind_since.is_some())
-            .count(),
-    );
-    first.truncate(NAMED);
+    first.sort_by_cached_key(Follower::urgency_key);
+    let count = first.len();
+    let is_behind = |follower: &&Follower| follower.behind_since.is_some();
+    let behind = first.iter().filter(is_behind).count();
+    first.truncate(MAX_LISTED);
     Followers {
         count,
         behind,
@@ -104,33 +101,17 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-
-    fn ingestor(name: &str, source: &Value, followed: &Value) -> Ingestor {
-        let value = |text: &str| json!({ "value": text });
-        let normalize = json!({
-            "category": value("operations"), "severity": value("info"), "eventType": value("change"),
-        });
-        let object = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
-            "metadata": { "name": name, "namespace": "team" },
-            "spec": { "source": source, "normalize": normalize },
-            "status": { "source": followed },
-        });
-        serde_json::from_value(object).unwrap()
-    }
+    use crate::ingestor::test_ingestor;
 
     #[test]
     fn sources_in_trouble_come_first() {
         let (one, two) = ("2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z");
         let informer = json!({ "informer": { "version": "v1", "resource": "events" } });
-        let with = |name: &str, seen: i64, other: Value| {
-            let mut followed = json!({ "of": "x", "seen": seen });
-            followed
-                .as_object_mut()
-                .unwrap()
-                .extend(other.as_object().unwrap().clone());
-            ingestor(name, &informer, &followed)
+        let with = |name: &str, seen: i64, mut progress: Value| {
+            (progress["of"], progress["seen"]) = (json!("x"), json!(seen));
+            test_ingestor(name, &informer, &json!({ "source": progress }))
         };
+        let webhook = json!({ "webhook": { "auth": [] } });
         let gap =
             |missed: &str| json!({ "lastGap": { "missed": missed, "since": one, "until": two } });
         let mut all = vec![
@@ -138,18 +119,14 @@ mod tests {
             with("replaced", 100, gap("Replaced")),
             with("late", 1, json!({ "behindSince": two })),
             with("later", 2, json!({ "behindSince": one })),
-            ingestor(
-                "hook",
-                &json!({ "webhook": { "path": "a", "auth": [] } }),
-                &Value::Null,
-            ),
-            ingestor("new", &informer, &Value::Null),
+            test_ingestor("hook", &webhook, &Value::Null),
+            test_ingestor("new", &informer, &Value::Null),
         ];
         all.extend((0..30).map(|n| with(&format!("n{n}"), 200 + n, json!({}))));
         let found = followers(&all);
         assert_eq!((found.count, found.behind), (35, 2));
         let first: Vec<&str> = found.first.iter().map(|one| &*one.ingestor).collect();
         assert_eq!(first[..5], ["later", "late", "missed", "n29", "n28"]);
-        assert_eq!(first.len(), NAMED);
+        assert_eq!(first.len(), MAX_LISTED);
     }
 }

@@ -44,23 +44,25 @@ pub struct Missing {
 /// those of the Ingestors.
 #[must_use]
 pub fn missing<'a>(statuses: impl IntoIterator<Item = &'a IngestorStatus>) -> Vec<Missing> {
-    let mut all: BTreeMap<&str, Missing> = BTreeMap::new();
+    let mut by_gateway: BTreeMap<&str, Missing> = BTreeMap::new();
     for waiting in statuses.into_iter().flat_map(|status| &status.waiting) {
         let Some(since) = &waiting.missing_since else {
             continue;
         };
-        let missing = all.entry(&waiting.gateway).or_insert_with(|| Missing {
-            gateway: waiting.gateway.clone(),
-            since: since.clone(),
-            events: 0,
-        });
+        let missing = by_gateway
+            .entry(&waiting.gateway)
+            .or_insert_with(|| Missing {
+                gateway: waiting.gateway.clone(),
+                since: since.clone(),
+                events: 0,
+            });
         missing.events = missing.events.saturating_add(waiting.events);
         // Times of one form: their order as texts is their order.
         if *since < missing.since {
             missing.since.clone_from(since);
         }
     }
-    all.into_values().collect()
+    by_gateway.into_values().collect()
 }
 
 #[cfg(test)]
@@ -80,17 +82,9 @@ mod tests {
             ..IngestorStatus::default()
         };
         let (one, two) = ("2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z");
-        let all = [
-            status(vec![
-                waits("b", "1", 3, Some(two)),
-                waits("a", "2", 1, None),
-            ]),
-            status(vec![
-                waits("b", "1", 4, Some(one)),
-                waits("c", "3", 5, Some(two)),
-            ]),
-            status(Vec::new()),
-        ];
+        let first = vec![waits("b", "1", 3, Some(two)), waits("a", "2", 1, None)];
+        let second = vec![waits("b", "1", 4, Some(one)), waits("c", "3", 5, Some(two))];
+        let all = [first, second, Vec::new()].map(status);
         let found = missing(&all);
         let found = found.iter().map(|it| (&*it.gateway, it.events, &*it.since));
         assert_eq!(found.collect::<Vec<_>>(), [("b", 7, one), ("c", 5, two)]);
