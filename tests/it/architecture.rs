@@ -51,6 +51,7 @@ const PURE: &[&str] = &[
     "crates/embedded/src/store.rs",
     "crates/embedded/src/store/",
     "crates/embedded/src/table.rs",
+    "crates/embedded/src/value.rs",
     "crates/embedded/src/view.rs",
     "crates/embedded/src/wire.rs",
     "crates/embedded/src/wire/",

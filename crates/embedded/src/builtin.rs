@@ -1,6 +1,7 @@
 //! Defines the kinds that are built into the embedded Kubernetes API, such as `ConfigMap`.
 
 use k8s_openapi::{
+    Resource,
     api::{
         coordination::v1 as coordination, core::v1 as core, events::v1 as events, rbac::v1 as rbac,
     },
@@ -10,188 +11,36 @@ use schemars::{JsonSchema, generate::SchemaSettings};
 use serde_json::Value;
 
 use super::{
+    definition,
     jsonpath::JsonPath,
     kind::{BuiltIn, Column, Kind, Source, Traits},
     schema::Schema,
+    value::ValueExt as _,
 };
 
-/// Names, scope, table columns and schema from which a built-in kind, such as `ConfigMap`, is made.
+/// Names and schema of a built-in kind, such as `ConfigMap`.
 struct BuiltInKind {
     built_in: BuiltIn,
     group: &'static str,
     plural: &'static str,
     kind: &'static str,
-    short: &'static [&'static str],
-    namespaced: bool,
-    status: bool,
-    columns: fn() -> Vec<Column>,
-    raw: fn() -> Value,
+    short_names: &'static [&'static str],
+    raw_schema: fn() -> Value,
 }
 
 const BUILT_IN_KINDS: [BuiltInKind; 12] = [
-    BuiltInKind {
-        built_in: BuiltIn::Namespace,
-        group: "",
-        plural: "namespaces",
-        kind: "Namespace",
-        short: &["ns"],
-        namespaced: false,
-        status: true,
-        columns: || {
-            vec![
-                name_column(),
-                path_column("Status", ".status.phase"),
-                age_column(),
-            ]
-        },
-        raw: raw::<core::Namespace>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::ConfigMap,
-        group: "",
-        plural: "configmaps",
-        kind: "ConfigMap",
-        short: &["cm"],
-        namespaced: true,
-        status: false,
-        columns: || {
-            vec![
-                name_column(),
-                count_column("Data", &[".data", ".binaryData"]),
-                age_column(),
-            ]
-        },
-        raw: raw::<core::ConfigMap>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::Secret,
-        group: "",
-        plural: "secrets",
-        kind: "Secret",
-        short: &[],
-        namespaced: true,
-        status: false,
-        columns: || {
-            vec![
-                name_column(),
-                path_column("Type", ".type"),
-                count_column("Data", &[".data"]),
-                age_column(),
-            ]
-        },
-        raw: raw::<core::Secret>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::ServiceAccount,
-        group: "",
-        plural: "serviceaccounts",
-        kind: "ServiceAccount",
-        short: &["sa"],
-        namespaced: true,
-        status: false,
-        columns: || {
-            vec![
-                name_column(),
-                count_column("Secrets", &[".secrets"]),
-                age_column(),
-            ]
-        },
-        raw: raw::<core::ServiceAccount>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::CoreEvent,
-        group: "",
-        plural: "events",
-        kind: "Event",
-        short: &["ev"],
-        namespaced: true,
-        status: false,
-        columns: event_columns,
-        raw: raw::<core::Event>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::Event,
-        group: "events.k8s.io",
-        plural: "events",
-        kind: "Event",
-        short: &["ev"],
-        namespaced: true,
-        status: false,
-        columns: event_columns,
-        raw: raw::<events::Event>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::Lease,
-        group: "coordination.k8s.io",
-        plural: "leases",
-        kind: "Lease",
-        short: &[],
-        namespaced: true,
-        status: false,
-        columns: || {
-            vec![
-                name_column(),
-                path_column("Holder", ".spec.holderIdentity"),
-                age_column(),
-            ]
-        },
-        raw: raw::<coordination::Lease>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::Role,
-        group: "rbac.authorization.k8s.io",
-        plural: "roles",
-        kind: "Role",
-        short: &[],
-        namespaced: true,
-        status: false,
-        columns: || vec![name_column(), created_column()],
-        raw: raw::<rbac::Role>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::RoleBinding,
-        group: "rbac.authorization.k8s.io",
-        plural: "rolebindings",
-        kind: "RoleBinding",
-        short: &[],
-        namespaced: true,
-        status: false,
-        columns: || vec![name_column(), role_column(), age_column()],
-        raw: raw::<rbac::RoleBinding>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::ClusterRole,
-        group: "rbac.authorization.k8s.io",
-        plural: "clusterroles",
-        kind: "ClusterRole",
-        short: &[],
-        namespaced: false,
-        status: false,
-        columns: || vec![name_column(), created_column()],
-        raw: raw::<rbac::ClusterRole>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::ClusterRoleBinding,
-        group: "rbac.authorization.k8s.io",
-        plural: "clusterrolebindings",
-        kind: "ClusterRoleBinding",
-        short: &[],
-        namespaced: false,
-        status: false,
-        columns: || vec![name_column(), role_column(), age_column()],
-        raw: raw::<rbac::ClusterRoleBinding>,
-    },
-    BuiltInKind {
-        built_in: BuiltIn::Definition,
-        group: "apiextensions.k8s.io",
-        plural: "customresourcedefinitions",
-        kind: "CustomResourceDefinition",
-        short: &["crd", "crds"],
-        namespaced: false,
-        status: true,
-        columns: definition_columns,
-        raw: raw::<extensions::CustomResourceDefinition>,
-    },
+    BuiltInKind::new::<core::Namespace>(BuiltIn::Namespace, &["ns"]),
+    BuiltInKind::new::<core::ConfigMap>(BuiltIn::ConfigMap, &["cm"]),
+    BuiltInKind::new::<core::Secret>(BuiltIn::Secret, &[]),
+    BuiltInKind::new::<core::ServiceAccount>(BuiltIn::ServiceAccount, &["sa"]),
+    BuiltInKind::new::<core::Event>(BuiltIn::CoreEvent, &["ev"]),
+    BuiltInKind::new::<events::Event>(BuiltIn::Event, &["ev"]),
+    BuiltInKind::new::<coordination::Lease>(BuiltIn::Lease, &[]),
+    BuiltInKind::new::<rbac::Role>(BuiltIn::Role, &[]),
+    BuiltInKind::new::<rbac::RoleBinding>(BuiltIn::RoleBinding, &[]),
+    BuiltInKind::new::<rbac::ClusterRole>(BuiltIn::ClusterRole, &[]),
+    BuiltInKind::new::<rbac::ClusterRoleBinding>(BuiltIn::ClusterRoleBinding, &[]),
+    BuiltInKind::new::<extensions::CustomResourceDefinition>(BuiltIn::Definition, &["crd", "crds"]),
 ];
 
 pub(super) fn kinds() -> Vec<Kind> {
@@ -204,11 +53,34 @@ pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
     BUILT_IN_KINDS
         .iter()
         .find(|entry| entry.built_in == built_in)
-        .map_or(Value::Null, |entry| (entry.raw)())
+        .map_or(Value::Null, |entry| (entry.raw_schema)())
 }
 
 impl BuiltInKind {
+    const fn new<T: Resource + JsonSchema>(
+        built_in: BuiltIn,
+        short_names: &'static [&'static str],
+    ) -> Self {
+        Self {
+            built_in,
+            group: T::GROUP,
+            plural: T::URL_PATH_SEGMENT,
+            kind: T::KIND,
+            short_names,
+            raw_schema: generate_schema::<T>,
+        }
+    }
+
     fn kind(&self) -> Kind {
+        let has_status = matches!(self.built_in, BuiltIn::Namespace | BuiltIn::Definition);
+        let is_cluster_scoped = matches!(
+            self.built_in,
+            BuiltIn::Namespace
+                | BuiltIn::Definition
+                | BuiltIn::ClusterRole
+                | BuiltIn::ClusterRoleBinding
+        );
+        // The Events of both groups are stored together.
         let resource = if self.built_in == BuiltIn::Event || self.group.is_empty() {
             self.plural.to_owned()
         } else {
@@ -221,19 +93,19 @@ impl BuiltInKind {
             singular: self.kind.to_lowercase(),
             kind: self.kind.to_owned(),
             list_kind: format!("{}List", self.kind),
-            short_names: self.short.iter().map(|name| (*name).to_owned()).collect(),
+            short_names: self.short_names.iter().map(ToString::to_string).collect(),
             categories: if self.built_in == BuiltIn::Definition {
                 vec!["api-extensions".to_owned()]
             } else {
                 Vec::new()
             },
-            namespaced: self.namespaced,
-            status: self.status,
+            namespaced: !is_cluster_scoped,
+            status: has_status,
             storage_version: "v1".to_owned(),
             shelf: resource.into(),
-            schema: Schema::generated(&(self.raw)()),
+            schema: Schema::generated(&(self.raw_schema)()),
             traits: Traits::BuiltIn(self.built_in),
-            columns: (self.columns)(),
+            columns: columns(self.built_in),
             selectable: Vec::new(),
             deprecation: None,
             epoch: 0,
@@ -241,7 +113,7 @@ impl BuiltInKind {
     }
 }
 
-fn raw<T: JsonSchema>() -> Value {
+fn generate_schema<T: JsonSchema>() -> Value {
     let mut generator = SchemaSettings::openapi3()
         .with(|settings| {
             settings.inline_subschemas = true;
@@ -249,6 +121,27 @@ fn raw<T: JsonSchema>() -> Value {
         })
         .into_generator();
     T::json_schema(&mut generator).to_value()
+}
+
+/// Returns the columns that `kubectl get` shows for a built-in kind.
+fn columns(built_in: BuiltIn) -> Vec<Column> {
+    let (name, age) = (name_column(), age_column());
+    match built_in {
+        BuiltIn::Namespace => vec![name, path_column("Status", ".status.phase"), age],
+        BuiltIn::ConfigMap => vec![name, count_column("Data", &[".data", ".binaryData"]), age],
+        BuiltIn::Secret => {
+            let data = count_column("Data", &[".data"]);
+            vec![name, path_column("Type", ".type"), data, age]
+        }
+        BuiltIn::ServiceAccount => vec![name, count_column("Secrets", &[".secrets"]), age],
+        BuiltIn::CoreEvent | BuiltIn::Event => event_columns(),
+        BuiltIn::Lease => vec![name, path_column("Holder", ".spec.holderIdentity"), age],
+        BuiltIn::Role | BuiltIn::ClusterRole => vec![name, created_column()],
+        BuiltIn::RoleBinding | BuiltIn::ClusterRoleBinding => {
+            vec![name, reference_column("Role", ".roleRef"), age]
+        }
+        BuiltIn::Definition => definition_columns(),
+    }
 }
 
 pub(super) fn name_column() -> Column {
@@ -303,49 +196,32 @@ fn definition_columns() -> Vec<Column> {
         wide(path_column("Group", ".spec.group")),
         wide(path_column("Kind", ".spec.names.kind")),
         wide(computed("ShortNames", "string", |definition| {
-            let names = list(definition, "/spec/names/shortNames").filter_map(Value::as_str);
-            names.collect::<Vec<_>>().join(",").into()
+            let names = definition.field("spec").field("names");
+            names.texts("shortNames").join(",").into()
         })),
         wide(computed("Established", "boolean", |definition| {
-            let is =
-                |one: &Value, field: &str, text: &str| one.get(field).is_some_and(|it| it == text);
-            list(definition, "/status/conditions")
-                .any(|one| is(one, "type", "Established") && is(one, "status", "True"))
-                .into()
+            definition::is_established(definition).into()
         })),
     ]
 }
 
-fn list<'a>(object: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> {
-    let found = object.pointer(pointer).and_then(Value::as_array);
-    found.into_iter().flatten()
-}
-
+/// Returns the names of a CRD's served versions as one text, such as `v1(storage),v1beta1`.
 fn served_versions(definition: &Value) -> Value {
-    let is =
-        |version: &Value, field: &str| version.get(field).and_then(Value::as_bool) == Some(true);
-    let served = list(definition, "/spec/versions").filter(|version| is(version, "served"));
-    let mut names: Vec<String> = served
-        .map(|version| {
-            let name = version.get("name").and_then(Value::as_str);
-            let mark = if is(version, "storage") {
-                "(storage)"
-            } else {
-                ""
-            };
-            format!("{}{mark}", name.unwrap_or_default())
-        })
-        .collect();
+    let mut names = Vec::new();
+    for version in definition.field("spec").items("versions") {
+        match (version.is_true("served"), version.is_true("storage")) {
+            (true, true) => names.push(format!("{}(storage)", version.text("name"))),
+            (true, false) => names.push(version.text("name").to_owned()),
+            (false, _) => {}
+        }
+    }
     names.sort();
     names.join(",").into()
 }
 
-fn role_column() -> Column {
-    let joined = Source::Joined(
-        JsonPath::fields(".roleRef.kind"),
-        JsonPath::fields(".roleRef.name"),
-    );
-    column("Role", "string", joined)
+/// Returns a column that shows the reference to another object at `path` as `kind/name`.
+fn reference_column(name: &str, path: &str) -> Column {
+    column(name, "string", Source::Reference(JsonPath::fields(path)))
 }
 
 /// Returns the columns of `kubectl get events`, for both kinds of Event. The field paths are those of the core
@@ -355,23 +231,17 @@ fn event_columns() -> Vec<Column> {
         let paths = paths.iter().map(|path| JsonPath::fields(path)).collect();
         column(name, "string", Source::Since(paths))
     };
-    let object = Source::Joined(
-        JsonPath::fields(".involvedObject.kind"),
-        JsonPath::fields(".involvedObject.name"),
-    );
+    let last_seen = [
+        ".series.lastObservedTime",
+        ".lastTimestamp",
+        ".eventTime",
+        ".firstTimestamp",
+    ];
     vec![
-        since(
-            "Last Seen",
-            &[
-                ".series.lastObservedTime",
-                ".lastTimestamp",
-                ".eventTime",
-                ".firstTimestamp",
-            ],
-        ),
+        since("Last Seen", &last_seen),
         path_column("Type", ".type"),
         path_column("Reason", ".reason"),
-        column("Object", "string", object),
+        reference_column("Object", ".involvedObject"),
         wide(path_column("Source", ".source.component")),
         path_column("Message", ".message"),
         wide(since("First Seen", &[".firstTimestamp", ".eventTime"])),

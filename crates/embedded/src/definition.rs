@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Value, json};
 
-pub(super) use self::status::{conflicting_name, terminating, write_status};
+pub(super) use self::status::{conflicting_name, is_established, terminating, write_status};
 use super::{
     builtin, discovery,
     jsonpath::JsonPath,
@@ -14,6 +14,7 @@ use super::{
     names,
     refusal::FieldError,
     schema::Schema,
+    value::ValueExt as _,
 };
 
 /// Finalizer that keeps a deleted CRD until all of its custom objects are gone.
@@ -26,25 +27,16 @@ pub(super) fn fill_defaults(definition: &mut Value) {
     };
     spec.entry("conversion")
         .or_insert_with(|| json!({"strategy": "None"}));
-    let Some(names) = spec.get_mut("names").and_then(Value::as_object_mut) else {
+    let Some(names) = spec.get_mut("names") else {
         return;
     };
-    let kind = names
-        .get("kind")
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-        .to_owned();
+    let kind = names.text("kind").to_owned();
     for (field, default) in [
         ("singular", kind.to_lowercase()),
         ("listKind", format!("{kind}List")),
     ] {
-        let absent = names
-            .get(field)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .is_empty();
-        if absent && !kind.is_empty() {
-            names.insert(field.to_owned(), json!(default));
+        if names.text(field).is_empty() && !kind.is_empty() {
+            names.set(field, default);
         }
     }
 }
@@ -81,25 +73,23 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
         "uuid5",
     ];
     let mut unknown = BTreeSet::new();
-    let mut rest: Vec<&Value> = definition.pointer("/spec/versions").into_iter().collect();
-    while let Some(value) = rest.pop() {
-        match value {
-            Value::Object(map) => {
-                let format = map
-                    .get("format")
-                    .and_then(Value::as_str)
-                    .unwrap_or_default();
-                let normal = format.replace('-', "");
-                if !normal.is_empty() && !KNOWN.contains(&normal.as_str()) {
+    let mut unvisited = vec![definition.field("spec").field("versions")];
+    while let Some(node) = unvisited.pop() {
+        match node {
+            Value::Object(fields) => {
+                let format = node.text("format");
+                let normalized = format.replace('-', "");
+                if !normalized.is_empty() && !KNOWN.contains(&normalized.as_str()) {
                     unknown.insert(format);
                 }
-                // A column's format is a hint for printers, not one to check.
-                let below = map
-                    .iter()
-                    .filter(|(name, _)| *name != "additionalPrinterColumns");
-                rest.extend(below.map(|(_, value)| value));
+                for (name, child) in fields {
+                    // A column's format is a hint for printers, not one to check.
+                    if name != "additionalPrinterColumns" {
+                        unvisited.push(child);
+                    }
+                }
             }
-            Value::Array(list) => rest.extend(list),
+            Value::Array(list) => unvisited.extend(list),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
         }
     }
@@ -123,18 +113,10 @@ pub(super) fn shelf(definition: &Value) -> Option<Arc<str>> {
 /// The CRD is invalid. Each error has the path of a wrong field.
 pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<FieldError>> {
     let mut errors = check_names(definition);
-    let empty = json!({});
-    let spec = definition.get("spec").unwrap_or(&empty);
-    let versions = spec
-        .get("versions")
-        .and_then(Value::as_array)
-        .map_or(&[][..], Vec::as_slice);
-    let stored: Vec<&str> = versions
-        .iter()
-        .filter(|version| version.get("storage") == Some(&json!(true)))
-        .filter_map(|version| version.get("name")?.as_str())
-        .collect();
-    let [storage] = stored.as_slice() else {
+    let spec = definition.field("spec");
+    let versions = spec.items("versions");
+    let storage_versions = storage_versions(spec);
+    let [storage] = storage_versions.as_slice() else {
         errors.push(FieldError::invalid(
             "spec.versions",
             &json!(versions.len()),
@@ -142,23 +124,19 @@ pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<Fie
         ));
         return Err(errors);
     };
-    if spec
-        .pointer("/conversion/strategy")
-        .is_some_and(|found| found != "None")
+    if let Some(strategy) = spec.pointer("/conversion/strategy")
+        && strategy != "None"
     {
-        errors.push(FieldError::not_supported(
-            "spec.conversion.strategy",
-            spec.pointer("/conversion/strategy").unwrap_or(&Value::Null),
-            &["None".to_owned()],
-        ));
+        let (path, allowed) = ("spec.conversion.strategy", ["None".to_owned()]);
+        errors.push(FieldError::not_supported(path, strategy, &allowed));
     }
     let mut kinds = Vec::new();
     for (at, version) in versions.iter().enumerate() {
         let path = format!("spec.versions[{at}]");
         match version_kind(spec, version, storage, &path, epoch) {
-            Ok(kind) if version.get("served") == Some(&json!(true)) => kinds.push(kind),
+            Ok(kind) if version.is_true("served") => kinds.push(kind),
             Ok(_) => {}
-            Err(found) => errors.extend(found),
+            Err(version_errors) => errors.extend(version_errors),
         }
     }
     // Versions that share a schema report the same faults, so keep each fault once.
@@ -175,59 +153,48 @@ pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<Fie
     }
 }
 
+/// Returns the names of the versions that a CRD's `spec` marks for storage. A valid CRD has exactly one.
+fn storage_versions(spec: &Value) -> Vec<&str> {
+    spec.items("versions")
+        .iter()
+        .filter(|version| version.is_true("storage"))
+        .filter_map(|version| version.field("name").as_str())
+        .collect()
+}
+
+/// Returns the errors in a CRD's name, group and scope.
 fn check_names(definition: &Value) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    let text = |pointer: &str| {
-        definition
-            .pointer(pointer)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
-    let (name, plural, group) = (
-        text("/metadata/name"),
-        text("/spec/names/plural"),
-        text("/spec/group"),
-    );
+    let spec = definition.field("spec");
+    let (group, scope) = (spec.text("group"), spec.text("scope"));
+    let plural = spec.field("names").text("plural");
     for (path, value) in [
         ("spec.group", group),
         ("spec.names.plural", plural),
-        ("spec.names.kind", text("/spec/names/kind")),
-        ("spec.scope", text("/spec/scope")),
+        ("spec.names.kind", spec.field("names").text("kind")),
+        ("spec.scope", scope),
     ] {
         if value.is_empty() {
             errors.push(FieldError::required(path, ""));
         }
     }
+    let name = definition.field("metadata").text("name");
     if name != format!("{plural}.{group}") {
-        errors.push(FieldError::invalid(
-            "metadata.name",
-            &json!(name),
-            "must be spec.names.plural+\".\"+spec.group",
-        ));
+        let why = "must be spec.names.plural+\".\"+spec.group";
+        errors.push(FieldError::invalid_text("metadata.name", name, why));
     }
     if let Some(why) = names::dns_label(plural) {
-        errors.push(FieldError::invalid(
-            "spec.names.plural",
-            &json!(plural),
-            why,
-        ));
+        errors.push(FieldError::invalid_text("spec.names.plural", plural, why));
     }
     if !group.contains('.') || names::dns_subdomain(group).is_some() {
-        errors.push(FieldError::invalid(
-            "spec.group",
-            &json!(group),
-            "should be a domain with at least one dot",
-        ));
+        let why = "should be a domain with at least one dot";
+        errors.push(FieldError::invalid_text("spec.group", group, why));
     }
     errors.extend(check_approval(definition, group));
-    let scope = text("/spec/scope");
-    if !scope.is_empty() && !matches!(scope, "Namespaced" | "Cluster") {
+    if !matches!(scope, "" | "Namespaced" | "Cluster") {
         let allowed = ["Cluster".to_owned(), "Namespaced".to_owned()];
-        errors.push(FieldError::not_supported(
-            "spec.scope",
-            &json!(scope),
-            &allowed,
-        ));
+        let error = FieldError::not_supported("spec.scope", &json!(scope), &allowed);
+        errors.push(error);
     }
     errors
 }
@@ -249,6 +216,7 @@ fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
     })
 }
 
+/// Derives the kind that one version in a CRD's `spec` defines. `path` is the version's place in the CRD.
 fn version_kind(
     spec: &Value,
     version: &Value,
@@ -256,53 +224,25 @@ fn version_kind(
     path: &str,
     epoch: u64,
 ) -> Result<Kind, Vec<FieldError>> {
-    let names = spec.get("names").cloned().unwrap_or_default();
-    let text = |name: &str| {
-        names
-            .get(name)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
-    };
-    let list = |name: &str| -> Vec<String> {
-        let found = names.get(name).and_then(Value::as_array);
-        found
-            .into_iter()
-            .flatten()
-            .filter_map(|one| one.as_str().map(str::to_owned))
-            .collect()
-    };
-    let group = spec
-        .get("group")
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-        .to_owned();
+    let (names, group) = (spec.field("names"), spec.text("group"));
     let schema = version_schema(spec, version, path)?;
-    let (columns, selectable) = (
-        columns(version, path)?,
-        selectable_fields(version, &schema, path)?,
-    );
     Ok(Kind {
-        shelf: format!("{}.{group}", text("plural")).into(),
-        group,
-        version: version
-            .get("name")
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned(),
-        plural: text("plural"),
-        singular: text("singular"),
-        kind: text("kind"),
-        list_kind: text("listKind"),
-        short_names: list("shortNames"),
-        categories: list("categories"),
-        namespaced: spec.get("scope") == Some(&json!("Namespaced")),
+        shelf: format!("{}.{group}", names.text("plural")).into(),
+        group: group.to_owned(),
+        version: version.text("name").to_owned(),
+        plural: names.text("plural").to_owned(),
+        singular: names.text("singular").to_owned(),
+        kind: names.text("kind").to_owned(),
+        list_kind: names.text("listKind").to_owned(),
+        short_names: names.texts("shortNames"),
+        categories: names.texts("categories"),
+        namespaced: spec.text("scope") == "Namespaced",
         status: version.pointer("/subresources/status").is_some(),
         storage_version: storage.to_owned(),
-        schema,
         traits: Traits::Custom,
-        columns,
-        selectable,
+        columns: columns(version, path)?,
+        selectable: selectable_fields(version, &schema, path)?,
+        schema,
         deprecation: deprecation_warning(spec, version),
         epoch,
     })
@@ -311,50 +251,33 @@ fn version_kind(
 /// Returns the version of a CRD that clients of its deprecated version `name` are told to use instead. It is the
 /// highest served version above `name` that isn't deprecated; `None` if there is none.
 fn successor_version<'v>(spec: &'v Value, name: &str) -> Option<&'v str> {
-    spec.get("versions")?
-        .as_array()?
+    spec.items("versions")
         .iter()
-        .filter(|version| version.get("served") == Some(&json!(true)))
-        .filter(|version| version.get("deprecated") != Some(&json!(true)))
-        .filter_map(|version| version.get("name")?.as_str())
+        .filter(|version| version.is_true("served") && !version.is_true("deprecated"))
+        .map(|version| version.text("name"))
         .filter(|newer| discovery::priority(newer) > discovery::priority(name))
         .max_by_key(|newer| discovery::priority(newer))
 }
 
 fn deprecation_warning(spec: &Value, version: &Value) -> Option<String> {
-    if version.get("deprecated") != Some(&json!(true)) {
+    if !version.is_true("deprecated") {
         return None;
     }
-    let given = version.get("deprecationWarning").and_then(Value::as_str);
-    let text = |pointer: &str| {
-        spec.pointer(pointer)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
-    let name = version
-        .get("name")
-        .and_then(Value::as_str)
+    if let Some(custom_warning) = version.field("deprecationWarning").as_str() {
+        return Some(custom_warning.to_owned());
+    }
+    let (group, kind) = (spec.text("group"), spec.field("names").text("kind"));
+    let name = version.text("name");
+    let advice = successor_version(spec, name)
+        .map(|newer| format!("; use {group}/{newer} {kind}"))
         .unwrap_or_default();
-    Some(given.map_or_else(
-        || {
-            let (group, kind) = (text("/group"), text("/names/kind"));
-            let instead = successor_version(spec, name)
-                .map(|newer| format!("; use {group}/{newer} {kind}"))
-                .unwrap_or_default();
-            format!("{group}/{name} {kind} is deprecated{instead}")
-        },
-        str::to_owned,
-    ))
+    Some(format!("{group}/{name} {kind} is deprecated{advice}"))
 }
 
 fn version_schema(spec: &Value, version: &Value, path: &str) -> Result<Schema, Vec<FieldError>> {
     // A real server reports faults of a schema that all versions share under its path in v1beta1.
-    let versions = spec.get("versions").and_then(Value::as_array);
-    let shared = versions
-        .into_iter()
-        .flatten()
-        .all(|other| other.get("schema") == version.get("schema"));
-    let path = if shared {
+    let has_same_schema = |other: &Value| other.get("schema") == version.get("schema");
+    let path = if spec.items("versions").iter().all(has_same_schema) {
         "spec.validation.openAPIV3Schema".to_owned()
     } else {
         format!("{path}.schema.openAPIV3Schema")
@@ -362,46 +285,33 @@ fn version_schema(spec: &Value, version: &Value, path: &str) -> Result<Schema, V
     let raw = version
         .pointer("/schema/openAPIV3Schema")
         .ok_or_else(|| vec![FieldError::required(path.as_str(), "schemas are required")])?;
-    if raw.get("type") != Some(&json!("object")) {
-        let found = raw.get("type").cloned().unwrap_or_else(|| json!(""));
-        return Err(vec![FieldError::invalid(
-            format!("{path}.type"),
-            &found,
-            "must be object at the root",
-        )]);
+    if raw.text("type") != "object" {
+        let type_ = raw.get("type").cloned().unwrap_or_else(|| json!(""));
+        let (path, why) = (format!("{path}.type"), "must be object at the root");
+        return Err(vec![FieldError::invalid(path, &type_, why)]);
     }
     Schema::parse(raw, &path)
 }
 
+/// Reads the columns that `kubectl get` shows for one version of a CRD.
 fn columns(version: &Value, path: &str) -> Result<Vec<Column>, Vec<FieldError>> {
     let mut columns = vec![builtin::name_column()];
-    let declared = version
-        .get("additionalPrinterColumns")
-        .and_then(Value::as_array);
-    let Some(declared) = declared.filter(|declared| !declared.is_empty()) else {
+    let declared = version.items("additionalPrinterColumns");
+    if declared.is_empty() {
         columns.push(builtin::age_column());
-        return Ok(columns);
-    };
-    for (at, raw) in declared.iter().enumerate() {
-        let text = |name: &str| {
-            raw.get(name)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-                .to_owned()
-        };
-        let source = JsonPath::parse(&text("jsonPath")).map_err(|error| {
-            vec![FieldError::invalid(
-                format!("{path}.additionalPrinterColumns[{at}].jsonPath"),
-                &json!(text("jsonPath")),
-                error.to_string(),
-            )]
+    }
+    for (index, column) in declared.iter().enumerate() {
+        let json_path = column.text("jsonPath");
+        let source = JsonPath::parse(json_path).map_err(|why| {
+            let path = format!("{path}.additionalPrinterColumns[{index}].jsonPath");
+            vec![FieldError::invalid_text(path, json_path, why)]
         })?;
         columns.push(Column {
-            name: text("name"),
-            type_: text("type"),
-            format: text("format"),
-            description: text("description"),
-            priority: raw.get("priority").and_then(Value::as_i64).unwrap_or(0),
+            name: column.text("name").to_owned(),
+            type_: column.text("type").to_owned(),
+            format: column.text("format").to_owned(),
+            description: column.text("description").to_owned(),
+            priority: column.field("priority").as_i64().unwrap_or(0),
             source: Source::Path(source),
         });
     }
@@ -414,22 +324,14 @@ fn selectable_fields(
     path: &str,
 ) -> Result<Vec<String>, Vec<FieldError>> {
     let mut paths = Vec::new();
-    let declared = version.get("selectableFields").and_then(Value::as_array);
-    for (at, raw) in declared.into_iter().flatten().enumerate() {
-        let json_path = raw
-            .get("jsonPath")
-            .and_then(Value::as_str)
-            .unwrap_or_default();
-        let mut node = Some(schema);
-        for name in json_path.split('.').filter(|name| !name.is_empty()) {
-            node = node.and_then(|node| node.property(name));
-        }
-        if node.is_none() || !json_path.starts_with('.') {
-            return Err(vec![FieldError::invalid(
-                format!("{path}.selectableFields[{at}].jsonPath"),
-                &json!(json_path),
-                "must point to a field in the schema",
-            )]);
+    for (index, declared) in version.items("selectableFields").iter().enumerate() {
+        let json_path = declared.text("jsonPath");
+        let mut names = json_path.split('.').filter(|name| !name.is_empty());
+        let is_in_schema = names.try_fold(schema, Schema::property).is_some();
+        if !is_in_schema || !json_path.starts_with('.') {
+            let path = format!("{path}.selectableFields[{index}].jsonPath");
+            let why = "must point to a field in the schema";
+            return Err(vec![FieldError::invalid_text(path, json_path, why)]);
         }
         paths.push(json_path.to_owned());
     }

@@ -1,6 +1,6 @@
 //! Discovery documents, which tell `kubectl` and kube-rs what kinds there are.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use serde_json::{Value, json};
 
@@ -8,6 +8,7 @@ use super::{
     kind::{BuiltIn, Kind},
     refusal::Refusal,
     registry::Registry,
+    value::ValueExt as _,
     wire::Discovery,
 };
 
@@ -34,28 +35,24 @@ pub(super) fn document(registry: &Registry, which: &Discovery) -> Result<Value, 
             "serverAddressByClientCIDRs": [],
         })),
         Discovery::Groups => {
-            let groups: Vec<Value> = groups(registry).iter().map(group).collect();
+            let describe = |(name, versions): (&str, Vec<&str>)| group(name, &versions);
+            let groups: Vec<Value> = groups(registry).into_iter().map(describe).collect();
             Ok(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
-        Discovery::Group(name) => groups(registry)
-            .iter()
-            .find(|(found, _)| *found == name)
-            .map(|found| {
-                let mut document = group(found);
-                if let Some(map) = document.as_object_mut() {
-                    map.insert("kind".to_owned(), json!("APIGroup"));
-                    map.insert("apiVersion".to_owned(), json!("v1"));
-                }
-                document
-            })
-            .ok_or_else(Refusal::no_page),
+        Discovery::Group(name) => {
+            let versions = groups(registry).remove(name.as_str());
+            let mut document = group(name, &versions.ok_or_else(Refusal::no_page)?);
+            document.set("kind", "APIGroup");
+            document.set("apiVersion", "v1");
+            Ok(document)
+        }
         Discovery::Version(group, version) => resources(registry, group, version),
         Discovery::Aggregated { core } => Ok(aggregated(registry, *core)),
     }
 }
 
 /// Returns the versions of each named group, the preferred one first.
-fn groups(registry: &Registry) -> Vec<(&str, Vec<&str>)> {
+fn groups(registry: &Registry) -> BTreeMap<&str, Vec<&str>> {
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for kind in registry.iter().filter(|kind| !kind.group.is_empty()) {
         let versions = groups.entry(&kind.group).or_default();
@@ -63,9 +60,8 @@ fn groups(registry: &Registry) -> Vec<(&str, Vec<&str>)> {
             versions.push(&kind.version);
         }
     }
-    let mut groups: Vec<_> = groups.into_iter().collect();
-    for (_, versions) in &mut groups {
-        versions.sort_by_key(|version| std::cmp::Reverse(priority(version)));
+    for versions in groups.values_mut() {
+        versions.sort_by_key(|version| Reverse(priority(version)));
     }
     groups
 }
@@ -74,59 +70,46 @@ fn groups(registry: &Registry) -> Vec<(&str, Vec<&str>)> {
 /// higher number first, everything else last.
 pub(super) fn priority(version: &str) -> (u8, u64, u64) {
     let parse = || -> Option<(u8, u64, u64)> {
-        let rest = version.strip_prefix('v')?;
-        let digits = rest
-            .find(|char: char| !char.is_ascii_digit())
-            .unwrap_or(rest.len());
-        let (major, rest) = rest.split_at_checked(digits)?;
-        let major = major.parse().ok()?;
-        if rest.is_empty() {
-            return Some((3, major, 0));
-        }
-        let (rank, minor) = rest
-            .strip_prefix("beta")
-            .map(|minor| (2, minor))
-            .or_else(|| rest.strip_prefix("alpha").map(|minor| (1, minor)))?;
-        Some((rank, major, minor.parse().ok()?))
+        let numbers = version.strip_prefix('v')?;
+        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let (stability, major, minor) =
+            match (numbers.split_once("beta"), numbers.split_once("alpha")) {
+                (Some((major, minor)), _) => (2, major, minor),
+                (_, Some((major, minor))) => (1, major, minor),
+                (None, None) => (3, numbers, "0"),
+            };
+        is_number(major).then_some((stability, major.parse().ok()?, minor.parse().ok()?))
     };
     parse().unwrap_or((0, 0, 0))
 }
 
-fn group((name, versions): &(&str, Vec<&str>)) -> Value {
+fn group(name: &str, versions: &[&str]) -> Value {
     let versions: Vec<Value> = versions
         .iter()
         .map(|version| json!({"groupVersion": format!("{name}/{version}"), "version": version}))
         .collect();
-    json!({
-        "name": name,
-        "versions": versions,
-        "preferredVersion": versions.first(),
-    })
+    json!({"name": name, "versions": versions, "preferredVersion": versions.first()})
 }
 
 fn verbs(kind: &Kind) -> Vec<&'static str> {
-    let mut verbs = vec![
-        "create",
-        "delete",
-        "deletecollection",
-        "get",
-        "list",
-        "patch",
-        "update",
-        "watch",
-    ];
-    if kind.is(BuiltIn::Namespace) {
-        verbs.retain(|verb| *verb != "deletecollection");
+    let all = "create delete deletecollection get list patch update watch".split(' ');
+    all.filter(|verb| !(kind.is(BuiltIn::Namespace) && *verb == "deletecollection"))
+        .collect()
+}
+
+/// Adds the short names and categories of a kind to its entry in a discovery document.
+fn add_aliases(entry: &mut Value, kind: &Kind) {
+    if !kind.short_names.is_empty() {
+        entry.set("shortNames", kind.short_names.clone());
     }
-    verbs
+    if !kind.categories.is_empty() {
+        entry.set("categories", kind.categories.clone());
+    }
 }
 
 fn resources(registry: &Registry, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut resources = Vec::new();
-    for kind in registry
-        .iter()
-        .filter(|kind| kind.group == group && kind.version == version)
-    {
+    for kind in registry.kinds_in(group, version) {
         let mut resource = json!({
             "name": kind.plural,
             "singularName": kind.singular,
@@ -134,14 +117,7 @@ fn resources(registry: &Registry, group: &str, version: &str) -> Result<Value, R
             "kind": kind.kind,
             "verbs": verbs(kind),
         });
-        if let Some(map) = resource.as_object_mut() {
-            if !kind.short_names.is_empty() {
-                map.insert("shortNames".to_owned(), json!(kind.short_names));
-            }
-            if !kind.categories.is_empty() {
-                map.insert("categories".to_owned(), json!(kind.categories));
-            }
-        }
+        add_aliases(&mut resource, kind);
         resources.push(resource);
         if kind.status {
             resources.push(json!({
@@ -171,27 +147,20 @@ fn resources(registry: &Registry, group: &str, version: &str) -> Result<Value, R
 
 fn aggregated(registry: &Registry, core: bool) -> Value {
     let groups = if core {
-        vec![("", vec!["v1"])]
+        BTreeMap::from([("", vec!["v1"])])
     } else {
         groups(registry)
     };
-    let items: Vec<Value> = groups
-        .iter()
-        .map(|(name, versions)| {
-            let versions: Vec<Value> = versions
-                .iter()
-                .map(|version| {
-                    let resources: Vec<Value> = registry
-                        .iter()
-                        .filter(|kind| kind.group == *name && kind.version == *version)
-                        .map(|kind| aggregated_resource(kind))
-                        .collect();
-                    json!({"version": version, "freshness": "Current", "resources": resources})
-                })
-                .collect();
-            json!({"metadata": {"name": name}, "versions": versions})
-        })
-        .collect();
+    let mut items = Vec::new();
+    for (group, versions) in groups {
+        let describe = |version: &str| {
+            let kinds = registry.kinds_in(group, version);
+            let resources: Vec<Value> = kinds.map(aggregated_resource).collect();
+            json!({"version": version, "freshness": "Current", "resources": resources})
+        };
+        let versions: Vec<Value> = versions.into_iter().map(describe).collect();
+        items.push(json!({"metadata": {"name": group}, "versions": versions}));
+    }
     json!({
         "kind": "APIGroupDiscoveryList",
         "apiVersion": "apidiscovery.k8s.io/v2",
@@ -206,30 +175,22 @@ fn aggregated_resource(kind: &Kind) -> Value {
     } else {
         "Cluster"
     };
-    let response = json!({"group": kind.group, "version": kind.version, "kind": kind.kind});
     let mut subresources = Vec::new();
     if kind.status {
         subresources.push(json!({
             "subresource": "status",
-            "responseKind": response,
+            "responseKind": kind.group_version_kind(),
             "verbs": ["get", "patch", "update"],
         }));
     }
     let mut resource = json!({
         "resource": kind.plural,
-        "responseKind": response,
+        "responseKind": kind.group_version_kind(),
         "scope": scope,
         "singularResource": kind.singular,
         "verbs": verbs(kind),
         "subresources": subresources,
     });
-    if let Some(map) = resource.as_object_mut() {
-        if !kind.short_names.is_empty() {
-            map.insert("shortNames".to_owned(), json!(kind.short_names));
-        }
-        if !kind.categories.is_empty() {
-            map.insert("categories".to_owned(), json!(kind.categories));
-        }
-    }
+    add_aliases(&mut resource, kind);
     resource
 }

@@ -15,6 +15,9 @@ use serde_json::json;
 
 use super::refusal::Refusal;
 
+const TIMED_OUT: &str =
+    "Timeout: request did not complete within requested timeout - context deadline exceeded";
+
 /// Kind of API request that a fault can match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
@@ -110,12 +113,10 @@ impl On {
     }
 
     fn matches(&self, verb: Verb, resource: &str, name: &str) -> bool {
+        let accepts = |wanted: Option<&str>, actual| wanted.is_none_or(|wanted| wanted == actual);
         self.verb.is_none_or(|wanted| wanted == verb)
-            && self
-                .resource
-                .as_deref()
-                .is_none_or(|wanted| wanted == resource)
-            && self.name.as_deref().is_none_or(|wanted| wanted == name)
+            && accepts(self.resource.as_deref(), resource)
+            && accepts(self.name.as_deref(), name)
     }
 }
 
@@ -149,6 +150,7 @@ impl Faults {
         planned.iter().map(|one| one.left).sum()
     }
 
+    /// Returns the oldest planned fault that matches a request, and counts it as used.
     pub(super) fn take(&self, verb: Verb, resource: &str, name: &str) -> Option<Fault> {
         if self.active.load(Ordering::Acquire) == 0 {
             return None;
@@ -167,50 +169,23 @@ impl Faults {
 }
 
 impl Fault {
+    /// Returns the error with which this fault answers a request, or `None` if it only delays or loses the answer.
     pub(super) fn refusal(self, resource: &str, name: &str) -> Option<Refusal> {
-        Some(match self {
+        let object = format!("{resource} {name:?}");
+        let (code, reason, message) = match self {
             Self::Conflict => {
-                let mut refusal = Refusal::plain(
-                    409,
-                    "Conflict",
-                    format!(
-                        "Operation cannot be fulfilled on {resource} {name:?}: please try again"
-                    ),
-                );
-                refusal.details = Some(Box::new(json!({"name": name, "kind": resource})));
-                refusal
+                let message =
+                    format!("Operation cannot be fulfilled on {object}: please try again");
+                let details = json!({"name": name, "kind": resource});
+                return Some(Refusal::plain(409, "Conflict", message).with_details(details));
             }
-            Self::TooManyRequests(after) => too_many_requests(after.as_secs()),
-            Self::InternalError => {
-                Refusal::plain(500, "InternalError", "Internal error occurred: planned")
-            }
-            Self::Timeout => Refusal::plain(
-                504,
-                "Timeout",
-                "Timeout: request did not complete within requested timeout - context deadline exceeded",
-            ),
-            Self::Forbidden => Refusal::plain(
-                403,
-                "Forbidden",
-                format!("{resource} {name:?} is forbidden: planned"),
-            ),
-            Self::Invalid => Refusal::plain(
-                422,
-                "Invalid",
-                format!("{resource} {name:?} is invalid: planned"),
-            ),
+            Self::TooManyRequests(wait) => return Some(Refusal::too_many_requests(wait.as_secs())),
+            Self::InternalError => return Some(Refusal::internal("planned")),
+            Self::Timeout => (504, "Timeout", TIMED_OUT.to_owned()),
+            Self::Forbidden => (403, "Forbidden", format!("{object} is forbidden: planned")),
+            Self::Invalid => (422, "Invalid", format!("{object} is invalid: planned")),
             Self::Silence | Self::AnswerLost | Self::Slow(_) => return None,
-        })
+        };
+        Some(Refusal::plain(code, reason, message))
     }
-}
-
-/// Returns the answer 429 that a real server's priority and fairness gives, with a `Retry-After` of `seconds`.
-pub(super) fn too_many_requests(seconds: u64) -> Refusal {
-    let mut refusal = Refusal::plain(
-        429,
-        "TooManyRequests",
-        "Too many requests, please try again later.",
-    );
-    refusal.details = Some(Box::new(json!({"retryAfterSeconds": seconds})));
-    refusal
 }

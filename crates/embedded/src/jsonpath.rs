@@ -20,50 +20,36 @@ enum Step {
     },
 }
 
-/// Error for a text that is no `JSONPath`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("can't read the JSONPath {path:?}: {why}")]
-pub(super) struct BadPath {
-    path: String,
-    why: &'static str,
-}
-
 impl JsonPath {
     /// Parses a path such as `.spec.a`, with or without the leading dot and braces.
     ///
     /// # Errors
     /// The path uses a feature of `JSONPath` that is not supported.
-    pub(super) fn parse(text: &str) -> Result<Self, BadPath> {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
         let inner = text.trim().trim_start_matches('{').trim_end_matches('}');
         let inner = inner.strip_prefix('$').unwrap_or(inner);
-        parse_steps(inner).map(Self).map_err(|why| BadPath {
-            path: text.to_owned(),
-            why,
-        })
+        let steps = parse_steps(inner);
+        steps
+            .map(Self)
+            .map_err(|why| format!("can't read the JSONPath {text:?}: {why}"))
     }
 
     /// Builds a path of plain fields from text such as `.spec.a`, which must be well-formed.
     #[must_use]
     pub(super) fn fields(text: &str) -> Self {
-        Self(
-            text.split('.')
-                .filter(|part| !part.is_empty())
-                .map(|part| Step::Field(part.to_owned()))
-                .collect(),
-        )
+        let names = text.split('.').filter(|name| !name.is_empty());
+        Self(names.map(|name| Step::Field(name.to_owned())).collect())
     }
 
     /// Returns all values in `root` at this `JSONPath`.
     #[must_use]
     pub(super) fn find<'v>(&self, root: &'v Value) -> Vec<&'v Value> {
-        let mut found = vec![root];
-        for step in &self.0 {
-            found = found
+        self.0.iter().fold(vec![root], |values, step| {
+            values
                 .into_iter()
                 .flat_map(|value| step.apply(value))
-                .collect();
-        }
-        found
+                .collect()
+        })
     }
 
     /// Returns the first value in `root` at this `JSONPath`.
@@ -75,39 +61,27 @@ impl JsonPath {
 
 impl Step {
     fn apply<'v>(&self, value: &'v Value) -> Vec<&'v Value> {
+        let items = value.as_array().map_or(&[][..], Vec::as_slice);
         match self {
             Self::Field(name) => value.get(name).into_iter().collect(),
-            Self::Index(at) => {
-                let Some(list) = value.as_array() else {
-                    return Vec::new();
+            Self::Index(index) => {
+                // A negative index counts from the end.
+                let position = match isize::try_from(*index) {
+                    Ok(from_end @ ..0) => items.len().checked_add_signed(from_end),
+                    _ => usize::try_from(*index).ok(),
                 };
-                let at = if *at < 0 {
-                    usize::try_from(at.unsigned_abs())
-                        .ok()
-                        .and_then(|back| list.len().checked_sub(back))
-                } else {
-                    usize::try_from(*at).ok()
-                };
-                at.and_then(|at| list.get(at)).into_iter().collect()
+                position.and_then(|at| items.get(at)).into_iter().collect()
             }
             Self::All => match value {
                 Value::Array(list) => list.iter().collect(),
                 Value::Object(map) => map.values().collect(),
                 Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
             },
-            Self::Filter {
-                path,
-                equal,
-                value: wanted,
-            } => value
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter(|item| {
-                    path.first(item)
-                        .is_some_and(|found| (found == wanted) == *equal)
-                })
-                .collect(),
+            Self::Filter { path, equal, value } => {
+                let holds = |actual: &Value| (actual == value) == *equal;
+                let passes = |item: &&Value| path.first(item).is_some_and(holds);
+                items.iter().filter(passes).collect()
+            }
         }
     }
 }
@@ -116,41 +90,31 @@ fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
     let mut steps = Vec::new();
     let mut rest = text;
     while !rest.is_empty() {
-        if let Some(after) = rest.strip_prefix('[') {
-            let (inside, behind) = split_bracket(after)?;
+        if let Some(opened) = rest.strip_prefix('[') {
+            let (inside, tail) = split_bracket(opened)?;
             steps.push(parse_bracketed(inside)?);
-            rest = behind;
-        } else {
-            let after = rest.strip_prefix('.').unwrap_or(rest);
-            let (name, behind) = split_field(after);
-            if name.is_empty() {
-                if behind.starts_with('[') || (behind.is_empty() && steps.is_empty()) {
-                    rest = behind;
-                    continue;
-                }
-                return Err("an empty field name");
-            }
-            steps.push(if name == "*" {
-                Step::All
-            } else {
-                Step::Field(name)
-            });
-            rest = behind;
+            rest = tail;
+            continue;
         }
+        let (name, tail) = split_field(rest.strip_prefix('.').unwrap_or(rest));
+        match name.as_str() {
+            "" if tail.starts_with('[') || (tail.is_empty() && steps.is_empty()) => {}
+            "" => return Err("an empty field name"),
+            "*" => steps.push(Step::All),
+            _ => steps.push(Step::Field(name)),
+        }
+        rest = tail;
     }
     Ok(steps)
 }
 
+/// Splits the field name at the start of a `JSONPath` from the rest, and removes its backslash escapes.
 fn split_field(text: &str) -> (String, &str) {
     let mut name = String::new();
     let mut chars = text.char_indices();
     while let Some((at, char)) = chars.next() {
         match char {
-            '\\' => {
-                if let Some((_, escaped)) = chars.next() {
-                    name.push(escaped);
-                }
-            }
+            '\\' => name.extend(chars.next().map(|(_, escaped)| escaped)),
             '.' | '[' => return (name, text.get(at..).unwrap_or_default()),
             other => name.push(other),
         }
@@ -170,10 +134,8 @@ fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
             (None, '[') => depth = depth.saturating_add(1),
             (None, ']') if depth > 0 => depth -= 1,
             (None, ']') => {
-                return text
-                    .split_at_checked(at)
-                    .and_then(|(inside, behind)| Some((inside, behind.strip_prefix(']')?)))
-                    .ok_or("a broken bracket");
+                let parts = text.get(..at).zip(text.get(at + 1..));
+                return parts.ok_or("a broken bracket");
             }
             (Some(_) | None, _) => {}
         }
@@ -196,14 +158,9 @@ fn parse_bracketed(inside: &str) -> Result<Step, &'static str> {
         .strip_prefix("?(")
         .and_then(|inside| inside.strip_suffix(')'))
         .ok_or("neither index nor filter in brackets")?;
-    let (left, equal, right) = condition
-        .split_once("==")
-        .map(|(left, right)| (left, true, right))
-        .or_else(|| {
-            condition
-                .split_once("!=")
-                .map(|(left, right)| (left, false, right))
-        })
+    let equal = condition.contains("==");
+    let (left, right) = condition
+        .split_once(if equal { "==" } else { "!=" })
         .ok_or("a filter without == or !=")?;
     let path = left
         .trim()
@@ -234,35 +191,29 @@ mod tests {
 
     use super::*;
 
-    fn shown(path: &str, value: &Value) -> Vec<Value> {
-        let path = JsonPath::parse(path).unwrap();
-        path.find(value).into_iter().cloned().collect()
-    }
-
     #[test]
     fn fields_indices_and_filters() {
         let object = json!({
             "spec": {"a": 1, "list": [1, 2, 3], "a.b/c": "dotted"},
-            "status": {"conditions": [
-                {"type": "Ready", "status": "True"}, {"type": "Degraded", "status": "False"}]},
+            "conditions": [
+                {"type": "Ready", "status": "True"}, {"type": "Degraded", "status": "False"}],
         });
-        assert_eq!(shown(".spec.a", &object), [json!(1)]);
-        assert_eq!(shown("{.spec.list[-1]}", &object), [json!(3)]);
-        assert_eq!(shown(".spec['a.b/c']", &object), [json!("dotted")]);
-        assert_eq!(shown(r".spec.a\.b/c", &object), [json!("dotted")]);
-        assert_eq!(
-            shown(".spec.list[*]", &object),
-            [json!(1), json!(2), json!(3)]
-        );
-        assert_eq!(
-            shown(".status.conditions[?(@.type=='Ready')].status", &object),
-            [json!("True")]
-        );
-        assert_eq!(
-            shown(".status.conditions[?(@.type != \"Ready\")].status", &object),
-            [json!("False")]
-        );
-        assert!(shown(".spec.missing.deeper", &object).is_empty());
+        for (path, expected) in [
+            (".spec.a", json!([1])),
+            ("{.spec.list[-1]}", json!([3])),
+            (".spec['a.b/c']", json!(["dotted"])),
+            (r".spec.a\.b/c", json!(["dotted"])),
+            (".spec.list[*]", json!([1, 2, 3])),
+            (".conditions[?(@.type=='Ready')].status", json!(["True"])),
+            (
+                ".conditions[?(@.type != \"Ready\")].status",
+                json!(["False"]),
+            ),
+            (".spec.missing.deeper", json!([])),
+        ] {
+            let values = JsonPath::parse(path).unwrap().find(&object);
+            assert_eq!(json!(values), expected, "{path}");
+        }
     }
 
     #[test]

@@ -2,16 +2,12 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{jsonpath::JsonPath, schema::Schema};
 
 /// One version of one resource, as discovery lists it.
 #[derive(Debug)]
-#[expect(
-    clippy::struct_field_names,
-    reason = "the names of the fields of a definition's `names`"
-)]
 pub struct Kind {
     /// The API group; empty for the core group.
     pub group: String,
@@ -94,18 +90,14 @@ pub enum BuiltIn {
 /// A column of the table that `kubectl get` shows.
 #[derive(Clone, Debug)]
 pub(super) struct Column {
-    /// Heading of the column in the table that `kubectl get` shows.
     pub name: String,
     /// The `OpenAPI` type: `string`, `integer`, `number`, `boolean` or `date`.
     pub type_: String,
-    /// Format of the values in this column of `kubectl get`, as `OpenAPI` names it, such as `name`.
+    /// The `OpenAPI` format of the values, such as `name`.
     pub format: String,
-    /// Description of this column of `kubectl get`.
     pub description: String,
     /// 0 if the column is always shown, 1 if only with `-o wide`.
     pub priority: i64,
-    /// Where the value comes from that `kubectl get` shows for an object in this column, such as a path in the
-    /// object.
     pub source: Source,
 }
 
@@ -115,18 +107,14 @@ pub(super) enum Source {
     Name,
     /// The time since the object was created.
     Age,
-    /// The column shows the first value at a path in the object.
+    /// The first value at a path in the object.
     Path(JsonPath),
-    /// The column of `kubectl get` shows how many entries the maps or lists at these paths in the object have
-    /// together, such as the keys of a Secret.
+    /// The total number of entries in the maps or lists at these paths, such as the keys of a Secret.
     Count(Vec<JsonPath>),
-    /// The column shows how long ago a time in the object was. If several of these paths have a time, the first
-    /// path counts.
+    /// The time since the first timestamp at one of these paths.
     Since(Vec<JsonPath>),
-    /// The values at two paths in the object, joined by a slash, such as `Role/admin` for the role of a
-    /// `RoleBinding`.
-    Joined(JsonPath, JsonPath),
-    /// The function returns the value of the column for an object.
+    /// The kind and name in the reference at this path, such as `Role/admin`.
+    Reference(JsonPath),
     Computed(fn(&Value) -> Value),
 }
 
@@ -134,21 +122,31 @@ impl Kind {
     /// Returns `plural.group`, as error messages name the resource.
     #[must_use]
     pub fn qualified(&self) -> String {
-        if self.group.is_empty() {
-            self.plural.clone()
-        } else {
-            format!("{}.{}", self.plural, self.group)
-        }
+        self.with_group(&self.plural)
     }
 
     /// Returns `Kind.group`, as error messages name the kind.
     #[must_use]
     pub fn qualified_kind(&self) -> String {
+        self.with_group(&self.kind)
+    }
+
+    fn with_group(&self, name: &str) -> String {
         if self.group.is_empty() {
-            self.kind.clone()
+            name.to_owned()
         } else {
-            format!("{}.{}", self.kind, self.group)
+            format!("{name}.{}", self.group)
         }
+    }
+
+    /// Returns the path below which the kind's group and version are served, such as `apis/events.k8s.io/v1`.
+    pub(super) fn api_path(&self) -> String {
+        let root = if self.group.is_empty() { "api" } else { "apis" };
+        format!("{root}/{}", self.api_version())
+    }
+
+    pub(super) fn group_version_kind(&self) -> Value {
+        json!({"group": self.group, "version": self.version, "kind": self.kind})
     }
 
     /// Returns `group/version`, as `apiVersion` has it.

@@ -16,7 +16,6 @@
 #![warn(missing_docs)]
 
 mod builtin;
-mod client;
 mod definition;
 mod discovery;
 pub mod faults;
@@ -37,6 +36,7 @@ mod service;
 pub mod store;
 mod table;
 mod tls;
+mod value;
 mod view;
 mod wire;
 
@@ -54,7 +54,7 @@ pub use self::{
     tls::Error as TlsError,
 };
 use self::{
-    service::Api,
+    service::{Api, Entropy},
     store::{At, Limits, Store},
 };
 use base::{disk::write_private, tasks::Tasks, time::Clock};
@@ -128,7 +128,14 @@ impl Server {
     /// # Errors
     /// The stored objects, the certificate or the port can't be opened. The error has the path or address.
     pub async fn start(options: Options, tasks: &Tasks) -> Result<Handle, Error> {
-        let api = open(options.data_dir.clone(), Arc::clone(&options.clock), tasks)?;
+        let api = match &options.data_dir {
+            Some(folder) => {
+                let mut store = Store::new(Limits::default());
+                let opened = log::Opened::open(folder, &mut store)?;
+                resume(store, opened, options.clock, tasks)?
+            }
+            None => Self::in_memory(options.clock, tasks).api,
+        };
         let identity = tls::Identity::load_or_make(options.data_dir.as_deref())?;
         let reach = server::start(options.bind, identity, &api, tasks).await?;
         Ok(Handle {
@@ -141,16 +148,7 @@ impl Server {
     /// reached only through [`Handle::client`].
     #[must_use]
     pub fn in_memory(clock: Arc<dyn Clock>, tasks: &Tasks) -> Handle {
-        Handle {
-            api: Api::new(
-                empty_store(&*clock),
-                clock,
-                Box::new(rand::random),
-                None,
-                tasks.token(),
-            ),
-            reach: None,
-        }
+        start_in_memory(clock, Box::new(rand::random), tasks)
     }
 
     /// Starts an embedded API server as [`Server::in_memory`] does, but takes the random bits for UIDs and
@@ -161,16 +159,7 @@ impl Server {
         tasks: &Tasks,
         entropy: impl Fn() -> u128 + Send + Sync + 'static,
     ) -> Handle {
-        Handle {
-            api: Api::new(
-                empty_store(&*clock),
-                clock,
-                Box::new(entropy),
-                None,
-                tasks.token(),
-            ),
-            reach: None,
-        }
+        start_in_memory(clock, Box::new(entropy), tasks)
     }
 
     /// Starts an embedded API server that listens on no address and keeps its objects on `disk`, which may be a
@@ -201,33 +190,16 @@ fn request_time(clock: &dyn Clock) -> At {
     }
 }
 
-/// Returns an empty object store in memory, which has no history yet.
-fn empty_store(clock: &dyn Clock) -> Store {
+/// Starts an API server with a new object store, which has no history and is never written to disk.
+fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Handle {
     let mut store = Store::new(Limits::default());
-    store.prepare(&request_time(clock));
+    store.prepare(&request_time(&*clock));
     drop(store.take_changes());
-    let revision = store.revision();
-    store.opened(&request_time(clock), revision);
-    store
-}
-
-fn open(
-    data_dir: Option<PathBuf>,
-    clock: Arc<dyn Clock>,
-    tasks: &Tasks,
-) -> Result<Arc<Api>, Error> {
-    let Some(folder) = data_dir else {
-        return Ok(Api::new(
-            empty_store(&*clock),
-            clock,
-            Box::new(rand::random),
-            None,
-            tasks.token(),
-        ));
-    };
-    let mut store = Store::new(Limits::default());
-    let opened = log::Opened::open(&folder, &mut store)?;
-    resume(store, opened, clock, tasks)
+    store.opened(&request_time(&*clock), store.revision());
+    Handle {
+        api: Api::new(store, clock, entropy, None, tasks.token()),
+        reach: None,
+    }
 }
 
 /// Starts an API server with an object store that was read from disk.
@@ -243,13 +215,8 @@ fn resume(
     if !changes.is_empty() {
         opened.write(&changes)?;
     }
-    let api = Api::new(
-        store,
-        clock,
-        Box::new(rand::random),
-        Some(log::Log::new()),
-        tasks.token(),
-    );
+    let log = Some(Arc::default());
+    let api = Api::new(store, clock, Box::new(rand::random), log, tasks.token());
     api.run_log(opened, tasks).map_err(Error::Thread)?;
     Ok(api)
 }
@@ -258,13 +225,13 @@ impl Handle {
     /// Returns a client that calls the API within the process, without socket and TLS.
     #[must_use]
     pub fn client(&self) -> kube::Client {
-        client::connect(&self.api)
+        self.api.client()
     }
 
     /// Returns the address that the API server listens on; `None`: it listens on none.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
-        self.reach.as_ref().map(|reach| reach.address())
+        self.reach.as_ref().map(|reach| reach.address)
     }
 
     /// Returns a kubeconfig with the certificate and the token; `None`: the API server listens on no address.
@@ -287,7 +254,7 @@ impl Handle {
     /// Returns a handle by which a test makes chosen API requests fail.
     #[must_use]
     pub fn faults(&self) -> Faults {
-        self.api.faults()
+        self.api.faults.clone()
     }
 
     /// Returns a token that is cancelled once the API server can't write its objects to disk any more.

@@ -25,7 +25,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio_util::sync::CancellationToken;
 
 pub use self::error::Error;
-use self::record::{MARK_LENGTH, Unreadable, encode, header, mark, replay};
+use self::record::{MARK_LENGTH, encode, header, mark, replay};
 use super::{
     service::Api,
     store::{ObjectChange, Ring, Store},
@@ -34,36 +34,30 @@ use base::disk::{Disk, DiskFile, RealDisk};
 
 const NAME: &str = "objects.log";
 const NEXT: &str = "objects.next";
+const STOPPING: &str = "the server is stopping";
 
-/// Size in bytes below which the file with the API's objects is never compacted, because it can be read in a few
-/// milliseconds.
+/// Size in bytes below which the log is never compacted, because it can be read in a few milliseconds.
 const COMPACT_FROM: u64 = 8 * 1024 * 1024;
-/// Factor by which the file with the API's objects may outgrow its live content before it is compacted. Writing it
+/// Factor by which the log may outgrow its live content before it is compacted. Writing it
 /// anew then costs a fraction of the writes so far.
 const COMPACT_FACTOR: u64 = 4;
 
-/// Maximum number of bytes of changed objects that may wait to be written to disk. A slow disk takes some seconds
-/// for them.
+/// Maximum number of bytes that may wait to be written to disk. A slow disk takes some seconds for them.
 const MAX_PENDING: usize = 64 * 1024 * 1024;
 
-#[derive(Debug)]
+/// Queue of the changes that wait to be written to the object log, and the thread that writes them.
+#[derive(Debug, Default)]
 pub(super) struct Log {
-    shared: Arc<Shared>,
-    broken: CancellationToken,
-    thread: Mutex<Option<JoinHandle<()>>>,
-}
-
-#[derive(Debug)]
-struct Shared {
     pending: Mutex<Pending>,
     wake: Condvar,
+    /// Cancelled once the file can't be written any more.
+    pub(super) broken: CancellationToken,
+    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 #[derive(Debug, Default)]
 struct Pending {
-    /// Encoded changes of objects that wait to be written to disk. The first bytes stay free for a mark, which says
-    /// how many bytes of the file were safely on disk before these changes. While there are more than
-    /// [`MAX_PENDING`] bytes, requests are answered 429.
+    /// Encoded changes, behind room for a [`mark`]. Beyond [`MAX_PENDING`] bytes, requests are answered 429.
     buffer: Vec<u8>,
     revision: u64,
     rings: Vec<Ring>,
@@ -74,10 +68,9 @@ struct Pending {
 /// Settings of the object log, the file in which the embedded API keeps its objects.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Size in bytes below which the file with the API server's objects is never compacted.
+    /// Size in bytes below which the log is never compacted.
     pub compact_from: u64,
-    /// A deliberate mistake in writing the file with the API server's objects, which the crash test must find.
-    /// `None`: the file is written correctly.
+    /// A deliberate mistake, which the crash test must find. `None`: the log is written correctly.
     #[cfg(feature = "testing")]
     pub mistake: Option<Mistake>,
 }
@@ -88,10 +81,9 @@ pub struct Settings {
 pub enum Mistake {
     /// Changes of objects are not synced to disk.
     NoSync,
-    /// The mistake, made on purpose for a test, is that clients see changes of objects before these are synced to
-    /// disk.
+    /// Clients see changes before these are synced to disk.
     ShowEarly,
-    /// The mistake is that a compacted file replaces the old one before it is synced to disk.
+    /// A compacted file replaces the old one before it is synced to disk.
     RenameEarly,
 }
 
@@ -105,11 +97,11 @@ impl Default for Settings {
     }
 }
 
-/// An opened object log (the file with the API server's objects) whose writing thread doesn't run yet.
+/// The open file of the object log.
 #[derive(Debug)]
 pub(super) struct Opened {
     disk: Arc<dyn Disk>,
-    /// Folder of the file with the API server's objects, for errors and log messages.
+    /// Folder of the file, for errors and log messages.
     folder: PathBuf,
     file: Arc<dyn DiskFile>,
     size: u64,
@@ -124,8 +116,7 @@ impl Opened {
         Self::on(disk, folder, Settings::default(), store)
     }
 
-    /// Opens the file with the API server's objects as [`Opened::open`] does, but on any disk, such as a simulated
-    /// one.
+    /// Opens the object log as [`Opened::open`] does, but on any disk, such as a simulated one.
     pub(super) fn on(
         disk: Arc<dyn Disk>,
         folder: &Path,
@@ -134,12 +125,8 @@ impl Opened {
     ) -> Result<(Self, u64), Error> {
         let path = folder.join(NAME);
         let failed = |attempt| {
-            let path = path.clone();
-            move |source| Error::Disk {
-                attempt,
-                path,
-                source,
-            }
+            let path = &path;
+            move |source| Error::disk(attempt, path, source)
         };
         let names = disk.list().map_err(failed("list the folder of"))?;
         if names.iter().any(|name| name == NEXT) {
@@ -158,17 +145,7 @@ impl Opened {
         let (revision, whole) = if bytes.iter().all(|byte| *byte == 0) {
             (0, 0)
         } else {
-            replay(&bytes, store).map_err(|why| match why {
-                Unreadable::Foreign => Error::Foreign(path.clone()),
-                Unreadable::Newer(format) => Error::Newer {
-                    path: path.clone(),
-                    format,
-                },
-                Unreadable::Damaged(at) => Error::Damaged {
-                    path: path.clone(),
-                    at,
-                },
-            })?
+            replay(&bytes, &path, store)?
         };
         let header = header(store.revision());
         let whole = if whole == 0 {
@@ -203,11 +180,8 @@ impl Opened {
         for change in changes {
             encode(&mut buffer, change);
         }
-        self.append(&mut buffer).map_err(|source| Error::Disk {
-            attempt: "write",
-            path: self.folder.join(NAME),
-            source,
-        })
+        self.append(&mut buffer)
+            .map_err(|source| Error::disk("write", &self.folder.join(NAME), source))
     }
 
     /// Writes a batch of encoded changes to the end of the file and syncs it to disk. The first bytes of `buffer`
@@ -280,10 +254,9 @@ impl Opened {
         file.write_at(size, &buffer)?;
         size += length(&buffer);
         #[cfg(feature = "testing")]
-        if !self.is(Mistake::RenameEarly) {
-            file.sync()?;
+        if self.is(Mistake::RenameEarly) {
+            return Ok((file, size));
         }
-        #[cfg(not(feature = "testing"))]
         file.sync()?;
         Ok((file, size))
     }
@@ -301,42 +274,24 @@ fn length(bytes: &[u8]) -> u64 {
 }
 
 impl Log {
-    pub(super) fn new() -> Self {
-        Self {
-            shared: Arc::new(Shared {
-                pending: Mutex::default(),
-                wake: Condvar::new(),
-            }),
-            broken: CancellationToken::new(),
-            thread: Mutex::new(None),
-        }
-    }
-
-    /// Returns a token that is cancelled once the file with the API server's objects can't be written any more.
-    pub(super) fn broken(&self) -> CancellationToken {
-        self.broken.clone()
-    }
-
-    /// Starts the thread that writes changed objects to the API server's file.
-    pub(super) fn run(&self, opened: Opened, api: &Arc<Api>) -> io::Result<()> {
-        let (shared, api) = (Arc::clone(&self.shared), Arc::downgrade(api));
-        let broken = self.broken.clone();
+    /// Starts the thread that writes queued changes to the object log.
+    pub(super) fn start(self: &Arc<Self>, opened: Opened, api: &Arc<Api>) -> io::Result<()> {
+        let (log, api) = (Arc::clone(self), Arc::downgrade(api));
         let thread = std::thread::Builder::new()
             .name("embedded-log".to_owned())
-            .spawn(move || shared.run(opened, &api, &broken))?;
+            .spawn(move || log.write_until_closed(opened, &api))?;
         *self.thread.lock() = Some(thread);
         Ok(())
     }
 
-    /// Queues changes of objects for the thread that writes them to the API server's file. Clients see a change
-    /// only after it is synced to disk.
+    /// Queues changes for the thread that writes the object log. Clients see a change only after it is synced.
     pub(super) fn append(&self, changes: &[ObjectChange]) -> Result<(), Arc<str>> {
-        let mut pending = self.shared.pending.lock();
+        let mut pending = self.pending.lock();
         if let Some(why) = &pending.failed {
             return Err(Arc::clone(why));
         }
         if pending.closed {
-            return Err("the server is stopping".into());
+            return Err(STOPPING.into());
         }
         if !changes.is_empty() && pending.buffer.is_empty() {
             pending.buffer.resize(MARK_LENGTH, 0);
@@ -348,27 +303,25 @@ impl Log {
         }
         drop(pending);
         if !changes.is_empty() {
-            self.shared.wake.notify_one();
+            self.wake.notify_one();
         }
         Ok(())
     }
 
-    /// Returns whether more than [`MAX_PENDING`] bytes wait to be written to disk, so that further requests must be
-    /// refused.
+    /// Returns whether so many bytes wait to be written to disk that further requests must be refused.
     pub(super) fn is_behind(&self) -> bool {
-        self.shared.pending.lock().buffer.len() > MAX_PENDING
+        self.pending.lock().buffer.len() > MAX_PENDING
     }
 
-    /// Returns why the file with the API server's objects can't be written, or `None` while it can.
+    /// Returns why the object log can't be written, or `None` while it can.
     pub(super) fn failure(&self) -> Option<Arc<str>> {
-        self.shared.pending.lock().failed.clone()
+        self.pending.lock().failed.clone()
     }
 
-    /// Writes the queued changes to the file with the API server's objects, and ends the thread that writes this
-    /// file.
+    /// Writes the queued changes to the object log, and ends the thread that writes it.
     pub(super) fn close(&self) {
-        self.shared.pending.lock().closed = true;
-        self.shared.wake.notify_one();
+        self.pending.lock().closed = true;
+        self.wake.notify_one();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread
             && thread.join().is_err()
@@ -376,16 +329,12 @@ impl Log {
             tracing::error!("the thread of the object log panicked");
         }
         // Those who wait for a version that will never be written must be told.
-        self.shared
-            .pending
-            .lock()
-            .failed
-            .get_or_insert_with(|| "the server is stopping".into());
+        let mut pending = self.pending.lock();
+        pending.failed.get_or_insert_with(|| STOPPING.into());
     }
-}
 
-impl Shared {
-    fn run(&self, mut opened: Opened, api: &Weak<Api>, broken: &CancellationToken) {
+    /// Writes each batch of queued changes to disk, shows it to clients, and compacts the file when it has grown.
+    fn write_until_closed(&self, mut opened: Opened, api: &Weak<Api>) {
         let least = opened.settings.compact_from;
         let next = |live: u64| least.max(live.saturating_mul(COMPACT_FACTOR));
         let mut compact_at = next(opened.size);
@@ -415,7 +364,7 @@ impl Shared {
             if let Err(error) = done {
                 tracing::error!(%error, folder = %opened.folder.display(), "the object log failed");
                 self.pending.lock().failed = Some(error.to_string().into());
-                broken.cancel();
+                self.broken.cancel();
                 if let Some(api) = api.upgrade() {
                     api.fail();
                 }
@@ -443,6 +392,7 @@ impl Shared {
         }
     }
 
+    /// Replaces the log's file by a snapshot of the store. Returns false if that failed and the old file stays.
     fn compact(&self, opened: &mut Opened, api: &Weak<Api>) -> io::Result<bool> {
         let Some(api) = api.upgrade() else {
             return Ok(true);

@@ -1,11 +1,12 @@
 //! Checks and completes the metadata of objects: the fields that clients may set, and those that the server adds.
 
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use super::{
     kind::{BuiltIn, Kind, Traits},
     names,
     refusal::{FieldError, Refusal},
+    value::ValueExt as _,
 };
 
 /// The fields of `metav1.ObjectMeta`.
@@ -42,44 +43,25 @@ const MAX_ANNOTATIONS: usize = 256 * 1024;
 /// Returns a text field of an object's metadata; empty if absent.
 #[must_use]
 pub(super) fn text<'v>(object: &'v Value, field: &str) -> &'v str {
-    object
-        .get("metadata")
-        .and_then(|metadata| metadata.get(field))
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-}
-
-/// Returns an object's metadata, adding it if absent.
-pub(super) fn metadata_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
-    object
-        .as_object_mut()?
-        .entry("metadata")
-        .or_insert_with(|| json!({}))
-        .as_object_mut()
+    object.field("metadata").text(field)
 }
 
 /// Sets a field of an object's metadata.
-pub(super) fn set(object: &mut Value, field: &str, value: Value) {
-    if let Some(metadata) = metadata_mut(object) {
-        metadata.insert(field.to_owned(), value);
+pub(super) fn set(object: &mut Value, field: &str, value: impl Into<Value>) {
+    if let Some(metadata) = object.field_or_insert("metadata") {
+        metadata.set(field, value);
     }
 }
 
 /// Removes a field of an object's metadata.
 pub(super) fn clear(object: &mut Value, field: &str) {
-    if let Some(metadata) = metadata_mut(object) {
-        metadata.remove(field);
+    if let Some(metadata) = object.field_or_insert("metadata") {
+        metadata.unset(field);
     }
 }
 
 pub(super) fn finalizers(object: &Value) -> Vec<String> {
-    object
-        .pointer("/metadata/finalizers")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter_map(|one| one.as_str().map(str::to_owned))
-        .collect()
+    object.field("metadata").texts("finalizers")
 }
 
 /// Returns whether an object was deleted and only waits for its finalizers.
@@ -93,7 +75,7 @@ pub(super) fn is_terminating(object: &Value) -> bool {
 /// # Errors
 /// A field of the metadata has the wrong type (400).
 pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, Refusal> {
-    let Some(metadata) = metadata_mut(object) else {
+    let Some(Value::Object(metadata)) = object.field_or_insert("metadata") else {
         return Err(Refusal::bad_request("metadata must be an object"));
     };
     let mut unknown = Vec::new();
@@ -129,10 +111,8 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
             _ => value.is_string(),
         };
         if !fine {
-            return Err(Refusal::bad_request(format!(
-                "{} in version {:?} cannot be handled as a {}: json: cannot unmarshal metadata.{name}: wrong type",
-                kind.kind, kind.version, kind.kind
-            )));
+            let why = format!("json: cannot unmarshal metadata.{name}: wrong type");
+            return Err(Refusal::undecodable(kind, &why));
         }
     }
     Ok(unknown)
@@ -146,37 +126,34 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
         let detail = "name or generateName is required";
         errors.push(FieldError::required("metadata.name", detail));
     } else if let Some(why) = check_name(kind, name) {
-        errors.push(FieldError::invalid("metadata.name", &json!(name), why));
+        errors.push(FieldError::invalid_text("metadata.name", name, why));
     }
-    check_maps(object, &mut errors);
-    check_owners(object, &mut errors);
+    check_maps(object.field("metadata"), &mut errors);
+    check_owners(object.field("metadata"), &mut errors);
+    check_finalizers(object, old, &mut errors);
+    errors
+}
+
+/// Checks the names of an object's finalizers, and that it gets no new ones while it is being deleted.
+fn check_finalizers(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
+    let path = "metadata.finalizers";
+    let frozen = old.filter(|old| is_terminating(old)).map(finalizers);
+    let mut added = Vec::new();
     for finalizer in finalizers(object) {
         for why in names::qualified_name(&finalizer) {
-            errors.push(FieldError::invalid(
-                "metadata.finalizers",
-                &json!(finalizer),
-                why,
-            ));
+            errors.push(FieldError::invalid_text(path, &finalizer, why));
+        }
+        if frozen.as_ref().is_some_and(|old| !old.contains(&finalizer)) {
+            added.push(format!("{finalizer:?}"));
         }
     }
-    if let Some(old) = old.filter(|old| is_terminating(old)) {
-        let before = finalizers(old);
-        let added: Vec<String> = finalizers(object)
-            .into_iter()
-            .filter(|one| !before.contains(one))
-            .collect();
-        if !added.is_empty() {
-            let shown: Vec<String> = added.iter().map(|one| format!("{one:?}")).collect();
-            errors.push(FieldError::forbidden(
-                "metadata.finalizers",
-                format!(
-                    "no new finalizers can be added if the object is being deleted, found new finalizers []string{{{}}}",
-                    shown.join(", ")
-                ),
-            ));
-        }
+    if !added.is_empty() {
+        let why = format!(
+            "no new finalizers can be added if the object is being deleted, found new finalizers []string{{{}}}",
+            added.join(", ")
+        );
+        errors.push(FieldError::forbidden(path, why));
     }
-    errors
 }
 
 fn check_name(kind: &Kind, name: &str) -> Option<String> {
@@ -192,55 +169,34 @@ fn check_name(kind: &Kind, name: &str) -> Option<String> {
     }
 }
 
-fn check_maps(object: &Value, errors: &mut Vec<FieldError>) {
-    let map = |name: &str| {
-        object
-            .get("metadata")
-            .and_then(|metadata| metadata.get(name))
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
-    };
-    for (key, value) in map("labels") {
+fn check_maps(metadata: &Value, errors: &mut Vec<FieldError>) {
+    for (key, value) in metadata.entries("labels") {
         for why in names::qualified_name(key) {
-            errors.push(FieldError::invalid("metadata.labels", &json!(key), why));
+            errors.push(FieldError::invalid_text("metadata.labels", key, why));
         }
         let value = value.as_str().unwrap_or_default();
         if let Some(why) = names::label_value(value) {
-            errors.push(FieldError::invalid("metadata.labels", &json!(value), why));
+            errors.push(FieldError::invalid_text("metadata.labels", value, why));
         }
     }
-    let mut size = 0_usize;
-    for (key, value) in map("annotations") {
+    let mut size = 0;
+    for (key, value) in metadata.entries("annotations") {
         for why in names::qualified_name(&key.to_lowercase()) {
-            errors.push(FieldError::invalid(
-                "metadata.annotations",
-                &json!(key),
-                why,
-            ));
+            errors.push(FieldError::invalid_text("metadata.annotations", key, why));
         }
-        size = size
-            .saturating_add(key.len())
-            .saturating_add(value.as_str().unwrap_or_default().len());
+        size += key.len() + value.as_str().unwrap_or_default().len();
     }
     if size > MAX_ANNOTATIONS {
         errors.push(FieldError::too_long("metadata.annotations", 262_144));
     }
 }
 
-fn check_owners(object: &Value, errors: &mut Vec<FieldError>) {
-    let owners = object
-        .pointer("/metadata/ownerReferences")
-        .and_then(Value::as_array);
-    for owner in owners.into_iter().flatten() {
+fn check_owners(metadata: &Value, errors: &mut Vec<FieldError>) {
+    for owner in metadata.items("ownerReferences") {
         for field in ["apiVersion", "kind", "name", "uid"] {
-            let value = owner.get(field).and_then(Value::as_str).unwrap_or_default();
-            if value.is_empty() {
-                errors.push(FieldError::invalid(
-                    format!("metadata.ownerReferences.{field}"),
-                    &json!(value),
-                    "must not be empty",
-                ));
+            if owner.text(field).is_empty() {
+                let path = format!("metadata.ownerReferences.{field}");
+                errors.push(FieldError::invalid_text(path, "", "must not be empty"));
             }
         }
     }

@@ -4,6 +4,7 @@ const LABEL: &str = "a lowercase RFC 1123 label must consist of lower case alpha
 const SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
 const QUALIFIED: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
 const VALUE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
+const DATA_KEY: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
 
 /// Returns what is wrong with a DNS label, or `None` if it is valid.
 #[must_use]
@@ -67,17 +68,9 @@ pub(super) fn label_value(value: &str) -> Option<String> {
 /// Returns what is wrong with a key of a `ConfigMap` or a Secret, or `None` if it is valid.
 #[must_use]
 pub(super) fn data_key(key: &str) -> Option<String> {
-    let fine = !key.is_empty()
-        && key != "."
-        && !key.starts_with("..")
-        && key
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-    too_long(key, 253).or_else(|| {
-        (!fine).then(|| {
-            "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')".to_owned()
-        })
-    })
+    let is_valid =
+        !matches!(key, "" | ".") && !key.starts_with("..") && key.bytes().all(is_key_byte);
+    too_long(key, 253).or_else(|| (!is_valid).then(|| DATA_KEY.to_owned()))
 }
 
 fn too_long(text: &str, max: usize) -> Option<String> {
@@ -90,10 +83,11 @@ fn is_dns_label(label: &str) -> bool {
 }
 
 fn is_qualified(name: &str) -> bool {
-    bounded_by(name, |byte| byte.is_ascii_alphanumeric())
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+    bounded_by(name, |byte| byte.is_ascii_alphanumeric()) && name.bytes().all(is_key_byte)
+}
+
+fn is_key_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)
 }
 
 fn bounded_by(text: &str, edge: impl Fn(u8) -> bool) -> bool {

@@ -13,6 +13,7 @@ use super::{
     kind::{Kind, Traits},
     refusal::Refusal,
     store::Store,
+    value::ValueExt as _,
     wire::OpenApi,
 };
 
@@ -44,11 +45,7 @@ pub(super) fn document(store: &Store, which: &OpenApi) -> Result<Bytes, Refusal>
 fn index(store: &Store) -> Value {
     let mut paths = Map::new();
     for kind in store.registry().iter() {
-        let path = if kind.group.is_empty() {
-            format!("api/{}", kind.version)
-        } else {
-            format!("apis/{}/{}", kind.group, kind.version)
-        };
+        let path = kind.api_path();
         let url = format!("/openapi/v3/{path}");
         paths.insert(path, json!({"serverRelativeURL": url}));
     }
@@ -59,22 +56,18 @@ fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refus
     let mut schemas = Map::new();
     let mut paths = Map::new();
     schemas.insert(META.to_owned(), meta_schema());
-    for kind in store.registry().iter() {
-        if kind.group != group || kind.version != version {
-            continue;
-        }
+    for kind in store.registry().kinds_in(group, version) {
         let name = schema_name(kind);
-        schemas.insert(name.clone(), schema(store, kind, "#/components/schemas/"));
-        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
-        add_paths(&mut paths, kind, &|operation| {
-            if let Some(map) = operation.as_object_mut() {
-                let content = json!({"application/json": {"schema": reference}});
-                map.insert(
-                    "responses".to_owned(),
-                    json!({"200": {"description": "OK", "content": content}}),
-                );
-            }
+        let metadata = json!({
+            "description": METADATA,
+            "allOf": [{"$ref": format!("#/components/schemas/{META}")}],
+            "default": {},
         });
+        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
+        let response =
+            json!({"description": "OK", "content": {"application/json": {"schema": reference}}});
+        add_paths(&mut paths, kind, &response);
+        schemas.insert(name, schema(store, kind, metadata));
     }
     if paths.is_empty() {
         return Err(Refusal::no_page());
@@ -93,16 +86,12 @@ fn v2_document(store: &Store) -> Value {
     definitions.insert(META.to_owned(), meta_schema());
     for kind in store.registry().iter() {
         let name = schema_name(kind);
-        definitions.insert(name.clone(), schema(store, kind, "#/definitions/"));
+        // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use a plain reference.
+        let metadata = json!({"$ref": format!("#/definitions/{META}")});
         let reference = json!({"$ref": format!("#/definitions/{name}")});
-        add_paths(&mut paths, kind, &|operation| {
-            if let Some(map) = operation.as_object_mut() {
-                map.insert(
-                    "responses".to_owned(),
-                    json!({"200": {"description": "OK", "schema": reference}}),
-                );
-            }
-        });
+        let response = json!({"description": "OK", "schema": reference});
+        add_paths(&mut paths, kind, &response);
+        definitions.insert(name, schema(store, kind, metadata));
     }
     json!({
         "swagger": "2.0",
@@ -115,56 +104,31 @@ fn v2_document(store: &Store) -> Value {
 /// Returns the name of a kind's schema, such as `io.k8s.api.core.v1.ConfigMap` or
 /// `io.watcher.zen.v1.Ingestor`.
 fn schema_name(kind: &Kind) -> String {
-    let reversed: Vec<&str> = kind.group.rsplit('.').collect();
-    let prefix = match kind.traits {
-        Traits::Custom => reversed.join("."),
-        Traits::BuiltIn(_) => {
-            let first = kind.group.split('.').next().unwrap_or_default();
-            format!(
-                "io.k8s.api.{}",
-                if first.is_empty() { "core" } else { first }
-            )
-        }
+    let prefix = match (kind.traits, kind.group.split('.').next()) {
+        (Traits::Custom, _) => kind.group.rsplit('.').collect::<Vec<_>>().join("."),
+        (Traits::BuiltIn(_), None | Some("")) => "io.k8s.api.core".to_owned(),
+        (Traits::BuiltIn(_), Some(short_group)) => format!("io.k8s.api.{short_group}"),
     };
     format!("{prefix}.{}.{}", kind.version, kind.kind)
 }
 
-fn schema(store: &Store, kind: &Kind, references: &str) -> Value {
+/// Returns the `OpenAPI` schema of a kind, with `metadata` as the schema of that field.
+fn schema(store: &Store, kind: &Kind, metadata: Value) -> Value {
     let mut schema = match kind.traits {
         Traits::BuiltIn(built_in) => builtin::raw_schema(built_in),
         Traits::Custom => store
             .raw_schema(kind)
             .unwrap_or_else(|| json!({"type": "object"})),
     };
-    if let Some(map) = schema.as_object_mut() {
-        let text = |description: &str| json!({"type": "string", "description": description});
-        let properties = map.entry("properties").or_insert_with(|| json!({}));
-        if let Some(properties) = properties.as_object_mut() {
-            properties
-                .entry("apiVersion")
-                .or_insert_with(|| text(API_VERSION));
-            properties.entry("kind").or_insert_with(|| text(KIND));
-            properties.insert(
-                "metadata".to_owned(),
-                json!({
-                    "description": METADATA,
-                    "allOf": [{"$ref": format!("{references}{META}")}],
-                    "default": {},
-                }),
-            );
+    if let Some(Value::Object(properties)) = schema.field_or_insert("properties") {
+        for (name, description) in [("apiVersion", API_VERSION), ("kind", KIND)] {
+            let default = || json!({"type": "string", "description": description});
+            properties.entry(name).or_insert_with(default);
         }
-        map.insert(
-            "x-kubernetes-group-version-kind".to_owned(),
-            json!([{"group": kind.group, "version": kind.version, "kind": kind.kind}]),
-        );
+        properties.insert("metadata".to_owned(), metadata);
     }
-    if references == "#/definitions/" {
-        // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use
-        // a plain reference.
-        if let Some(metadata) = schema.pointer_mut("/properties/metadata") {
-            *metadata = json!({"$ref": format!("{references}{META}")});
-        }
-    }
+    let kinds = vec![kind.group_version_kind()];
+    schema.set("x-kubernetes-group-version-kind", kinds);
     schema
 }
 
@@ -200,12 +164,9 @@ fn meta_schema() -> Value {
     })
 }
 
-fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, answer: &dyn Fn(&mut Value)) {
-    let root = if kind.group.is_empty() {
-        format!("/api/{}", kind.version)
-    } else {
-        format!("/apis/{}/{}", kind.group, kind.version)
-    };
+/// Adds the operations on a kind's objects to an `OpenAPI` document. `response` describes their answer 200.
+fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, response: &Value) {
+    let root = format!("/{}", kind.api_path());
     let scope = if kind.namespaced {
         "/namespaces/{namespace}"
     } else {
@@ -220,14 +181,12 @@ fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, answer: &dyn Fn(&mut V
                        "type": "string", "uniqueItems": true})
             })
             .collect();
-        let mut operation = json!({
+        json!({
             "parameters": parameters,
+            "responses": {"200": response},
             "x-kubernetes-action": action,
-            "x-kubernetes-group-version-kind":
-                {"group": kind.group, "version": kind.version, "kind": kind.kind},
-        });
-        answer(&mut operation);
-        operation
+            "x-kubernetes-group-version-kind": kind.group_version_kind(),
+        })
     };
     let write = ["dryRun", "fieldManager", "fieldValidation"];
     paths.insert(
@@ -240,10 +199,8 @@ fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, answer: &dyn Fn(&mut V
         }),
     );
     if kind.namespaced {
-        paths.insert(
-            format!("{root}/{}", kind.plural),
-            json!({"get": operation("list", &[])}),
-        );
+        let all_namespaces = format!("{root}/{}", kind.plural);
+        paths.insert(all_namespaces, json!({"get": operation("list", &[])}));
     }
     paths.insert(
         collection,

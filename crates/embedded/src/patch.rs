@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{
     kind::{BuiltIn, Kind, Traits},
     refusal::{FieldError, Refusal},
+    value::{ValueExt as _, join_path},
 };
 
 /// Maximum depth of nesting in a patch: the same as of any JSON document that is read.
@@ -45,10 +46,12 @@ impl Patch {
                 .map_err(|error| Refusal::bad_request(format!("error decoding patch: {error}"))),
             "application/merge-patch+json" => object().map(Self::Merge),
             "application/strategic-merge-patch+json" => object().map(Self::Strategic),
-            "application/apply-patch+yaml" | "application/apply-patch+cbor" => Err(unsupported(
-                "server-side apply is not served by the embedded API: apply without --server-side, or send application/merge-patch+json",
-            )),
-            other => Err(unsupported(&format!(
+            "application/apply-patch+yaml" | "application/apply-patch+cbor" => {
+                Err(Refusal::unsupported_media(
+                    "server-side apply is not served by the embedded API: apply without --server-side, or send application/merge-patch+json",
+                ))
+            }
+            other => Err(Refusal::unsupported_media(&format!(
                 "the body of the request was in an unknown format ({other:?}) - accepted media types include: application/json-patch+json, application/merge-patch+json, application/strategic-merge-patch+json"
             ))),
         }
@@ -62,15 +65,10 @@ impl Patch {
     pub fn apply(&self, kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
         match self {
             Self::Json(patch) => json_patch::patch(object, patch).map_err(|error| {
-                let mut refusal = Refusal::plain(
-                    422,
-                    "Invalid",
-                    "the server rejected our request due to an error in our request",
-                );
-                refusal.details = Some(Box::new(json!({
-                    "causes": [{"reason": "UnexpectedServerResponse", "message": error.to_string()}],
-                })));
-                refusal
+                let cause =
+                    json!({"reason": "UnexpectedServerResponse", "message": error.to_string()});
+                let message = "the server rejected our request due to an error in our request";
+                Refusal::plain(422, "Invalid", message).with_details(json!({"causes": [cause]}))
             }),
             Self::Merge(patch) => {
                 json_patch::merge(object, patch);
@@ -78,7 +76,7 @@ impl Patch {
             }
             Self::Strategic(patch) => {
                 let Traits::BuiltIn(built_in) = kind.traits else {
-                    return Err(unsupported(
+                    return Err(Refusal::unsupported_media(
                         "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, application/merge-patch+json",
                     ));
                 };
@@ -88,10 +86,6 @@ impl Patch {
             }
         }
     }
-}
-
-fn unsupported(message: &str) -> Refusal {
-    Refusal::plain(415, "UnsupportedMediaType", message)
 }
 
 /// Method by which a strategic merge patch merges a list.
@@ -113,6 +107,7 @@ fn strategy(built_in: BuiltIn, path: &str) -> Lists {
     }
 }
 
+/// Applies a strategic merge patch to `target`, which is the value at the path `at` in an object.
 fn merge(
     built_in: BuiltIn,
     at: &str,
@@ -156,6 +151,7 @@ fn merge(
     Ok(())
 }
 
+/// Applies one field of a strategic merge patch to `map`, which is the value at the path `at` in an object.
 fn merge_field(
     built_in: BuiltIn,
     at: &str,
@@ -176,11 +172,7 @@ fn merge_field(
     if name.starts_with('$') {
         return Ok(());
     }
-    let below = if at.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{at}.{name}")
-    };
+    let below = join_path(at, name);
     match change {
         Value::Null => {
             map.remove(name);
@@ -200,6 +192,7 @@ fn merge_field(
     Ok(())
 }
 
+/// Merges the `items` of a strategic merge patch into `target`, which is the list at `path` in an object.
 fn merge_list(
     built_in: BuiltIn,
     path: &str,
@@ -221,32 +214,23 @@ fn merge_list(
             }
         }
         Lists::By(key) => {
-            if items
-                .iter()
-                .any(|item| item.get("$patch") == Some(&json!("replace")))
-            {
+            let is_replace = |item: &Value| item.text("$patch") == "replace";
+            if items.iter().any(is_replace) {
                 list.clear();
             }
-            for item in items {
-                let directive = item.get("$patch").and_then(Value::as_str);
-                if directive == Some("replace") {
-                    continue;
-                }
+            for item in items.iter().filter(|item| !is_replace(item)) {
                 let wanted = item.get(key).ok_or_else(|| {
                     format!("map: {item} does not contain declared merge key: {key}")
                 })?;
-                let at = list.iter().position(|found| found.get(key) == Some(wanted));
-                match (at, directive) {
-                    (Some(at), Some("delete")) => {
-                        list.remove(at);
+                let index = list.iter().position(|old| old.get(key) == Some(wanted));
+                if item.text("$patch") == "delete" {
+                    if let Some(index) = index {
+                        list.remove(index);
                     }
-                    (None, Some("delete")) => {}
-                    (Some(at), _) => {
-                        if let Some(found) = list.get_mut(at) {
-                            merge(built_in, path, found, item, depth.saturating_add(1))?;
-                        }
-                    }
-                    (None, _) => list.push(item.clone()),
+                } else if let Some(old) = index.and_then(|index| list.get_mut(index)) {
+                    merge(built_in, path, old, item, depth.saturating_add(1))?;
+                } else {
+                    list.push(item.clone());
                 }
             }
         }

@@ -72,145 +72,105 @@ const ROLE: Fields = &[
     (1, "metadata", Form::Message(METADATA)),
     (2, "rules", Form::Messages(RULES)),
 ];
+const SUBJECT: Fields = &[
+    (1, "kind", Form::Text),
+    (2, "apiGroup", Form::Text),
+    (3, "name", Form::Text),
+    (4, "namespace", Form::Text),
+];
+const ROLE_REF: Fields = &[
+    (1, "apiGroup", Form::Text),
+    (2, "kind", Form::Text),
+    (3, "name", Form::Text),
+];
 const BINDING: Fields = &[
     (1, "metadata", Form::Message(METADATA)),
-    (
-        2,
-        "subjects",
-        Form::Messages(&[
-            (1, "kind", Form::Text),
-            (2, "apiGroup", Form::Text),
-            (3, "name", Form::Text),
-            (4, "namespace", Form::Text),
-        ]),
-    ),
-    (
-        3,
-        "roleRef",
-        Form::Message(&[
-            (1, "apiGroup", Form::Text),
-            (2, "kind", Form::Text),
-            (3, "name", Form::Text),
-        ]),
-    ),
+    (2, "subjects", Form::Messages(SUBJECT)),
+    (3, "roleRef", Form::Message(ROLE_REF)),
+];
+const EVENT_SOURCE: Fields = &[(1, "component", Form::Text), (2, "host", Form::Text)];
+const EVENT_SERIES: Fields = &[
+    (1, "count", Form::Number),
+    (2, "lastObservedTime", Form::Time),
 ];
 const EVENT: Fields = &[
     (1, "metadata", Form::Message(METADATA)),
     (2, "involvedObject", Form::Message(REFERENCE)),
     (3, "reason", Form::Text),
     (4, "message", Form::Text),
-    (
-        5,
-        "source",
-        Form::Message(&[(1, "component", Form::Text), (2, "host", Form::Text)]),
-    ),
+    (5, "source", Form::Message(EVENT_SOURCE)),
     (6, "firstTimestamp", Form::Time),
     (7, "lastTimestamp", Form::Time),
     (8, "count", Form::Number),
     (9, "type", Form::Text),
     (10, "eventTime", Form::Time),
-    (
-        11,
-        "series",
-        Form::Message(&[
-            (1, "count", Form::Number),
-            (2, "lastObservedTime", Form::Time),
-        ]),
-    ),
+    (11, "series", Form::Message(EVENT_SERIES)),
     (12, "action", Form::Text),
     (13, "related", Form::Message(REFERENCE)),
     (14, "reportingComponent", Form::Text),
     (15, "reportingInstance", Form::Text),
 ];
-
-/// Fields of each Kubernetes object that can be read from protobuf, by `apiVersion` and `kind`.
-const MESSAGES: &[(&str, &str, Fields)] = &[
-    (
-        "v1",
-        "Namespace",
-        &[
-            (1, "metadata", Form::Message(METADATA)),
-            (2, "spec", Form::Message(&[(1, "finalizers", Form::Texts)])),
-            (3, "status", Form::Message(&[(1, "phase", Form::Text)])),
-        ],
-    ),
-    (
-        "v1",
-        "ConfigMap",
-        &[
-            (1, "metadata", Form::Message(METADATA)),
-            (2, "data", Form::TextMap),
-            (3, "binaryData", Form::BytesMap),
-            (4, "immutable", Form::Flag),
-        ],
-    ),
-    (
-        "v1",
-        "Secret",
-        &[
-            (1, "metadata", Form::Message(METADATA)),
-            (2, "data", Form::BytesMap),
-            (3, "type", Form::Text),
-            (4, "stringData", Form::TextMap),
-            (5, "immutable", Form::Flag),
-        ],
-    ),
-    (
-        "v1",
-        "ServiceAccount",
-        &[
-            (1, "metadata", Form::Message(METADATA)),
-            (2, "secrets", Form::Messages(REFERENCE)),
-            (
-                3,
-                "imagePullSecrets",
-                Form::Messages(&[(1, "name", Form::Text)]),
-            ),
-            (4, "automountServiceAccountToken", Form::Flag),
-        ],
-    ),
-    ("v1", "Event", EVENT),
-    (
-        "coordination.k8s.io/v1",
-        "Lease",
-        &[
-            (1, "metadata", Form::Message(METADATA)),
-            (
-                2,
-                "spec",
-                Form::Message(&[
-                    (1, "holderIdentity", Form::Text),
-                    (2, "leaseDurationSeconds", Form::Number),
-                    (3, "acquireTime", Form::Time),
-                    (4, "renewTime", Form::Time),
-                    (5, "leaseTransitions", Form::Number),
-                    (6, "strategy", Form::Text),
-                    (7, "preferredHolder", Form::Text),
-                ]),
-            ),
-        ],
-    ),
-    ("rbac.authorization.k8s.io/v1", "Role", ROLE),
-    ("rbac.authorization.k8s.io/v1", "ClusterRole", ROLE),
-    ("rbac.authorization.k8s.io/v1", "RoleBinding", BINDING),
-    (
-        "rbac.authorization.k8s.io/v1",
-        "ClusterRoleBinding",
-        BINDING,
-    ),
-    ("meta.k8s.io/v1", "DeleteOptions", DELETE_OPTIONS),
-    ("v1", "DeleteOptions", DELETE_OPTIONS),
+const NAMESPACE: Fields = &[
+    (1, "metadata", Form::Message(METADATA)),
+    (2, "spec", Form::Message(&[(1, "finalizers", Form::Texts)])),
+    (3, "status", Form::Message(&[(1, "phase", Form::Text)])),
 ];
+const CONFIG_MAP: Fields = &[
+    (1, "metadata", Form::Message(METADATA)),
+    (2, "data", Form::TextMap),
+    (3, "binaryData", Form::BytesMap),
+    (4, "immutable", Form::Flag),
+];
+const SECRET: Fields = &[
+    (1, "metadata", Form::Message(METADATA)),
+    (2, "data", Form::BytesMap),
+    (3, "type", Form::Text),
+    (4, "stringData", Form::TextMap),
+    (5, "immutable", Form::Flag),
+];
+const LOCAL_REFERENCE: Fields = &[(1, "name", Form::Text)];
+const SERVICE_ACCOUNT: Fields = &[
+    (1, "metadata", Form::Message(METADATA)),
+    (2, "secrets", Form::Messages(REFERENCE)),
+    (3, "imagePullSecrets", Form::Messages(LOCAL_REFERENCE)),
+    (4, "automountServiceAccountToken", Form::Flag),
+];
+const LEASE_SPEC: Fields = &[
+    (1, "holderIdentity", Form::Text),
+    (2, "leaseDurationSeconds", Form::Number),
+    (3, "acquireTime", Form::Time),
+    (4, "renewTime", Form::Time),
+    (5, "leaseTransitions", Form::Number),
+    (6, "strategy", Form::Text),
+    (7, "preferredHolder", Form::Text),
+];
+const LEASE: Fields = &[
+    (1, "metadata", Form::Message(METADATA)),
+    (2, "spec", Form::Message(LEASE_SPEC)),
+];
+const PRECONDITIONS: Fields = &[(1, "uid", Form::Text), (2, "resourceVersion", Form::Text)];
 const DELETE_OPTIONS: Fields = &[
     (1, "gracePeriodSeconds", Form::Number),
-    (
-        2,
-        "preconditions",
-        Form::Message(&[(1, "uid", Form::Text), (2, "resourceVersion", Form::Text)]),
-    ),
+    (2, "preconditions", Form::Message(PRECONDITIONS)),
     (4, "propagationPolicy", Form::Text),
     (5, "dryRun", Form::Texts),
 ];
+
+/// Returns the protobuf fields of a kind, or `None` if it can't be read from protobuf.
+fn fields_of(api_version: &str, kind: &str) -> Option<Fields> {
+    Some(match (api_version, kind) {
+        ("v1", "Namespace") => NAMESPACE,
+        ("v1", "ConfigMap") => CONFIG_MAP,
+        ("v1", "Secret") => SECRET,
+        ("v1", "ServiceAccount") => SERVICE_ACCOUNT,
+        ("v1", "Event") => EVENT,
+        ("coordination.k8s.io/v1", "Lease") => LEASE,
+        ("rbac.authorization.k8s.io/v1", "Role" | "ClusterRole") => ROLE,
+        ("rbac.authorization.k8s.io/v1", "RoleBinding" | "ClusterRoleBinding") => BINDING,
+        ("meta.k8s.io/v1" | "v1", "DeleteOptions") => DELETE_OPTIONS,
+        _ => return None,
+    })
+}
 
 /// Converts a request's body from protobuf to JSON. Returns `None` if it is broken, or of a kind that can't be
 /// read.
@@ -218,8 +178,8 @@ pub(super) fn decode(body: &[u8]) -> Option<Value> {
     let mut rest = body.strip_prefix(MAGIC)?;
     let (mut api_version, mut kind, mut raw) = (String::new(), String::new(), &[][..]);
     while !rest.is_empty() {
-        match (field(&mut rest)?, raw.is_empty()) {
-            ((1, Wire::Bytes(mut meta)), _) => {
+        match field(&mut rest)? {
+            (1, Wire::Bytes(mut meta)) => {
                 while !meta.is_empty() {
                     match field(&mut meta)? {
                         (1, Wire::Bytes(text)) => api_version = utf8(text)?,
@@ -228,14 +188,11 @@ pub(super) fn decode(body: &[u8]) -> Option<Value> {
                     }
                 }
             }
-            ((2, Wire::Bytes(bytes)), true) => raw = bytes,
+            (2, Wire::Bytes(bytes)) if raw.is_empty() => raw = bytes,
             _ => {}
         }
     }
-    let (_, _, fields) = MESSAGES
-        .iter()
-        .find(|(version, name, _)| *version == api_version && *name == kind)?;
-    let mut object = message(fields, raw, 0)?;
+    let mut object = message(fields_of(&api_version, &kind)?, raw, 0)?;
     object.insert("apiVersion".to_owned(), json!(api_version));
     object.insert("kind".to_owned(), json!(kind));
     Some(Value::Object(object))
@@ -253,10 +210,9 @@ fn message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<String, 
     let mut map = Map::new();
     while !rest.is_empty() {
         let (number, wire) = field(&mut rest)?;
-        let Some((_, name, form)) = fields.iter().find(|(known, _, _)| *known == number) else {
-            continue;
-        };
-        add(&mut map, name, *form, &wire, depth)?;
+        if let Some((_, name, form)) = fields.iter().find(|(known, _, _)| *known == number) {
+            add(&mut map, name, *form, &wire, depth)?;
+        }
     }
     Some(map)
 }
@@ -407,12 +363,9 @@ mod tests {
     #[test]
     fn a_secret_as_kubectl_sends_it() {
         let entry = [bytes_field(1, b"key"), bytes_field(2, b"\x00\xff")].concat();
-        let metadata = [
-            bytes_field(1, b"s"),
-            bytes_field(2, b""),
-            bytes_field(8, b""),
-        ]
-        .concat();
+        // Go also writes the fields that are absent: here `generateName` and `creationTimestamp`.
+        let absent = [bytes_field(2, b""), bytes_field(8, b"")].concat();
+        let metadata = [bytes_field(1, b"s"), absent].concat();
         let raw = [
             bytes_field(1, &metadata),
             bytes_field(2, &entry),

@@ -5,11 +5,11 @@
 
 mod field;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 pub(super) use self::field::go_value;
 pub use self::field::{Fault, FieldError};
-use super::kind::Kind;
+use super::{kind::Kind, value::ValueExt as _};
 
 /// The text with which the API server's router answers an unknown path.
 const NO_PAGE: &str = "404 page not found";
@@ -40,20 +40,48 @@ impl Refusal {
         }
     }
 
-    fn about_object(mut self, kind: &Kind, name: &str, more: Value) -> Self {
-        let mut details = Map::new();
-        if !name.is_empty() {
-            details.insert("name".to_owned(), json!(name));
-        }
-        if !kind.group.is_empty() {
-            details.insert("group".to_owned(), json!(kind.group));
-        }
-        details.insert("kind".to_owned(), json!(kind.plural));
-        if let Value::Object(more) = more {
-            details.extend(more);
-        }
-        self.details = Some(Box::new(Value::Object(details)));
+    pub(super) fn with_details(mut self, details: Value) -> Self {
+        self.details = Some(Box::new(details));
         self
+    }
+
+    /// Names the object that was refused in the `details`. Empty texts are left out.
+    fn about(self, group: &str, kind: &str, name: &str) -> Self {
+        let fields = [("name", name), ("group", group), ("kind", kind)].into_iter();
+        self.with_details(fields.filter(|(_, value)| !value.is_empty()).collect())
+    }
+
+    /// Adds `causes` to the `details` that name the object, unless they are null.
+    fn with_causes(mut self, causes: Value) -> Self {
+        if let Some(details) = &mut self.details
+            && !causes.is_null()
+        {
+            details.set("causes", causes);
+        }
+        self
+    }
+
+    /// Creates a 400: the body can't be decoded as an object of this kind.
+    pub(super) fn undecodable(kind: &Kind, why: &str) -> Self {
+        let Kind { kind, version, .. } = kind;
+        let message = format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}");
+        Self::bad_request(message)
+    }
+
+    pub(super) fn unsupported_media(message: &str) -> Self {
+        Self::plain(415, "UnsupportedMediaType", message)
+    }
+
+    /// Creates the 429 of a real server's priority and fairness, with a `Retry-After` of `seconds`.
+    pub(super) fn too_many_requests(seconds: u64) -> Self {
+        let message = "Too many requests, please try again later.";
+        Self::plain(429, "TooManyRequests", message)
+            .with_details(json!({"retryAfterSeconds": seconds}))
+    }
+
+    pub(super) fn internal(why: &str) -> Self {
+        let message = format!("Internal error occurred: {why}");
+        Self::plain(500, "InternalError", message)
     }
 
     /// Creates a 400: the request can't be understood.
@@ -66,80 +94,61 @@ impl Refusal {
     #[must_use]
     pub fn not_found(kind: &Kind, name: &str) -> Self {
         let message = format!("{} {name:?} not found", kind.qualified());
-        Self::plain(404, "NotFound", message).about_object(kind, name, Value::Null)
+        Self::plain(404, "NotFound", message).about(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 404: the namespace for a new object doesn't exist.
     #[must_use]
     pub fn no_namespace(namespace: &str) -> Self {
-        let mut refusal = Self::plain(
-            404,
-            "NotFound",
-            format!("namespaces {namespace:?} not found"),
-        );
-        refusal.details = Some(Box::new(json!({"name": namespace, "kind": "namespaces"})));
-        refusal
+        let message = format!("namespaces {namespace:?} not found");
+        Self::plain(404, "NotFound", message)
+            .with_details(json!({"name": namespace, "kind": "namespaces"}))
     }
 
     /// Creates a 409: an object with this name exists already.
     #[must_use]
     pub fn already_exists(kind: &Kind, name: &str) -> Self {
         let message = format!("{} {name:?} already exists", kind.qualified());
-        Self::plain(409, "AlreadyExists", message).about_object(kind, name, Value::Null)
+        Self::plain(409, "AlreadyExists", message).about(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 409: a precondition of the change does not hold.
     #[must_use]
     pub fn conflict(kind: &Kind, name: &str, why: &str) -> Self {
-        let message = format!(
-            "Operation cannot be fulfilled on {} {name:?}: {why}",
-            kind.qualified()
-        );
-        Self::plain(409, "Conflict", message).about_object(kind, name, Value::Null)
+        let resource = kind.qualified();
+        let message = format!("Operation cannot be fulfilled on {resource} {name:?}: {why}");
+        Self::plain(409, "Conflict", message).about(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 409: a precondition of a deletion does not hold. This message names the kind, not the resource.
     #[must_use]
     pub fn precondition(kind: &Kind, name: &str, why: &str) -> Self {
-        let message = format!(
-            "Operation cannot be fulfilled on {} {name:?}: {why}",
-            kind.qualified_kind()
-        );
-        Self::plain(409, "Conflict", message).about_object(kind, name, json!({"kind": kind.kind}))
+        let qualified = kind.qualified_kind();
+        let message = format!("Operation cannot be fulfilled on {qualified} {name:?}: {why}");
+        Self::plain(409, "Conflict", message).about(&kind.group, &kind.kind, name)
     }
 
     /// Creates a 409: the `resourceVersion` of the change is not the latest.
     #[must_use]
     pub fn modified(kind: &Kind, name: &str) -> Self {
-        Self::conflict(
-            kind,
-            name,
-            "the object has been modified; please apply your changes to the latest version and try again",
-        )
+        let why = "the object has been modified; please apply your changes to the latest version and try again";
+        Self::conflict(kind, name, why)
     }
 
     /// Creates a 403: the request is not allowed for this object. `causes` may be null.
     #[must_use]
     pub fn forbidden(kind: &Kind, name: &str, why: &str, causes: &Value) -> Self {
         let message = format!("{} {name:?} is forbidden: {why}", kind.qualified());
-        let more = if causes.is_null() {
-            Value::Null
-        } else {
-            json!({"causes": causes})
-        };
-        Self::plain(403, "Forbidden", message).about_object(kind, name, more)
+        Self::plain(403, "Forbidden", message)
+            .about(&kind.group, &kind.plural, name)
+            .with_causes(causes.clone())
     }
 
     /// Creates a 422: fields of the object are invalid.
     #[must_use]
     pub fn invalid(kind: &Kind, name: &str, errors: &[FieldError]) -> Self {
-        Self::invalid_as(
-            &kind.qualified_kind(),
-            &kind.group,
-            &kind.kind,
-            name,
-            errors,
-        )
+        let qualified = kind.qualified_kind();
+        Self::invalid_as(&qualified, &kind.group, &kind.kind, name, errors)
     }
 
     /// Creates a 422 as [`Refusal::invalid`] does, for an object whose kind is known only by the name in the
@@ -152,28 +161,16 @@ impl Refusal {
         name: &str,
         errors: &[FieldError],
     ) -> Self {
-        let shown: Vec<String> = errors
-            .iter()
-            .map(|error| format!("{}: {}", error.path, error.body))
-            .collect();
-        let all = match shown.as_slice() {
-            [one] => one.clone(),
-            many => format!("[{}]", many.join(", ")),
+        let describe = |error: &FieldError| format!("{}: {}", error.path, error.body);
+        let descriptions: Vec<String> = errors.iter().map(describe).collect();
+        let why = match descriptions.as_slice() {
+            [single] => single.clone(),
+            several => format!("[{}]", several.join(", ")),
         };
-        let mut details = Map::new();
-        for (key, value) in [("name", name), ("group", group), ("kind", kind)] {
-            if !value.is_empty() {
-                details.insert(key.to_owned(), json!(value));
-            }
-        }
-        let causes: Vec<Value> = errors.iter().map(FieldError::cause).collect();
-        details.insert("causes".to_owned(), Value::Array(causes));
-        Self {
-            code: 422,
-            reason: "Invalid",
-            message: format!("{qualified} {name:?} is invalid: {all}"),
-            details: Some(Box::new(Value::Object(details))),
-        }
+        let message = format!("{qualified} {name:?} is invalid: {why}");
+        Self::plain(422, "Invalid", message)
+            .about(group, kind, name)
+            .with_causes(errors.iter().map(FieldError::cause).collect())
     }
 
     /// Creates a 404: the router knows no such path. The answer is plain text.
@@ -187,11 +184,8 @@ impl Refusal {
     #[must_use]
     pub fn no_resource(group: &str) -> Self {
         if group.is_empty() {
-            Self::plain(
-                404,
-                "NotFound",
-                "the server could not find the requested resource",
-            )
+            let message = "the server could not find the requested resource";
+            Self::plain(404, "NotFound", message)
         } else {
             Self::no_page()
         }
@@ -200,7 +194,7 @@ impl Refusal {
     /// Creates a 404: the objects of a kind don't have this subresource.
     #[must_use]
     pub fn no_part(kind: &Kind, name: &str) -> Self {
-        Self::no_resource("").about_object(kind, name, Value::Null)
+        Self::no_resource("").about(&kind.group, &kind.plural, name)
     }
 
     /// Returns the error answer as plain text, or `None` if it is a `Status`.
@@ -212,62 +206,43 @@ impl Refusal {
     /// Creates a 422: a field of the request's options, such as `DeleteOptions`, is invalid.
     #[must_use]
     pub fn bad_option(options: &str, error: FieldError) -> Self {
-        Self::invalid_as(
-            &format!("{options}.meta.k8s.io"),
-            "meta.k8s.io",
-            options,
-            "",
-            &[error],
-        )
+        let qualified = format!("{options}.meta.k8s.io");
+        Self::invalid_as(&qualified, "meta.k8s.io", options, "", &[error])
     }
 
     /// Creates a 405: the resource doesn't support the verb.
     #[must_use]
     pub fn method_not_allowed() -> Self {
-        Self::plain(
-            405,
-            "MethodNotAllowed",
-            "the server does not allow this method on the requested resource",
-        )
+        let message = "the server does not allow this method on the requested resource";
+        Self::plain(405, "MethodNotAllowed", message)
     }
 
     /// Creates a 410: a watch asks for the changes since the `resourceVersion` `asked`, which are not in the
     /// history any more. `oldest` is the first version from which a watch can begin.
     #[must_use]
     pub fn too_old(asked: u64, oldest: u64) -> Self {
-        Self::plain(
-            410,
-            "Expired",
-            format!("too old resource version: {asked} ({oldest})"),
-        )
+        let message = format!("too old resource version: {asked} ({oldest})");
+        Self::plain(410, "Expired", message)
     }
 
     /// Creates a 410: the list to which a continue token belongs is not in the history any more, so the client must
     /// begin its list anew.
     #[must_use]
     pub fn continue_expired() -> Self {
-        Self::plain(
-            410,
-            "Expired",
-            "The provided continue parameter is too old to display a consistent list result. You \
-             can start a new list without the continue parameter.",
-        )
+        let message = "The provided continue parameter is too old to display a consistent list \
+                       result. You can start a new list without the continue parameter.";
+        Self::plain(410, "Expired", message)
     }
 
     /// Creates a 504: the request asks for the `resourceVersion` `asked`, which is newer than any that exists. The
     /// client may try again after a second.
     #[must_use]
     pub fn too_large(asked: u64, current: u64) -> Self {
-        let mut refusal = Self::plain(
-            504,
-            "Timeout",
-            format!("Timeout: Too large resource version: {asked}, current: {current}"),
-        );
-        refusal.details = Some(Box::new(json!({
+        let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
+        Self::plain(504, "Timeout", message).with_details(json!({
             "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
             "retryAfterSeconds": 1,
-        })));
-        refusal
+        }))
     }
 
     /// Returns after how many seconds to try again, or `None` if the refusal doesn't say.
@@ -287,11 +262,11 @@ impl Refusal {
             "message": self.message,
             "code": self.code,
         });
-        if let (false, Some(status)) = (self.reason.is_empty(), status.as_object_mut()) {
-            status.insert("reason".to_owned(), json!(self.reason));
+        if !self.reason.is_empty() {
+            status.set("reason", self.reason);
         }
-        if let (Some(details), Some(status)) = (&self.details, status.as_object_mut()) {
-            status.insert("details".to_owned(), (**details).clone());
+        if let Some(details) = self.details.clone() {
+            status.set("details", *details);
         }
         status
     }

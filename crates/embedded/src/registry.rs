@@ -6,7 +6,8 @@ use super::{builtin, kind::Kind};
 
 #[derive(Clone, Debug)]
 pub(super) struct Registry {
-    kinds: BTreeMap<(String, String, String), Arc<Kind>>,
+    /// The key is the group, the version and the plural name.
+    kinds: BTreeMap<[String; 3], Arc<Kind>>,
     epoch: u64,
 }
 
@@ -25,11 +26,7 @@ impl Registry {
     }
 
     fn insert(&mut self, kind: Kind) {
-        let key = (
-            kind.group.clone(),
-            kind.version.clone(),
-            kind.plural.clone(),
-        );
+        let key = [&kind.group, &kind.version, &kind.plural].map(String::clone);
         self.kinds.insert(key, Arc::new(kind));
     }
 
@@ -52,13 +49,23 @@ impl Registry {
     /// Returns the kind for one version of a resource, if it is served.
     #[must_use]
     pub(super) fn get(&self, group: &str, version: &str, plural: &str) -> Option<&Arc<Kind>> {
-        let key = (group.to_owned(), version.to_owned(), plural.to_owned());
-        self.kinds.get(&key)
+        self.kinds.get(&[group, version, plural].map(str::to_owned))
+    }
+
+    /// Returns any version of the resource `plural.group`.
+    pub(super) fn by_resource(&self, resource: &str) -> Option<&Arc<Kind>> {
+        self.iter().find(|kind| &*kind.shelf == resource)
     }
 
     /// Returns all kinds, ordered by group, version and plural name.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Kind>> {
         self.kinds.values()
+    }
+
+    /// Returns the kinds of one version of an API group.
+    pub(super) fn kinds_in(&self, group: &str, version: &str) -> impl Iterator<Item = &Kind> {
+        let kinds = self.iter().map(Arc::as_ref);
+        kinds.filter(move |kind| kind.group == group && kind.version == version)
     }
 
     /// Returns each resource once, in any of its versions. That is enough to find all stored objects, because the
@@ -72,11 +79,5 @@ impl Registry {
                 .or_insert_with(|| Arc::clone(kind));
         }
         seen.into_values().collect()
-    }
-}
-
-impl Default for Registry {
-    fn default() -> Self {
-        Self::new()
     }
 }

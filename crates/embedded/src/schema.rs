@@ -17,8 +17,12 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use self::rules::Rule;
+use self::{
+    parse::{Form, NodePosition},
+    rules::Rule,
+};
 use super::refusal::FieldError;
+use base::with_names;
 
 /// Maximum depth of nesting in a schema. Deeper schemas are refused, so that every walk over a schema is bounded.
 const MAX_DEPTH: usize = 64;
@@ -40,8 +44,7 @@ pub(super) struct Schema {
     additional: Additional,
     items: Option<Box<Self>>,
     default: Option<Box<Value>>,
-    /// Bounds of the value, such as `minimum`; `None` for most nodes. They are boxed to keep a node without bounds
-    /// small.
+    /// Bounds such as `minimum`. Most nodes have none, so they are boxed to keep a node small.
     bounds: Option<Box<Bounds>>,
     list: List,
     rules: Vec<Rule>,
@@ -49,18 +52,14 @@ pub(super) struct Schema {
     ruled: RuleKinds,
 }
 
-/// Kinds of CEL rules at or below a node of a CRD's schema: none, plain ones, or some that compare the new value with
-/// the old one.
+/// Kinds of CEL rules at or below a node of a CRD's schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum RuleKinds {
-    /// There are no CEL rules.
     #[default]
     Not,
-    /// There are CEL rules, and all of them look only at the new value. If a write doesn't change the value, they
-    /// needn't run, because they have accepted it before.
+    /// All rules look only at the new value. They needn't run for an unchanged one, which they have accepted before.
     Values,
-    /// There are CEL rules, and some of them compare the new value with the old one. These must run even if a write
-    /// doesn't change the value.
+    /// Some rules compare the new value with the old one. These must run even for an unchanged value.
     Transitions,
 }
 
@@ -82,15 +81,17 @@ enum List {
     Map(Vec<String>),
 }
 
-/// The JSON types of `OpenAPI`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Json {
-    Object,
-    Array,
-    String,
-    Integer,
-    Number,
-    Boolean,
+with_names! {
+    /// The JSON types of `OpenAPI`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    enum Json: name {
+        Object = "object",
+        Array = "array",
+        String = "string",
+        Integer = "integer",
+        Number = "number",
+        Boolean = "boolean",
+    }
 }
 
 #[derive(Debug, Default)]
@@ -125,54 +126,23 @@ struct Range {
     max: Option<u64>,
 }
 
-impl Json {
-    const ALL: [(&'static str, Self); 6] = [
-        ("object", Self::Object),
-        ("array", Self::Array),
-        ("string", Self::String),
-        ("integer", Self::Integer),
-        ("number", Self::Number),
-        ("boolean", Self::Boolean),
-    ];
-
-    fn parse(name: &str) -> Option<Self> {
-        Self::ALL
-            .iter()
-            .find_map(|(text, kind)| (*text == name).then_some(*kind))
-    }
-
-    const fn name(self) -> &'static str {
+impl Additional {
+    fn schema(&self) -> Option<&Schema> {
         match self {
-            Self::Object => "object",
-            Self::Array => "array",
-            Self::String => "string",
-            Self::Integer => "integer",
-            Self::Number => "number",
-            Self::Boolean => "boolean",
+            Self::Each(schema) => Some(schema),
+            Self::None | Self::Any => None,
         }
     }
 }
 
 impl Schema {
-    /// Returns a schema that accepts anything.
-    #[must_use]
-    pub(super) fn anything() -> Self {
-        Self {
-            preserve: true,
-            ..Self::default()
-        }
-    }
-
     /// Reads an `OpenAPI` schema. `path` is its place in the CRD, for messages.
     ///
     /// # Errors
     /// The schema is unusable. Each error has the path of a wrong field.
     pub(super) fn parse(raw: &Value, path: &str) -> Result<Self, Vec<FieldError>> {
         let mut errors = Vec::new();
-        let position = parse::NodePosition {
-            depth: 0,
-            form: parse::Form::Structural,
-        };
+        let position = NodePosition::root(Form::Structural);
         let schema = parse::node(raw, path, position, &mut errors);
         if errors.is_empty() {
             Ok(schema)
@@ -185,11 +155,7 @@ impl Schema {
     /// that must be refused, and not all of its nodes name their type.
     #[must_use]
     pub(super) fn generated(raw: &Value) -> Self {
-        let position = parse::NodePosition {
-            depth: 0,
-            form: parse::Form::Loose,
-        };
-        parse::node(raw, "", position, &mut Vec::new())
+        parse::node(raw, "", NodePosition::root(Form::Loose), &mut Vec::new())
     }
 
     /// Returns the schema of the field `name`, if this schema declares the field.
@@ -198,23 +164,15 @@ impl Schema {
         self.properties.get(name)
     }
 
+    /// Returns the schema that the field `name` must fulfil: its own, or else that of `additionalProperties`.
+    fn field_schema(&self, name: &str) -> Option<&Self> {
+        self.property(name).or_else(|| self.additional.schema())
+    }
+
     /// Returns whether there is a CEL rule at this node or anywhere below it.
     #[must_use]
     pub(super) const fn has_rules(&self) -> bool {
         !matches!(self.ruled, RuleKinds::Not)
-    }
-
-    fn bounds(&self) -> Option<&Bounds> {
-        self.bounds.as_deref()
-    }
-}
-
-/// Returns the path of the field `name` below `path`.
-fn join(path: &str, name: &str) -> String {
-    if path.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{path}.{name}")
     }
 }
 

@@ -5,7 +5,9 @@ use serde_json::Value;
 use super::{
     jsonpath::JsonPath,
     kind::{BuiltIn, Kind, Traits},
+    names,
     refusal::Refusal,
+    value::ValueExt as _,
 };
 
 /// Selects the objects of a list, a watch or the deletion of a collection.
@@ -31,17 +33,28 @@ struct FieldRule {
 }
 
 impl Selector {
-    /// Parses a label selector and a field selector for a kind. Empty texts select everything.
+    /// Parses a label selector and a field selector for a kind. Empty texts select everything. With a `name`, only
+    /// the object of that name is selected.
     ///
     /// # Errors
     /// A selector can't be understood, or names a field by which objects of this kind can't be selected (400).
-    pub(super) fn parse(kind: &Kind, labels: &str, fields: &str) -> Result<Self, Refusal> {
+    pub(super) fn parse(
+        kind: &Kind,
+        name: Option<&str>,
+        labels: &str,
+        fields: &str,
+    ) -> Result<Self, Refusal> {
         let labels = label_rules(labels)
             .map_err(|why| Refusal::bad_request(format!("unable to parse requirement: {why}")))?;
-        let fields = split_escaped(fields)
-            .into_iter()
-            .map(|term| field_rule(kind, &term))
-            .collect::<Result<_, _>>()?;
+        let mut fields = split_escaped(fields)
+            .iter()
+            .map(|term| field_rule(kind, term))
+            .collect::<Result<Vec<_>, _>>()?;
+        fields.extend(name.map(|name| FieldRule {
+            path: JsonPath::fields("metadata.name"),
+            equal: true,
+            value: name.to_owned(),
+        }));
         Ok(Self { labels, fields })
     }
 
@@ -54,24 +67,16 @@ impl Selector {
     /// Returns whether the selector matches an object.
     #[must_use]
     pub(super) fn matches(&self, object: &Value) -> bool {
-        let label = |key: &str| {
-            object
-                .get("metadata")
-                .and_then(|metadata| metadata.get("labels"))
-                .and_then(|labels| labels.get(key))
-                .and_then(Value::as_str)
-        };
-        let labels = self.labels.iter().all(|rule| match rule {
-            LabelRule::In(key, values) => {
-                label(key).is_some_and(|found| values.iter().any(|value| value == found))
-            }
-            LabelRule::NotIn(key, values) => {
-                !label(key).is_some_and(|found| values.iter().any(|value| value == found))
-            }
-            LabelRule::Exists(key) => label(key).is_some(),
-            LabelRule::Absent(key) => label(key).is_none(),
+        let labels = object.field("metadata").field("labels");
+        let has_value_in =
+            |key: &str, values: &[String]| values.iter().any(|value| labels.field(key) == value);
+        let labels_match = self.labels.iter().all(|rule| match rule {
+            LabelRule::In(key, values) => has_value_in(key, values),
+            LabelRule::NotIn(key, values) => !has_value_in(key, values),
+            LabelRule::Exists(key) => labels.field(key).is_string(),
+            LabelRule::Absent(key) => !labels.field(key).is_string(),
         });
-        labels && self.fields.iter().all(|rule| rule.matches(object))
+        labels_match && self.fields.iter().all(|rule| rule.matches(object))
     }
 
     /// Returns the only object name that the selector can match, or `None` if it doesn't select by name.
@@ -81,17 +86,6 @@ impl Selector {
         let mut rules = self.fields.iter();
         let rule = rules.find(|rule| rule.equal && rule.path == name)?;
         Some(&rule.value)
-    }
-
-    /// Narrows the selector to objects with this name.
-    #[must_use]
-    pub(super) fn and_name(mut self, name: &str) -> Self {
-        self.fields.push(FieldRule {
-            path: JsonPath::fields("metadata.name"),
-            equal: true,
-            value: name.to_owned(),
-        });
-        self
     }
 }
 
@@ -107,28 +101,19 @@ impl FieldRule {
 }
 
 fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
-    let (label, equal, value) = term
-        .split_once("!=")
-        .map(|(label, value)| (label, false, value))
-        .or_else(|| {
-            term.split_once("==")
-                .map(|(label, value)| (label, true, value))
-        })
-        .or_else(|| {
-            term.split_once('=')
-                .map(|(label, value)| (label, true, value))
-        })
+    let (label, value) = ["!=", "==", "="]
+        .into_iter()
+        .find_map(|operator| term.split_once(operator))
         .ok_or_else(|| {
-            Refusal::bad_request(format!(
-                "invalid selector: '{term}'; can't understand '{term}'"
-            ))
+            let message = format!("invalid selector: '{term}'; can't understand '{term}'");
+            Refusal::bad_request(message)
         })?;
     let label = label.trim();
     let path = field_path(kind, label)
         .ok_or_else(|| Refusal::bad_request(format!("field label not supported: {label}")))?;
     Ok(FieldRule {
         path,
-        equal,
+        equal: !term.contains("!="),
         value: value.to_owned(),
     })
 }
@@ -139,11 +124,8 @@ fn field_path(kind: &Kind, label: &str) -> Option<JsonPath> {
     if matches!(label, "metadata.name" | "metadata.namespace") {
         return Some(JsonPath::fields(label));
     }
-    if kind
-        .selectable
-        .iter()
-        .any(|path| path.trim_start_matches('.') == label)
-    {
+    let is_label = |path: &String| path.trim_start_matches('.') == label;
+    if kind.selectable.iter().any(is_label) {
         return JsonPath::parse(label).ok();
     }
     let Traits::BuiltIn(built_in) = kind.traits else {
@@ -183,23 +165,16 @@ fn event_path(label: &str) -> Option<&'static str> {
 
 /// Splits a field selector at commas that are not escaped by a backslash.
 fn split_escaped(text: &str) -> Vec<String> {
-    let mut terms = vec![String::new()];
+    let (mut terms, mut term) = (Vec::new(), String::new());
     let mut chars = text.chars();
     while let Some(char) = chars.next() {
         match char {
-            '\\' => {
-                if let (Some(term), Some(next)) = (terms.last_mut(), chars.next()) {
-                    term.push(next);
-                }
-            }
-            ',' => terms.push(String::new()),
-            other => {
-                if let Some(term) = terms.last_mut() {
-                    term.push(other);
-                }
-            }
+            '\\' => term.extend(chars.next()),
+            ',' => terms.push(std::mem::take(&mut term)),
+            other => term.push(other),
         }
     }
+    terms.push(term);
     terms.retain(|term| !term.trim().is_empty());
     terms
 }
@@ -213,14 +188,11 @@ pub fn unreadable(labels: &str) -> Option<String> {
 }
 
 fn label_rules(text: &str) -> Result<Vec<LabelRule>, String> {
-    let mut rules = Vec::new();
-    for term in split_outside_parens(text) {
-        let term = term.trim();
-        if !term.is_empty() {
-            rules.push(label_rule(term)?);
-        }
-    }
-    Ok(rules)
+    let terms = split_outside_parens(text).into_iter().map(str::trim);
+    terms
+        .filter(|term| !term.is_empty())
+        .map(label_rule)
+        .collect()
 }
 
 fn split_outside_parens(text: &str) -> Vec<&str> {
@@ -266,7 +238,7 @@ fn label_rule(term: &str) -> Result<LabelRule, String> {
 
 fn label_key(text: &str) -> Result<String, String> {
     let key = text.trim();
-    match super::names::qualified_name(key).first() {
+    match names::qualified_name(key).first() {
         None => Ok(key.to_owned()),
         Some(why) => Err(format!("key: Invalid value: {key:?}: {why}")),
     }
@@ -274,7 +246,7 @@ fn label_key(text: &str) -> Result<String, String> {
 
 fn label_value(text: &str) -> Result<String, String> {
     let value = text.trim();
-    match super::names::label_value(value) {
+    match names::label_value(value) {
         None => Ok(value.to_owned()),
         Some(why) => Err(format!("values[0]: Invalid value: {value:?}: {why}")),
     }

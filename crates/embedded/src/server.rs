@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Error,
     refusal::Refusal,
-    service::{self, Api, Content, MAX_BODY},
+    service::{self, Api, Content, MAX_BODY, render},
     tls::Identity,
 };
 use base::tasks::Tasks;
@@ -41,23 +41,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Address of the API, and the certificate and token that clients need.
 #[derive(Debug)]
 pub(super) struct Endpoint {
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     identity: Identity,
 }
 
 impl Endpoint {
-    pub(super) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
     pub(super) fn kubeconfig(&self) -> String {
-        let authority = STANDARD.encode(self.identity.authority());
+        let authority = STANDARD.encode(&self.identity.authority);
         let mut reachable = self.address;
         if reachable.ip().is_unspecified() {
             // The API listens on all addresses, but the certificate is valid for this machine only.
             reachable.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
-        let token = self.identity.token().expose_secret();
+        let token = self.identity.token.expose_secret();
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: zen-fabric\n\
              clusters:\n- name: zen-fabric\n  cluster:\n    server: https://{reachable}\n    \
@@ -86,7 +82,7 @@ pub(super) async fn start(
     let server = Arc::new(Listening {
         api: Arc::clone(api),
         acceptor: TlsAcceptor::from(config),
-        token: identity.token().clone(),
+        token: identity.token.clone(),
         stop: tasks.token(),
     });
     let owned = tasks.clone();
@@ -144,13 +140,11 @@ impl Listening {
     }
 
     async fn serve(self: Arc<Self>, stream: TlsStream<TcpStream>) {
-        let service = {
-            let server = Arc::clone(&self);
-            service_fn(move |request| {
-                let server = Arc::clone(&server);
-                async move { server.request(request).await }
-            })
-        };
+        let server = Arc::clone(&self);
+        let service = service_fn(move |request| {
+            let server = Arc::clone(&server);
+            async move { server.request(request).await }
+        });
         let mut builder = Builder::new(TokioExecutor::new());
         builder
             .http1()
@@ -171,6 +165,7 @@ impl Listening {
         }
     }
 
+    /// Checks the token of an HTTP request, reads its body, and lets the API answer it.
     async fn request(
         &self,
         request: Request<Incoming>,
@@ -181,15 +176,13 @@ impl Listening {
             || path.starts_with("/readyz");
         if !public && !self.is_authenticated(&request) {
             let refusal = Refusal::plain(401, "Unauthorized", "Unauthorized");
-            return Ok(service::refused(&refusal));
+            return Ok(render::refusal(&refusal));
         }
         let (parts, body) = request.into_parts();
         let read = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
         let body: Bytes = match read.await {
             Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => {
-                return Ok(service::too_large());
-            }
+            Ok(Err(error)) if error.is::<LengthLimitError>() => return Ok(service::too_large()),
             Ok(Err(_)) | Err(_) => return Err(service::Broken),
         };
         self.api.handle(Request::from_parts(parts, body)).await

@@ -1,7 +1,7 @@
 //! Answers the HTTP requests to the embedded API from its object store, and serves watches.
 
 mod bells;
-mod render;
+pub(super) mod render;
 mod stream;
 
 use std::{
@@ -14,22 +14,19 @@ use std::{
 
 use bytes::Bytes;
 use http::Response;
-use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited, combinators::UnsyncBoxBody};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use self::{
-    bells::{Bell, Bells},
-    stream::Begin,
-};
+use self::{bells::Bells, stream::Begin};
 use super::{
     discovery,
-    faults::{self, Fault, Faults},
+    faults::{Fault, Faults},
     log::{Log, Opened},
     openapi,
     refusal::Refusal,
-    store::{AsOf, At, List, ObjectChange, Request, Ring, Store, Watch},
+    store::{AsOf, At, List, ObjectChange, Request, Ring, Store},
     wire::{OpenApi, ParsedRequest, ResponseForm, WatchRequest},
 };
 use base::{tasks::Tasks, time::Clock};
@@ -41,18 +38,10 @@ pub(super) type Content = UnsyncBoxBody<Bytes, std::io::Error>;
 #[error("the connection was closed before the answer")]
 pub(super) struct Broken;
 
-/// Converts a refusal to an HTTP response, for a request that never reached the object store.
-pub(super) fn refused(refusal: &Refusal) -> Response<Content> {
-    render::refusal(refusal)
-}
-
 /// Returns the answer to a body larger than [`MAX_BODY`].
 pub(super) fn too_large() -> Response<Content> {
-    render::refusal(&Refusal::plain(
-        413,
-        "RequestEntityTooLarge",
-        format!("Request entity too large: limit is {MAX_BODY}"),
-    ))
+    let message = format!("Request entity too large: limit is {MAX_BODY}");
+    render::refusal(&Refusal::plain(413, "RequestEntityTooLarge", message))
 }
 
 /// Maximum size of a request's body in bytes, the same as that of `kube-apiserver`.
@@ -75,8 +64,8 @@ pub(super) struct Api {
     store: Mutex<Store>,
     clock: Arc<dyn Clock>,
     entropy: Entropy,
-    faults: Faults,
-    log: Option<Log>,
+    pub(super) faults: Faults,
+    log: Option<Arc<Log>>,
     /// `resourceVersion` up to which all changes are on disk and so may be shown to clients.
     durable: AtomicU64,
     /// Newest `resourceVersion` that is on disk. Requests wait on it until their own write is durable.
@@ -100,7 +89,7 @@ impl Api {
         store: Store,
         clock: Arc<dyn Clock>,
         entropy: Entropy,
-        log: Option<Log>,
+        log: Option<Arc<Log>>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let revision = store.revision();
@@ -121,17 +110,15 @@ impl Api {
 
     /// Starts the thread that writes objects to disk, and ends it when `tasks` is stopped.
     pub(super) fn run_log(self: &Arc<Self>, opened: Opened, tasks: &Tasks) -> std::io::Result<()> {
-        let Some(log) = &self.log else {
+        let Some(log) = self.log.clone() else {
             return Ok(());
         };
-        log.run(opened, self)?;
+        log.start(opened, self)?;
         let (api, stop) = (Arc::clone(self), tasks.token());
         tasks.spawn("embedded-log", async move {
             stop.cancelled().await;
             let closed = tokio::task::spawn_blocking(move || {
-                if let Some(log) = &api.log {
-                    log.close();
-                }
+                log.close();
                 api.fail();
             });
             if closed.await.is_err() {
@@ -143,29 +130,32 @@ impl Api {
 
     /// Returns why objects can't be written to disk, or `None` while they can.
     pub(super) fn failure(&self) -> Option<String> {
-        self.log
-            .as_ref()
-            .and_then(Log::failure)
-            .map(|why| why.to_string())
+        Some(self.log.as_ref()?.failure()?.to_string())
     }
 
     /// Returns a token that is cancelled once objects can't be written to disk any more. An API without a disk
     /// never cancels it.
     pub(super) fn broken(&self) -> CancellationToken {
-        self.log
-            .as_ref()
-            .map_or_else(CancellationToken::new, Log::broken)
+        let token = self.log.as_ref().map(|log| log.broken.clone());
+        token.unwrap_or_default()
     }
 
-    pub(super) fn faults(&self) -> Faults {
-        self.faults.clone()
-    }
-
-    fn at(&self) -> At {
-        At {
-            now: self.clock.now(),
-            entropy: (self.entropy)(),
-        }
+    /// Returns a client that calls this API within the process, without a socket.
+    pub(super) fn client(self: &Arc<Self>) -> kube::Client {
+        let api = Arc::clone(self);
+        let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let api = Arc::clone(&api);
+            async move {
+                let (parts, body) = request.into_parts();
+                let body = match Limited::new(body, MAX_BODY).collect().await {
+                    Ok(body) => body.to_bytes(),
+                    Err(error) if error.is::<LengthLimitError>() => return Ok(too_large()),
+                    Err(error) => return Err(error),
+                };
+                Ok(api.handle(http::Request::from_parts(parts, body)).await?)
+            }
+        });
+        kube::Client::new(service, "default")
     }
 
     pub(super) async fn handle(
@@ -180,6 +170,7 @@ impl Api {
         Ok(answer)
     }
 
+    /// Parses and answers an HTTP request, unless a test has planned a fault for it.
     async fn handle_authenticated(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
@@ -229,17 +220,14 @@ impl Api {
             ParsedRequest::Version => {
                 Ok(render::json(200, discovery::version().to_string().into()))
             }
-            ParsedRequest::Health => Ok(self.health()),
+            ParsedRequest::Health => Ok(match self.failure() {
+                None => render::text(200, "ok"),
+                Some(why) => render::text(500, &format!("log: {why}")),
+            }),
         }
     }
 
-    fn health(&self) -> Response<Content> {
-        match self.log.as_ref().and_then(Log::failure) {
-            None => render::text(200, "ok"),
-            Some(why) => render::text(500, &format!("log: {why}")),
-        }
-    }
-
+    /// Carries out a request on the object store, and answers once everything that it has seen is on disk.
     async fn apply_request(
         &self,
         request: Request,
@@ -248,11 +236,14 @@ impl Api {
         let _permit = self
             .in_flight
             .try_acquire()
-            .map_err(|_full| faults::too_many_requests(1))?;
-        if self.log.as_ref().is_some_and(Log::is_behind) {
-            return Err(faults::too_many_requests(1));
+            .map_err(|_full| Refusal::too_many_requests(1))?;
+        if self.log.as_ref().is_some_and(|log| log.is_behind()) {
+            return Err(Refusal::too_many_requests(1));
         }
-        let at = self.at();
+        let at = At {
+            now: self.clock.now(),
+            entropy: (self.entropy)(),
+        };
         let target = request.target.clone();
         let (kind, answer, revision) = {
             let mut store = self.store.lock();
@@ -290,18 +281,13 @@ impl Api {
         self.written.send_replace(revision);
     }
 
+    /// Waits until all changes up to the `resourceVersion` `revision` are on disk.
     async fn wait_durable(&self, revision: u64) -> Result<(), Refusal> {
         let Some(log) = &self.log else {
             return Ok(());
         };
-        if self.durable.load(Ordering::Acquire) >= revision {
-            return Ok(());
-        }
         let mut written = self.written.subscribe();
-        loop {
-            if self.durable.load(Ordering::Acquire) >= revision {
-                return Ok(());
-            }
+        while self.durable.load(Ordering::Acquire) < revision {
             if let Some(why) = log.failure() {
                 return Err(not_durable(&why));
             }
@@ -309,6 +295,7 @@ impl Api {
                 return Err(not_durable("the server is gone"));
             }
         }
+        Ok(())
     }
 
     /// Returns the newest `resourceVersion` and all objects. `held` runs while the store is locked.
@@ -325,10 +312,6 @@ impl Api {
         self.written.send_modify(|_| {});
     }
 
-    fn bell(&self, watch: &Watch) -> Bell {
-        self.bells.listen(&watch.kind().shelf, &watch.scope())
-    }
-
     fn watch(
         self: &Arc<Self>,
         ask: &WatchRequest,
@@ -336,7 +319,7 @@ impl Api {
     ) -> Result<Response<Content>, Refusal> {
         let permit = Arc::clone(&self.watches)
             .try_acquire_owned()
-            .map_err(|_full| faults::too_many_requests(1))?;
+            .map_err(|_full| Refusal::too_many_requests(1))?;
         let store = self.store.lock();
         let watch = store.watch(&ask.target, &ask.labels, &ask.fields)?;
         let from = ask.version.filter(|version| *version > 0);
@@ -356,20 +339,11 @@ impl Api {
             }
         };
         drop(store);
-        Ok(render::stream(stream::events(
-            Arc::clone(self),
-            watch,
-            begin,
-            ask,
-            (shown, permit),
-        )))
+        let events = stream::events(Arc::clone(self), watch, begin, ask, shown, permit);
+        Ok(render::stream(events))
     }
 }
 
 fn not_durable(why: &str) -> Refusal {
-    Refusal::plain(
-        500,
-        "InternalError",
-        format!("Internal error occurred: the write can't be made durable: {why}"),
-    )
+    Refusal::internal(&format!("the write can't be made durable: {why}"))
 }

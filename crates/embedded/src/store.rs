@@ -48,6 +48,7 @@ use super::{
     meta,
     refusal::Refusal,
     registry::Registry,
+    value::ValueExt as _,
 };
 
 /// Limits for the history of changes that the store keeps of each resource, for watches.
@@ -150,30 +151,18 @@ impl Store {
 
     /// Creates the namespaces that every cluster has, if they are missing.
     pub fn prepare(&mut self, at: &At) {
-        for (number, name) in ["default", "kube-system"].into_iter().enumerate() {
+        for (number, name) in [(0, "default"), (1, "kube-system")] {
             let target = Target {
                 version: "v1".to_owned(),
                 plural: NAMESPACES.to_owned(),
-                name: Some(name.to_owned()),
                 ..Target::default()
             };
-            let at = At {
-                entropy: at.entropy.wrapping_add(u128::try_from(number).unwrap_or(0)),
-                ..*at
-            };
+            let entropy = at.entropy.wrapping_add(number);
             let object =
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+            let action = Action::Create(object, Write::default());
             // The only possible refusal is that the namespace exists already.
-            drop(self.apply(
-                &at,
-                Request {
-                    target: Target {
-                        name: None,
-                        ..target
-                    },
-                    action: Action::Create(object, Write::default()),
-                },
-            ));
+            drop(self.apply(&At { entropy, ..*at }, Request { target, action }));
         }
     }
 
@@ -191,13 +180,9 @@ impl Store {
     /// Returns the schema of a custom kind as its CRD has it, with all descriptions.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
-        let stored = self.shelves.get(DEFINITIONS)?.get(&kind.shelf)?;
-        let object = decode(&stored.bytes);
-        let version = object
-            .pointer("/spec/versions")?
-            .as_array()?
-            .iter()
-            .find(|version| version.get("name") == Some(&json!(kind.version)))?;
+        let definition = decode(&self.shelves.get(DEFINITIONS)?.get(&kind.shelf)?.bytes);
+        let mut versions = definition.field("spec").items("versions").iter();
+        let version = versions.find(|version| *version.field("name") == kind.version)?;
         version.pointer("/schema/openAPIV3Schema").cloned()
     }
 
@@ -216,20 +201,18 @@ impl Store {
             .registry
             .get(&target.group, &target.version, &target.plural)
             .ok_or_else(|| Refusal::no_resource(&target.group))?;
-        let part = match target.part {
+        if target.namespace.is_some() && !kind.namespaced {
+            return Err(Refusal::no_page());
+        }
+        let has_subresource = match target.part {
             Subresource::Whole => true,
             Subresource::Status => kind.status,
             Subresource::Finalize => kind.is(BuiltIn::Namespace),
         };
-        let placed = target.namespace.is_none() || kind.namespaced;
-        match (placed, part) {
-            (true, true) => Ok(Arc::clone(kind)),
-            (true, false) => Err(Refusal::no_part(
-                kind,
-                target.name.as_deref().unwrap_or_default(),
-            )),
-            (false, _) => Err(Refusal::no_page()),
+        if !has_subresource {
+            return Err(Refusal::no_part(kind, target.name()));
         }
+        Ok(Arc::clone(kind))
     }
 
     /// Carries out one API request, such as a create or a list.
@@ -239,54 +222,46 @@ impl Store {
     pub fn apply(&mut self, at: &At, request: Request) -> Result<Answer, Refusal> {
         let Request { target, action } = request;
         let kind = self.kind(&target)?;
-        if let Action::List(list) = &action {
-            return self.list(&kind, &target, list);
-        }
-        if let Action::DeleteCollection(list, delete) = &action {
-            if kind.namespaced && target.namespace.is_none() {
-                return Err(Refusal::method_not_allowed());
-            }
-            return self.delete_collection(at, &kind, &target, list, delete);
-        }
-        if kind.namespaced && target.namespace.is_none() {
-            return Err(Refusal::method_not_allowed());
-        }
-        if let Action::Create(object, write) = action {
-            if target.name.is_some() || target.part != Subresource::Whole {
-                return Err(Refusal::method_not_allowed());
-            }
-            return self.create(at, &kind, target.namespace.as_deref(), object, &write);
-        }
-        let Some(name) = &target.name else {
-            return Err(Refusal::method_not_allowed());
-        };
+        let lacks_namespace = kind.namespaced && target.namespace.is_none();
         match action {
-            Action::Get(version) => self.get(&kind, target.namespace.as_deref(), name, version),
-            Action::Update(object, write) => self.update(at, &kind, &target, object, write),
-            Action::Patch(patch, write) => self.patch(at, &kind, &target, &patch, write),
-            Action::Delete(delete) => self.delete(at, &kind, &target, &delete),
-            Action::List(_) | Action::Create(..) | Action::DeleteCollection(..) => {
+            Action::List(list) => {
+                let page = self.page(&kind, &target, &list)?.encode(&kind);
+                Ok(Answer::new(200, Body::List(page)))
+            }
+            _ if lacks_namespace => Err(Refusal::method_not_allowed()),
+            Action::DeleteCollection(list, delete) => {
+                self.delete_collection(at, &kind, &target, &list, &delete)
+            }
+            Action::Create(..) if target.name.is_some() || target.part != Subresource::Whole => {
                 Err(Refusal::method_not_allowed())
             }
+            Action::Create(object, write) => {
+                self.create(at, &kind, target.namespace.as_deref(), object, &write)
+            }
+            _ if target.name.is_none() => Err(Refusal::method_not_allowed()),
+            Action::Get(Some(version)) if version > self.revision => {
+                Err(Refusal::too_large(version, self.revision))
+            }
+            Action::Get(_) => {
+                let object = shown(&kind, self.existing(&kind, &target)?);
+                Ok(Answer::new(200, Body::Object(object)))
+            }
+            Action::Update(object, write) => self.update(at, &kind, &target, object, &write),
+            Action::Patch(patch, write) => self.patch(at, &kind, &target, &patch, &write),
+            Action::Delete(delete) => self.delete(at, &kind, &target, &delete),
         }
     }
 
-    fn get(
-        &self,
-        kind: &Kind,
-        namespace: Option<&str>,
-        name: &str,
-        version: Option<u64>,
-    ) -> Result<Answer, Refusal> {
-        if let Some(version) = version
-            && version > self.revision
-        {
-            return Err(Refusal::too_large(version, self.revision));
-        }
-        let stored = self
-            .stored(kind, &Kind::key(namespace, name))
-            .ok_or_else(|| Refusal::not_found(kind, name))?;
-        Ok(Answer::object(200, shown(kind, stored)))
+    /// Returns the stored object that a request is for, or the refusal 404.
+    fn existing(&self, kind: &Kind, target: &Target) -> Result<&Stored, Refusal> {
+        let stored = self.stored(kind, &target.key());
+        stored.ok_or_else(|| Refusal::not_found(kind, target.name()))
+    }
+
+    /// Returns the keys and objects of a resource whose key begins with `prefix`.
+    fn objects(&self, resource: &str, prefix: &str) -> impl Iterator<Item = (&str, &Stored)> {
+        let shelf = self.shelves.get(resource).into_iter();
+        shelf.flat_map(move |shelf| shelf.range(prefix, ""))
     }
 
     fn stored(&self, kind: &Kind, key: &str) -> Option<&Stored> {
@@ -296,7 +271,7 @@ impl Store {
     /// Gives an object the next `resourceVersion`, and returns it as JSON.
     fn next_version(&mut self, object: &mut Value) -> Bytes {
         self.revision = self.revision.saturating_add(1);
-        meta::set(object, "resourceVersion", json!(self.revision.to_string()));
+        meta::set(object, "resourceVersion", self.revision.to_string());
         encode(object)
     }
 
@@ -331,11 +306,12 @@ impl Store {
         };
         self.record(&kind.shelf, key, stored, true);
         if &*kind.shelf == DEFINITIONS {
-            self.undefine(&object);
+            self.registry.replace(key, Vec::new());
         }
         bytes
     }
 
+    /// Writes an object or, if it is `gone`, removes it, and queues the change for watches and for the disk.
     fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, gone: bool) {
         let (revision, opened, limits) = (self.revision, self.opened, self.limits);
         let object = (!gone).then(|| stored.bytes.clone());
@@ -356,16 +332,13 @@ impl Store {
     /// Returns whether a CRD's spec or conditions have changed. Only then must watches of its kinds end and stored
     /// objects be checked again.
     fn is_redefined(&self, key: &str, object: &Value) -> bool {
-        let before = self
+        let stored = self
             .shelves
             .get(DEFINITIONS)
             .and_then(|shelf| shelf.get(key));
-        let before = before
-            .map(|stored| decode(&stored.bytes))
-            .unwrap_or_default();
-        ["/spec", "/status/conditions"]
-            .iter()
-            .any(|part| before.pointer(part) != object.pointer(part))
+        let old = stored.map_or(Value::Null, |stored| decode(&stored.bytes));
+        let differs = |pointer: &str| old.pointer(pointer) != object.pointer(pointer);
+        differs("/spec") || differs("/status/conditions")
     }
 
     /// Serves the kinds of a CRD once the CRD is established.
@@ -373,29 +346,13 @@ impl Store {
         let Some(resource) = definition::shelf(object) else {
             return;
         };
-        let established = object
-            .pointer("/status/conditions")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .any(|one| {
-                one.get("type") == Some(&json!("Established"))
-                    && one.get("status") == Some(&json!("True"))
-            });
         let epoch = self.registry.next_epoch();
-        let kinds = if established {
+        let kinds = if definition::is_established(object) {
             definition::kinds(object, epoch).unwrap_or_default()
         } else {
             Vec::new()
         };
         self.registry.replace(&resource, kinds);
-    }
-
-    fn undefine(&mut self, object: &Value) {
-        let Some(resource) = definition::shelf(object) else {
-            return;
-        };
-        self.registry.replace(&resource, Vec::new());
     }
 }
 
@@ -444,10 +401,8 @@ fn viewed(kind: &Kind, stored: &Stored) -> Value {
     let mut object = storage_form(kind, stored);
     if kind.is(BuiltIn::Event) {
         strategy::event_to_new(&mut object);
-    } else if kind.version != kind.storage_version
-        && let Some(map) = object.as_object_mut()
-    {
-        map.insert("apiVersion".to_owned(), json!(kind.api_version()));
+    } else if kind.version != kind.storage_version {
+        object.set("apiVersion", kind.api_version());
         kind.schema.prune(&mut object);
         kind.schema.fill_defaults(&mut object);
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{
     kind::{Column, Kind, Source},
     store::Page,
+    value::ValueExt as _,
     view::{list_metadata, partial},
     wire::Rows,
 };
@@ -14,11 +15,8 @@ use base::Millis;
 
 /// Returns a page of objects as the table that `kubectl get` shows.
 pub(super) fn of_objects(kind: &Kind, page: &Page, with: Rows, now: Millis) -> Bytes {
-    let rows: Vec<Value> = page
-        .items
-        .iter()
-        .map(|item| row(kind, item, with, now))
-        .collect();
+    let to_row = |object| row(kind, object, with, now);
+    let rows: Vec<Value> = page.items.iter().map(to_row).collect();
     table(kind, &list_metadata(page), &rows, true)
 }
 
@@ -59,11 +57,8 @@ fn definition(column: &Column) -> Value {
 
 fn row(kind: &Kind, object: &Bytes, with: Rows, now: Millis) -> Value {
     let value: Value = serde_json::from_slice(object).unwrap_or_default();
-    let cells: Vec<Value> = kind
-        .columns
-        .iter()
-        .map(|column| cell(column, &value, now))
-        .collect();
+    let to_cell = |column| cell(column, &value, now);
+    let cells: Vec<Value> = kind.columns.iter().map(to_cell).collect();
     let beside = match with {
         Rows::Metadata => partial(object),
         Rows::Object => value,
@@ -74,10 +69,7 @@ fn row(kind: &Kind, object: &Bytes, with: Rows, now: Millis) -> Value {
 
 fn cell(column: &Column, object: &Value, now: Millis) -> Value {
     match &column.source {
-        Source::Name => object
-            .pointer("/metadata/name")
-            .cloned()
-            .unwrap_or_default(),
+        Source::Name => object.field("metadata").field("name").clone(),
         Source::Age => {
             let created = object.pointer("/metadata/creationTimestamp");
             created.map_or_else(|| json!("<unknown>"), |created| since(created, now))
@@ -103,18 +95,15 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
             .filter_map(|path| path.first(object))
             .find(|found| found.is_string())
             .map_or_else(|| json!("<unknown>"), |found| since(found, now)),
-        Source::Joined(left, right) => {
-            let text = |value: Option<&Value>| {
-                value.and_then(Value::as_str).unwrap_or_default().to_owned()
-            };
-            let left = text(left.first(object));
+        Source::Reference(path) => {
+            let reference = path.first(object).unwrap_or(&Value::Null);
+            let (kind, name) = (reference.text("kind"), reference.text("name"));
             // The object of an event is shown in lower case, as kubectl accepts it back.
-            let left = if column.name == "Object" {
-                left.to_lowercase()
+            if column.name == "Object" {
+                json!(format!("{}/{name}", kind.to_lowercase()))
             } else {
-                left
-            };
-            json!(format!("{left}/{}", text(right.first(object))))
+                json!(format!("{kind}/{name}"))
+            }
         }
         Source::Computed(value) => value(object),
     }
@@ -137,10 +126,7 @@ fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
 
 /// Returns how long ago a time was, shortened as `k8s.io/apimachinery/pkg/util/duration` does.
 fn since(value: &Value, now: Millis) -> Value {
-    let Some(then) = value
-        .as_str()
-        .and_then(|text| text.parse::<Timestamp>().ok())
-    else {
+    let Some(Ok(then)) = value.as_str().map(str::parse::<Timestamp>) else {
         return json!("<invalid>");
     };
     let seconds = now.0.div_euclid(1000).saturating_sub(then.as_second());

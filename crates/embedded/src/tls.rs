@@ -50,13 +50,24 @@ pub enum Error {
     },
 }
 
+impl Error {
+    fn file(attempt: &'static str, path: &Path, source: io::Error) -> Self {
+        Self::File {
+            attempt,
+            path: path.to_owned(),
+            source,
+        }
+    }
+}
+
 /// The server's certificate and key, and the token that clients must send.
 #[derive(Debug)]
 pub(super) struct Identity {
-    authority: String,
+    /// Certificate of the CA that clients must trust, as PEM.
+    pub(super) authority: String,
     certificate: String,
     key: SecretString,
-    token: SecretString,
+    pub(super) token: SecretString,
     folder: PathBuf,
 }
 
@@ -64,27 +75,21 @@ impl Identity {
     /// Loads the server's certificate, key and token from `data_dir`, or creates new ones and keeps them there, so
     /// that a kubeconfig stays valid after a restart.
     pub(super) fn load_or_make(data_dir: Option<&Path>) -> Result<Self, Error> {
-        let folder = data_dir.map(|folder| folder.join("identity"));
-        if let Some(folder) = &folder
-            && folder.join("token").exists()
-        {
-            return Self::load(folder);
+        let Some(folder) = data_dir.map(|data_dir| data_dir.join("identity")) else {
+            return Self::make(PathBuf::new());
+        };
+        if folder.join("token").exists() {
+            return Self::load(&folder);
         }
-        let identity = Self::make(folder.clone().unwrap_or_default())?;
-        if let Some(folder) = &folder {
-            identity.save(folder)?;
-        }
+        let identity = Self::make(folder.clone())?;
+        identity.save(&folder)?;
         Ok(identity)
     }
 
     fn load(folder: &Path) -> Result<Self, Error> {
         let read = |name: &str| {
             let path = folder.join(name);
-            fs::read_to_string(&path).map_err(|source| Error::File {
-                attempt: "read",
-                path,
-                source,
-            })
+            fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))
         };
         Ok(Self {
             authority: read("ca.crt")?,
@@ -123,15 +128,7 @@ impl Identity {
     }
 
     fn save(&self, folder: &Path) -> Result<(), Error> {
-        let file = |attempt, path: &Path| {
-            let path = path.to_owned();
-            move |source| Error::File {
-                attempt,
-                path,
-                source,
-            }
-        };
-        make_dir(folder).map_err(file("make the folder", folder))?;
+        make_dir(folder).map_err(|source| Error::file("make the folder", folder, source))?;
         // Write the token last: if it exists, all the others do.
         for (name, text) in [
             ("ca.crt", self.authority.as_str()),
@@ -140,12 +137,12 @@ impl Identity {
             ("token", self.token.expose_secret()),
         ] {
             let path = folder.join(name);
-            write_private(&path, text.as_bytes()).map_err(file("write", &path))?;
+            write_private(&path, text.as_bytes())
+                .map_err(|source| Error::file("write", &path, source))?;
         }
         Ok(())
     }
 
-    /// Returns the server's TLS configuration.
     pub(super) fn server_config(&self) -> Result<Arc<ServerConfig>, Error> {
         let kept = |source: Box<dyn std::error::Error + Send + Sync>| Error::Kept {
             folder: self.folder.clone(),
@@ -163,15 +160,5 @@ impl Identity {
             .map_err(|error| kept(error.into()))?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
-    }
-
-    /// Returns the certificate of the CA that clients of the embedded API must trust, as PEM.
-    pub(super) fn authority(&self) -> &str {
-        &self.authority
-    }
-
-    /// Returns the token that clients of the embedded API server must send.
-    pub(super) fn token(&self) -> &SecretString {
-        &self.token
     }
 }

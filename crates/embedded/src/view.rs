@@ -3,18 +3,16 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::store::Page;
+use super::{store::Page, value::ValueExt as _};
 
 /// Returns the metadata of a list's page (`ListMeta`), such as its `resourceVersion` and continue token.
 pub(super) fn list_metadata(page: &Page) -> Value {
     let mut metadata = json!({"resourceVersion": page.version.to_string()});
-    if let Some(map) = metadata.as_object_mut() {
-        if let Some(next) = &page.next {
-            map.insert("continue".to_owned(), json!(next));
-        }
-        if let Some(remaining) = page.remaining {
-            map.insert("remainingItemCount".to_owned(), json!(remaining));
-        }
+    if let Some(next) = &page.next {
+        metadata.set("continue", next.as_str());
+    }
+    if let Some(remaining) = page.remaining {
+        metadata.set("remainingItemCount", remaining);
     }
     metadata
 }
@@ -25,16 +23,14 @@ pub(super) fn partial(object: &Bytes) -> Value {
     json!({
         "kind": "PartialObjectMetadata",
         "apiVersion": "meta.k8s.io/v1",
-        "metadata": value.get("metadata").cloned().unwrap_or_default(),
+        "metadata": value.field("metadata"),
     })
 }
 
 /// Returns an object without `apiVersion` and `kind`, as lists of built-in kinds hold it.
 pub(super) fn untyped(object: &Bytes) -> Value {
     let mut value: Value = serde_json::from_slice(object).unwrap_or_default();
-    if let Some(map) = value.as_object_mut() {
-        map.remove("apiVersion");
-        map.remove("kind");
-    }
+    value.unset("apiVersion");
+    value.unset("kind");
     value
 }

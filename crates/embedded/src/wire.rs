@@ -17,14 +17,13 @@ use super::{
     patch::Patch,
     refusal::{FieldError, Refusal},
     store::{Action, AsOf, Delete, Fields, List, Request, Subresource, Target, Write},
+    value::ValueExt as _,
 };
 
 /// A parsed HTTP request to the embedded Kubernetes API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ParsedRequest {
-    /// A request to read or write objects in the store.
     Store(Box<Request>, ResponseForm),
-    /// A request to watch the changes of objects.
     Watch(Box<WatchRequest>, ResponseForm),
     /// A discovery document: `/api`, `/apis` and below.
     Discovery(Discovery),
@@ -79,11 +78,9 @@ pub(super) enum ResponseForm {
 /// Part of each row's object that a table for `kubectl get` contains beside the cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rows {
-    /// Each row of the table for `kubectl get` has its cells and the metadata of its object.
     Metadata,
-    /// Each row of the table for `kubectl get` has its cells and its whole object.
     Object,
-    /// Each row of the table has only its cells, and nothing else of its object.
+    /// Nothing of the object.
     Bare,
 }
 
@@ -113,11 +110,8 @@ impl ParsedRequest {
         headers: &HeaderMap,
         body: &[u8],
     ) -> Result<Self, Refusal> {
-        let parts: Vec<&str> = uri
-            .path()
-            .split('/')
-            .filter(|part| !part.is_empty())
-            .collect();
+        let mut parts: Vec<&str> = uri.path().split('/').collect();
+        parts.retain(|part| !part.is_empty());
         match parts.as_slice() {
             ["version"] => return Ok(Self::Version),
             ["livez" | "readyz" | "healthz", ..] => return Ok(Self::Health),
@@ -150,7 +144,7 @@ impl ParsedRequest {
     pub(super) fn fault_target(&self) -> Option<(Verb, &str, &str)> {
         match self {
             Self::Store(request, _) => {
-                let named = request.target.name.as_deref().unwrap_or_default();
+                let named = request.target.name();
                 let (verb, name) = match &request.action {
                     Action::Get(_) => (Verb::Get, named),
                     Action::List(_) => (Verb::List, named),
@@ -162,10 +156,7 @@ impl ParsedRequest {
                 };
                 Some((verb, &request.target.plural, name))
             }
-            Self::Watch(ask, _) => {
-                let name = ask.target.name.as_deref().unwrap_or_default();
-                Some((Verb::Watch, &ask.target.plural, name))
-            }
+            Self::Watch(ask, _) => Some((Verb::Watch, &ask.target.plural, ask.target.name())),
             Self::Discovery(_) | Self::OpenApi(_) | Self::Version | Self::Health => None,
         }
     }
@@ -173,14 +164,12 @@ impl ParsedRequest {
 
 fn open_api(parts: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusal> {
     let protobuf = accept(headers).any(|one| one.contains("proto-openapi.spec.v2"));
-    match parts {
+    match *parts {
         ["v2"] if protobuf => Ok(OpenApi::TwoInProtobuf),
         ["v2"] => Ok(OpenApi::Two),
         ["v3"] => Ok(OpenApi::Index),
-        ["v3", "api", version] => Ok(OpenApi::Three(String::new(), (*version).to_owned())),
-        ["v3", "apis", group, version] => {
-            Ok(OpenApi::Three((*group).to_owned(), (*version).to_owned()))
-        }
+        ["v3", "api", version] => Ok(OpenApi::Three(String::new(), version.into())),
+        ["v3", "apis", group, version] => Ok(OpenApi::Three(group.into(), version.into())),
         _ => Err(Refusal::no_page()),
     }
 }
@@ -189,17 +178,14 @@ fn discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
     let aggregated = accept(headers).any(|one| {
         one.contains("as=APIGroupDiscoveryList") && one.contains("v=v2") && !one.contains("v2beta1")
     });
-    match parts {
+    match *parts {
         ["api"] if aggregated => Some(Discovery::Aggregated { core: true }),
         ["apis"] if aggregated => Some(Discovery::Aggregated { core: false }),
         ["api"] => Some(Discovery::Core),
         ["apis"] => Some(Discovery::Groups),
-        ["api", version] => Some(Discovery::Version(String::new(), (*version).to_owned())),
-        ["apis", group] => Some(Discovery::Group((*group).to_owned())),
-        ["apis", group, version] => Some(Discovery::Version(
-            (*group).to_owned(),
-            (*version).to_owned(),
-        )),
+        ["api", version] => Some(Discovery::Version(String::new(), version.into())),
+        ["apis", group] => Some(Discovery::Group(group.into())),
+        ["apis", group, version] => Some(Discovery::Version(group.into(), version.into())),
         _ => None,
     }
 }
@@ -223,13 +209,12 @@ fn target(parts: &[&str]) -> Result<Target, Refusal> {
         [plural, name, "finalize"] => (*plural, Some(*name), Subresource::Finalize),
         _ => return Err(Refusal::no_page()),
     };
-    let decoded = |text: &str| percent_decode(text, false);
     Ok(Target {
         group: group.to_owned(),
         version: version.to_owned(),
         plural: plural.to_owned(),
-        namespace: namespace.map(decoded),
-        name: name.map(decoded),
+        namespace: namespace.map(percent_decode),
+        name: name.map(percent_decode),
         part,
     })
 }
@@ -239,13 +224,8 @@ fn watch(target: Target, query: &Query) -> Result<WatchRequest, Refusal> {
     let initial = query.flag("sendInitialEvents");
     let matched = query.get("resourceVersionMatch");
     if initial && matched != Some("NotOlderThan") {
-        return Err(Refusal::bad_option(
-            "ListOptions",
-            FieldError::forbidden(
-                "resourceVersionMatch",
-                "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan",
-            ),
-        ));
+        let why = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
+        return Err(bad_version_match(why));
     }
     Ok(WatchRequest {
         target,
@@ -269,19 +249,16 @@ fn action(
         ("GET", Some(_)) => Ok(Action::Get(query.number("resourceVersion")?)),
         ("GET", None) => list(query).map(Action::List),
         ("POST", _) => {
-            let (object, write) = parse_write(query, "CreateOptions", (headers, body))?;
+            let (object, write) = parse_write(query, "CreateOptions", headers, body)?;
             Ok(Action::Create(object, write))
         }
         ("PUT", Some(_)) => {
-            let (object, write) = parse_write(query, "UpdateOptions", (headers, body))?;
+            let (object, write) = parse_write(query, "UpdateOptions", headers, body)?;
             Ok(Action::Update(object, write))
         }
         ("PATCH", Some(_)) => {
-            let media_type = content_type(headers);
-            Ok(Action::Patch(
-                Patch::read(media_type, body)?,
-                write(query, "PatchOptions")?,
-            ))
+            let patch = Patch::read(content_type(headers), body)?;
+            Ok(Action::Patch(patch, write(query, "PatchOptions")?))
         }
         ("DELETE", Some(_)) => delete(query, headers, body).map(Action::Delete),
         ("DELETE", None) => Ok(Action::DeleteCollection(
@@ -295,27 +272,17 @@ fn action(
 fn list(query: &Query) -> Result<List, Refusal> {
     let version = query.number("resourceVersion")?;
     let limit = query.number("limit")?.unwrap_or(0);
-    if version.is_none() && query.get("resourceVersionMatch").is_some() {
-        return Err(Refusal::bad_option(
-            "ListOptions",
-            FieldError::forbidden(
-                "resourceVersionMatch",
-                "resourceVersionMatch is forbidden unless resourceVersion is provided",
-            ),
-        ));
-    }
     let as_of = match (version, query.get("resourceVersionMatch")) {
-        (Some(version), Some("Exact")) if version > 0 => AsOf::Exactly(version),
-        (_, Some("Exact")) => {
-            return Err(Refusal::bad_option(
-                "ListOptions",
-                FieldError::forbidden(
-                    "resourceVersionMatch",
-                    "resourceVersionMatch \"Exact\" is forbidden for resourceVersion \"0\"",
-                ),
-            ));
+        (None, None) => AsOf::Newest,
+        (None, Some(_)) => {
+            let why = "resourceVersionMatch is forbidden unless resourceVersion is provided";
+            return Err(bad_version_match(why));
         }
-        (None, _) => AsOf::Newest,
+        (Some(0), Some("Exact")) => {
+            let why = "resourceVersionMatch \"Exact\" is forbidden for resourceVersion \"0\"";
+            return Err(bad_version_match(why));
+        }
+        (Some(version), Some("Exact")) => AsOf::Exactly(version),
         // Older clients ask for an exact version just by giving it together with a limit.
         (Some(version), None) if version > 0 && limit > 0 => AsOf::Exactly(version),
         (Some(version), _) => AsOf::NotOlderThan(version),
@@ -329,18 +296,20 @@ fn list(query: &Query) -> Result<List, Refusal> {
     })
 }
 
+fn bad_version_match(why: &str) -> Refusal {
+    let error = FieldError::forbidden("resourceVersionMatch", why);
+    Refusal::bad_option("ListOptions", error)
+}
+
 fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
     let fields = match query.get("fieldValidation") {
         None | Some("" | "Warn") => Fields::Warn,
         Some("Strict") => Fields::Strict,
         Some("Ignore") => Fields::Ignore,
         Some(other) => {
-            return Err(unsupported_option(
-                options,
-                "fieldValidation",
-                other,
-                &["Ignore", "Strict", "Warn"],
-            ));
+            let allowed = ["Ignore", "Strict", "Warn"].map(str::to_owned);
+            let error = FieldError::not_supported("fieldValidation", &other.into(), &allowed);
+            return Err(Refusal::bad_option(options, error));
         }
     };
     Ok(Write {
@@ -350,23 +319,15 @@ fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
     })
 }
 
-fn unsupported_option(options: &str, option: &str, found: &str, known: &[&str]) -> Refusal {
-    let known: Vec<String> = known.iter().map(|one| (*one).to_owned()).collect();
-    // This option can be repeated, so the message shows its value as a list.
-    let found = if option == "dryRun" {
-        Value::from(vec![found])
-    } else {
-        Value::from(found)
-    };
-    let error = FieldError::not_supported(option, &found, &known);
-    Refusal::bad_option(options, error)
-}
-
 fn dry_run(query: &Query, options: &str) -> Result<bool, Refusal> {
     match query.get("dryRun") {
         None | Some("") => Ok(false),
         Some("All") => Ok(true),
-        Some(other) => Err(unsupported_option(options, "dryRun", other, &["All"])),
+        Some(other) => {
+            // This option can be repeated, so the message shows its value as a list.
+            let error = FieldError::not_supported("dryRun", &vec![other].into(), &["All".into()]);
+            Err(Refusal::bad_option(options, error))
+        }
     }
 }
 
@@ -377,10 +338,7 @@ fn delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Ref
         content(headers, body)?.0
     };
     let text = |pointer: &str| options.pointer(pointer)?.as_str().map(str::to_owned);
-    let dry = options
-        .get("dryRun")
-        .and_then(Value::as_array)
-        .is_some_and(|all| all.iter().any(|one| one == "All"));
+    let dry = options.items("dryRun").iter().any(|mode| mode == "All");
     Ok(Delete {
         dry_run: dry || dry_run(query, "DeleteOptions")?,
         uid: text("/preconditions/uid"),
@@ -392,15 +350,10 @@ fn delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Ref
 fn parse_write(
     query: &Query,
     options: &str,
-    (headers, body): (&HeaderMap, &[u8]),
+    headers: &HeaderMap,
+    body: &[u8],
 ) -> Result<(Value, Write), Refusal> {
-    let options = write(query, options)?;
+    let write = write(query, options)?;
     let (object, repeated) = content(headers, body)?;
-    Ok((
-        object,
-        Write {
-            repeated,
-            ..options
-        },
-    ))
+    Ok((object, Write { repeated, ..write }))
 }

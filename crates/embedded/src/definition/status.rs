@@ -1,52 +1,31 @@
 //! Writes the status of a CRD, which says whether its names are accepted and its kind is served.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::shelf;
-use crate::registry::Registry;
+use super::{shelf, storage_versions};
+use crate::{registry::Registry, value::ValueExt as _};
 
 /// Writes the CRD's status as a real server's controllers would, with the conditions `NamesAccepted` and
 /// `Established`. `taken` is a name of the CRD that another resource uses already; both conditions are then false.
 pub(crate) fn write_status(definition: &mut Value, taken: Option<&str>, now: &str) {
-    let names = definition
-        .pointer("/spec/names")
-        .cloned()
-        .unwrap_or_default();
-    let storage: Vec<Value> = definition
-        .pointer("/spec/versions")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter(|version| version.get("storage") == Some(&json!(true)))
-        .filter_map(|version| version.get("name").cloned())
-        .collect();
-    let Some(object) = definition.as_object_mut() else {
-        return;
-    };
-    let status = object.entry("status").or_insert_with(|| json!({}));
-    let Some(status) = status.as_object_mut() else {
-        return;
-    };
+    let spec = definition.field("spec");
     let accepted = taken.is_none();
-    let mut stored = status
-        .get("storedVersions")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
-    for version in storage {
-        if !stored.contains(&version) {
-            stored.push(version);
+    let names = if accepted {
+        spec.field("names").clone()
+    } else {
+        json!({"plural": "", "kind": ""})
+    };
+    let mut stored_versions = definition.field("status").items("storedVersions").to_vec();
+    for version in storage_versions(spec).into_iter().map(Value::from) {
+        if !stored_versions.contains(&version) {
+            stored_versions.push(version);
         }
     }
-    status.insert("storedVersions".to_owned(), Value::Array(stored));
-    status.insert(
-        "acceptedNames".to_owned(),
-        if accepted {
-            names
-        } else {
-            json!({"plural": "", "kind": ""})
-        },
-    );
+    let Some(status) = definition.field_or_insert("status") else {
+        return;
+    };
+    status.set("storedVersions", stored_versions);
+    status.set("acceptedNames", names);
     let (why, message) = match taken {
         None => ("NoConflicts", "no conflicts found".to_owned()),
         Some(name) => ("NameConflict", format!("{name:?} is already in use")),
@@ -65,7 +44,7 @@ pub(crate) fn write_status(definition: &mut Value, taken: Option<&str>, now: &st
 
 /// Adds the condition that the CRD waits for its objects to be deleted.
 pub(crate) fn terminating(definition: &mut Value, now: &str) {
-    if let Some(status) = definition.get_mut("status").and_then(Value::as_object_mut) {
+    if let Some(status) = definition.get_mut("status") {
         let why = (
             "InstanceDeletionInProgress",
             "CustomResource deletion is in progress",
@@ -74,53 +53,52 @@ pub(crate) fn terminating(definition: &mut Value, now: &str) {
     }
 }
 
+/// Sets a condition in a CRD's status. Its `lastTransitionTime` stays unless it changes between true and false.
 fn set_condition(
-    status: &mut Map<String, Value>,
-    name: &str,
-    on: bool,
+    status: &mut Value,
+    type_: &str,
+    is_true: bool,
     (reason, message): (&str, &str),
     now: &str,
 ) {
-    let state = if on { "True" } else { "False" };
-    let conditions = status.entry("conditions").or_insert_with(|| json!([]));
-    let Some(conditions) = conditions.as_array_mut() else {
-        return;
-    };
-    let since = conditions
-        .iter()
-        .find(|one| {
-            one.get("type") == Some(&json!(name)) && one.get("status") == Some(&json!(state))
-        })
-        .and_then(|one| one.get("lastTransitionTime").cloned())
+    let state = if is_true { "True" } else { "False" };
+    let transition_time = find_condition(status, type_, state)
+        .and_then(|unchanged| unchanged.get("lastTransitionTime").cloned())
         .unwrap_or_else(|| json!(now));
-    let condition = json!({"type": name, "status": state, "reason": reason, "message": message,
-                           "lastTransitionTime": since});
-    match conditions
-        .iter_mut()
-        .find(|one| one.get("type") == Some(&json!(name)))
-    {
-        Some(found) => *found = condition,
+    let condition = json!({"type": type_, "status": state, "reason": reason, "message": message,
+                           "lastTransitionTime": transition_time});
+    let mut conditions = status.items("conditions").to_vec();
+    match conditions.iter_mut().find(|old| old.text("type") == type_) {
+        Some(old) => *old = condition,
         None => conditions.push(condition),
     }
+    status.set("conditions", conditions);
+}
+
+fn find_condition<'v>(status: &'v Value, type_: &str, state: &str) -> Option<&'v Value> {
+    let mut conditions = status.items("conditions").iter();
+    conditions
+        .find(|condition| condition.text("type") == type_ && condition.text("status") == state)
+}
+
+pub(crate) fn is_established(definition: &Value) -> bool {
+    find_condition(definition.field("status"), "Established", "True").is_some()
 }
 
 /// Returns the first name of this CRD that another resource of the group uses already.
 pub(crate) fn conflicting_name(definition: &Value, registry: &Registry) -> Option<String> {
-    let group = definition.pointer("/spec/group")?.as_str()?;
-    let own = shelf(definition)?;
-    let names = definition.pointer("/spec/names")?;
-    let text = |name: &str| names.get(name).and_then(Value::as_str).unwrap_or_default();
+    let spec = definition.field("spec");
+    let (resource, names) = (shelf(definition)?, spec.field("names"));
     registry
         .iter()
-        .filter(|kind| kind.group == group && kind.shelf != own)
-        .find_map(|kind| {
+        .filter(|other| other.group == spec.text("group") && other.shelf != resource)
+        .flat_map(|other| {
             [
-                (text("kind"), &kind.kind),
-                (text("listKind"), &kind.list_kind),
-                (text("plural"), &kind.plural),
-                (text("singular"), &kind.singular),
+                ("kind", &other.kind),
+                ("listKind", &other.list_kind),
+                ("plural", &other.plural),
+                ("singular", &other.singular),
             ]
-            .into_iter()
-            .find_map(|(wanted, used)| (wanted == used).then(|| wanted.to_owned()))
         })
+        .find_map(|(field, used)| (names.text(field) == used).then(|| used.clone()))
 }

@@ -1,28 +1,27 @@
 //! Encodes and decodes the records of the object log, the file in which the embedded API keeps its objects.
 
-use bytes::Bytes;
+use std::path::Path;
 
+use bytes::{Buf as _, Bytes};
+
+use super::Error;
 use crate::store::{ObjectChange, Store};
 
-/// First bytes of every file with the API server's objects, whatever its format. The format's number as a digit and
+/// First bytes of every object log, whatever its format. The format's number as a digit and
 /// a line feed follow. A new format gets a new number if an older build would think that the file is damaged.
 const NAME: &[u8] = b"zen-fabric-api";
-/// Number of the format in which this build reads and writes the file with the API server's objects.
+/// Number of the format in which this build reads and writes the object log.
 pub(super) const FORMAT: u8 = 1;
 const MAGIC: &[u8; 16] = b"zen-fabric-api1\n";
 
-/// Maximum size in bytes of a record in the file with the API server's objects. A record has an object and its key.
-/// The object is at most as large as a request's body, or twice that size with the default values that the server
-/// adds.
+/// Maximum size in bytes of a record, which has an object and its key. The object is at most as large as a
+/// request's body, or twice that size with the default values that the server adds.
 const MAX_RECORD: usize = 16 * 1024 * 1024;
 
-/// First bytes of a mark in the file with the API server's objects. A mark says that everything before it was
-/// safely on disk. A record of an object can't begin with these bytes: it begins with its length, which is never so
-/// large.
+/// First bytes of a [`mark`]. The record of an object begins with its length, which is never so large.
 const MARK: [u8; 4] = [0xff; 4];
 
-/// Length in bytes of a mark in the object log, which says how much of the file was safely on disk before it. It
-/// has the bytes [`MARK`], an offset and a checksum.
+/// Length in bytes of a [`mark`]: [`MARK`], an offset and a checksum.
 pub(super) const MARK_LENGTH: usize = 16;
 
 /// Returns the mark to write before a batch of records. It says that everything in the object log before offset
@@ -39,18 +38,6 @@ pub(super) fn mark(at: u64) -> [u8; MARK_LENGTH] {
 
 fn is_mark(bytes: &[u8], at: usize) -> bool {
     bytes.starts_with(&MARK) && bytes.starts_with(&mark(u64::try_from(at).unwrap_or(u64::MAX)))
-}
-
-/// Reason why an object log, the file with the API server's objects, can't be read.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Unreadable {
-    /// The file doesn't begin like a file with an API server's objects.
-    Foreign,
-    /// A newer build has written the file, in the format with this number.
-    Newer(u8),
-    /// The record at this offset can't be read, although it was once safely on disk. A mark behind it shows this:
-    /// marks are written only after everything before them was synced.
-    Damaged(usize),
 }
 
 /// Returns the first bytes of a new object log: its magic bytes and the `resourceVersion` with which it begins.
@@ -77,13 +64,9 @@ pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
         }
         None => buffer.push(0),
     }
-    let (sum, length) = {
-        let payload = buffer.get(start.saturating_add(8)..).unwrap_or_default();
-        (
-            crc32c::crc32c(payload),
-            u32::try_from(payload.len()).unwrap_or(u32::MAX),
-        )
-    };
+    let payload = buffer.get(start.saturating_add(8)..).unwrap_or_default();
+    let sum = crc32c::crc32c(payload);
+    let length = u32::try_from(payload.len()).unwrap_or(u32::MAX);
     let head = length.to_le_bytes().into_iter().chain(sum.to_le_bytes());
     for (slot, byte) in buffer.iter_mut().skip(start).zip(head) {
         *slot = byte;
@@ -92,12 +75,14 @@ pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
 
 /// Reads an object log and puts the changes of all complete records into the store. Returns the last
 /// `resourceVersion` and the offset at which the complete records end. Data behind that offset was never durable.
-pub(super) fn replay(bytes: &Bytes, store: &mut Store) -> Result<(u64, usize), Unreadable> {
+pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u64, usize), Error> {
+    let path = path.to_owned();
     let total = bytes.len();
     if let Some(format) = format(bytes).filter(|format| *format != FORMAT) {
-        return Err(Unreadable::Newer(format));
+        return Err(Error::Newer { path, format });
     }
-    let (mut rest, mut revision) = read_header(bytes).ok_or(Unreadable::Foreign)?;
+    let (mut rest, mut revision) =
+        read_header(bytes).ok_or_else(|| Error::Foreign(path.clone()))?;
     let mut whole = total.saturating_sub(rest.len());
     loop {
         if is_mark(&rest, whole) {
@@ -117,7 +102,8 @@ pub(super) fn replay(bytes: &Bytes, store: &mut Store) -> Result<(u64, usize), U
     }
     let marked = |at: usize| is_mark(bytes.get(at..).unwrap_or_default(), at);
     if (whole..total).any(marked) {
-        return Err(Unreadable::Damaged(whole));
+        // A mark is written only after everything before it was synced, so this is no torn tail.
+        return Err(Error::Damaged { path, at: whole });
     }
     if whole < total {
         tracing::warn!(bytes = total - whole, "cut the torn tail of the object log");
@@ -125,8 +111,7 @@ pub(super) fn replay(bytes: &Bytes, store: &mut Store) -> Result<(u64, usize), U
     Ok((revision, whole))
 }
 
-/// Returns the number of the format of a file with an API server's objects, even if this build can't read that
-/// format. `None`: the file is of another kind.
+/// Returns the format number of an object log, even if this build can't read it. `None`: it is no object log.
 fn format(bytes: &[u8]) -> Option<u8> {
     match bytes.strip_prefix(NAME)? {
         [digit @ b'1'..=b'9', b'\n', ..] => Some(digit - b'0'),
@@ -135,17 +120,16 @@ fn format(bytes: &[u8]) -> Option<u8> {
 }
 
 fn read_header(bytes: &Bytes) -> Option<(Bytes, u64)> {
-    let mut rest = bytes
-        .strip_prefix(MAGIC.as_slice())
-        .map(|rest| bytes.slice_ref(rest))?;
-    let revision = u64::from_le_bytes(take(&mut rest, 8)?.as_ref().try_into().ok()?);
+    let mut rest = bytes.slice_ref(bytes.strip_prefix(MAGIC.as_slice())?);
+    let revision = rest.try_get_u64_le().ok()?;
     Some((rest, revision))
 }
 
+/// Decodes the record at the start of `rest` and advances behind it. `None`: the record is torn or damaged.
 fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     let mut ahead = rest.clone();
-    let length = take_u32(&mut ahead)?;
-    let sum = take_u32(&mut ahead)?;
+    let length = ahead.try_get_u32_le().ok()?;
+    let sum = ahead.try_get_u32_le().ok()?;
     let length = usize::try_from(length)
         .ok()
         .filter(|length| *length <= MAX_RECORD)?;
@@ -153,16 +137,16 @@ fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     if crc32c::crc32c(&payload) != sum {
         return None;
     }
-    let revision = u64::from_le_bytes(take(&mut payload, 8)?.as_ref().try_into().ok()?);
+    let revision = payload.try_get_u64_le().ok()?;
     let shelf = take_text(&mut payload)?;
     let key = take_text(&mut payload)?;
-    let there = take(&mut payload, 1)?;
+    let has_object = payload.try_get_u8().ok()? == 1;
     *rest = ahead;
     Some(ObjectChange {
         revision,
         shelf: shelf.into(),
         key: key.into(),
-        object: (there.as_ref() == [1]).then_some(payload),
+        object: has_object.then_some(payload),
         for_all: false,
     })
 }
@@ -171,11 +155,7 @@ fn take(rest: &mut Bytes, count: usize) -> Option<Bytes> {
     (rest.len() >= count).then(|| rest.split_to(count))
 }
 
-fn take_u32(rest: &mut Bytes) -> Option<u32> {
-    Some(u32::from_le_bytes(take(rest, 4)?.as_ref().try_into().ok()?))
-}
-
 fn take_text(rest: &mut Bytes) -> Option<String> {
-    let length = usize::try_from(take_u32(rest)?).ok()?;
+    let length = usize::try_from(rest.try_get_u32_le().ok()?).ok()?;
     String::from_utf8(take(rest, length)?.to_vec()).ok()
 }

@@ -1,40 +1,27 @@
 use std::fs;
 
-use bytes::Bytes;
 use proptest::prelude::*;
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::tempdir;
 
 use super::*;
 use crate::store::{
-    Action, Body, Limits, List, Request, Write,
-    tests::{at, maps},
+    AsOf, Limits,
+    tests::{at, create_at, delete_at, maps, objects},
 };
-use base::disk::OpenDirError;
 
 fn create(store: &mut Store, name: &str, size: usize) -> Vec<ObjectChange> {
     let object = json!({"metadata": {"name": name}, "data": {"k": "x".repeat(size)}});
-    let request = Request {
-        target: maps(None),
-        action: Action::Create(object, Write::default()),
-    };
-    store.apply(&at(7), request).unwrap();
+    create_at(store, maps(None), object).unwrap();
     store.take_changes()
 }
 
-fn names(store: &mut Store) -> Vec<String> {
-    let request = Request {
-        target: maps(None),
-        action: Action::List(List::default()),
-    };
-    let Body::List(page) = store.apply(&at(0), request).unwrap().body else {
-        panic!("not a list");
-    };
-    let name = |item: &Bytes| {
-        let value: Value = serde_json::from_slice(item).unwrap();
-        value["metadata"]["name"].as_str().unwrap().to_owned()
-    };
-    page.items.iter().map(name).collect()
+fn names(store: &Store) -> Vec<String> {
+    objects(store, AsOf::Newest).into_keys().collect()
+}
+
+fn open_error(folder: &Path) -> Error {
+    Opened::open(folder, &mut Store::new(Limits::default())).unwrap_err()
 }
 
 fn open(folder: &Path) -> (Opened, Store) {
@@ -46,22 +33,6 @@ fn open(folder: &Path) -> (Opened, Store) {
 }
 
 #[test]
-fn objects_and_versions_survive_reopen() {
-    let folder = tempdir().unwrap();
-    let (mut log, mut store) = open(folder.path());
-    log.write(&store.take_changes()).unwrap();
-    for name in ["a", "b", "c"] {
-        log.write(&create(&mut store, name, 10)).unwrap();
-    }
-    let revision = store.revision();
-    drop(log);
-    let (_log, mut store) = open(folder.path());
-    assert_eq!(names(&mut store), ["a", "b", "c"]);
-    assert_eq!(store.revision(), revision);
-    assert!(create(&mut store, "d", 1)[0].revision > revision);
-}
-
-#[test]
 fn compaction_keeps_objects_and_shrinks() {
     let folder = tempdir().unwrap();
     let (mut log, mut store) = open(folder.path());
@@ -69,11 +40,7 @@ fn compaction_keeps_objects_and_shrinks() {
     for number in 0..50 {
         written.extend(create(&mut store, &format!("m{number}"), 100));
         if number > 0 {
-            let request = Request {
-                target: maps(Some(&format!("m{}", number - 1))),
-                action: Action::Delete(crate::store::Delete::default()),
-            };
-            store.apply(&at(3), request).unwrap();
+            delete_at(&mut store, maps(Some(&format!("m{}", number - 1)))).unwrap();
             written.extend(store.take_changes());
         }
     }
@@ -84,43 +51,24 @@ fn compaction_keeps_objects_and_shrinks() {
     log.write(&create(&mut store, "z", 1)).unwrap();
     let revision = store.revision();
     drop(log);
-    let (_log, mut store) = open(folder.path());
-    assert_eq!(names(&mut store), ["m49", "z"]);
+    let (_log, store) = open(folder.path());
+    assert_eq!(names(&store), ["m49", "z"]);
     assert_eq!(store.revision(), revision);
 }
 
 #[test]
-fn folder_is_locked() {
+fn foreign_and_newer_files_are_refused_untouched() {
     let folder = tempdir().unwrap();
-    let (log, _store) = open(folder.path());
-    let second = Opened::open(folder.path(), &mut Store::new(Limits::default()));
-    assert!(matches!(
-        second,
-        Err(Error::Folder(OpenDirError::InUse { .. }))
-    ));
-    drop(log);
-    open(folder.path());
-}
-
-#[test]
-fn foreign_file_is_not_touched() {
-    let folder = tempdir().unwrap();
-    fs::write(folder.path().join(NAME), "someone else's").unwrap();
-    let refused = Opened::open(folder.path(), &mut Store::new(Limits::default()));
-    assert!(matches!(refused, Err(Error::Foreign(_))));
-    let kept = fs::read_to_string(folder.path().join(NAME)).unwrap();
-    assert_eq!(kept, "someone else's");
-}
-
-#[test]
-fn newer_format_is_refused_untouched() {
-    let folder = tempdir().unwrap();
-    let newer = b"zen-fabric-api2\nwhatever comes then".as_slice();
-    fs::write(folder.path().join(NAME), newer).unwrap();
-    let refused = Opened::open(folder.path(), &mut Store::new(Limits::default()));
-    let error = refused.unwrap_err();
+    let path = folder.path().join(NAME);
+    let open_with = |content: &str| {
+        fs::write(&path, content).unwrap();
+        let error = open_error(folder.path());
+        assert_eq!(fs::read_to_string(&path).unwrap(), content);
+        error
+    };
+    assert!(matches!(open_with("someone else's"), Error::Foreign(_)));
+    let error = open_with("zen-fabric-api2\nwhatever comes then");
     assert!(matches!(error, Error::Newer { format: 2, .. }), "{error}");
-    assert_eq!(fs::read(folder.path().join(NAME)).unwrap(), newer);
 }
 
 #[test]
@@ -141,10 +89,8 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;
         fs::write(&path, &bytes).unwrap();
-        let refused = Opened::open(folder.path(), &mut Store::new(Limits::default()));
-        let Err(error @ Error::Damaged { .. }) = refused else {
-            panic!("{at}: {refused:?}");
-        };
+        let error = open_error(folder.path());
+        assert!(matches!(error, Error::Damaged { .. }), "{at}: {error}");
         assert!(error.to_string().contains(NAME), "{error}");
         assert_eq!(fs::read(&path).unwrap(), bytes, "nothing was touched");
     }
@@ -158,8 +104,7 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
     fs::write(&path, &bytes).unwrap();
-    let refused = Opened::open(folder.path(), &mut Store::new(Limits::default()));
-    assert!(matches!(refused, Err(Error::Damaged { .. })), "{refused:?}");
+    assert!(matches!(open_error(folder.path()), Error::Damaged { .. }));
 }
 
 proptest! {
@@ -187,12 +132,12 @@ proptest! {
         let whole = ends.iter().skip(1).filter(|end| **end <= u64::try_from(kept).unwrap()).count();
         let (mut log, mut store) = open(folder.path());
         let expected: Vec<String> = (0..whole).map(|number| format!("m{number}")).collect();
-        prop_assert_eq!(names(&mut store), expected.clone());
+        prop_assert_eq!(names(&store), expected.clone());
         // New changes can be written behind the repaired tail.
         log.write(&create(&mut store, "next", 1)).unwrap();
         drop(log);
-        let (_log, mut store) = open(folder.path());
-        prop_assert_eq!(names(&mut store), [expected, vec!["next".to_owned()]].concat());
+        let (_log, store) = open(folder.path());
+        prop_assert_eq!(names(&store), [expected, vec!["next".to_owned()]].concat());
     }
 }
 

@@ -66,57 +66,43 @@ impl FieldError {
     /// Reports a value that is not allowed: `path: Invalid value: <value>: detail`.
     #[must_use]
     pub fn invalid(path: impl Into<String>, value: &Value, detail: impl AsRef<str>) -> Self {
-        let body = format!("Invalid value: {}: {}", go_value(value), detail.as_ref());
-        Self::new(path, Fault::Invalid, body)
+        Self::invalid_shown(path, &go_value(value), detail)
+    }
+
+    /// Reports a string that is not allowed, as [`FieldError::invalid`] does.
+    pub(crate) fn invalid_text(path: impl Into<String>, text: &str, why: impl AsRef<str>) -> Self {
+        Self::invalid_shown(path, &format!("{text:?}"), why)
     }
 
     /// Reports a value that is not allowed, as [`FieldError::invalid`] does. `shown` is the value's text as
     /// Kubernetes writes it in such errors, for example a string with its quotes.
     #[must_use]
     pub fn invalid_shown(path: impl Into<String>, shown: &str, detail: impl AsRef<str>) -> Self {
-        Self::new(
-            path,
-            Fault::Invalid,
-            format!("Invalid value: {shown}: {}", detail.as_ref()),
-        )
+        let body = format!("Invalid value: {shown}: {}", detail.as_ref());
+        Self::new(path, Fault::Invalid, body)
     }
 
     /// Reports a value of the wrong type; `shown` is the value's text.
     #[must_use]
     pub fn type_invalid(path: impl Into<String>, shown: &str, detail: impl AsRef<str>) -> Self {
-        Self::new(
-            path,
-            Fault::TypeInvalid,
-            format!("Invalid value: {shown:?}: {}", detail.as_ref()),
-        )
+        let body = format!("Invalid value: {shown:?}: {}", detail.as_ref());
+        Self::new(path, Fault::TypeInvalid, body)
     }
 
     /// Reports a value that is not one of `allowed`.
     #[must_use]
     pub fn not_supported(path: impl Into<String>, value: &Value, allowed: &[String]) -> Self {
-        let allowed = allowed
-            .iter()
-            .map(|one| format!("{one:?}"))
-            .collect::<Vec<_>>()
-            .join(", ");
-        Self::new(
-            path,
-            Fault::NotSupported,
-            format!(
-                "Unsupported value: {}: supported values: {allowed}",
-                go_value(value)
-            ),
-        )
+        let quoted: Vec<String> = allowed.iter().map(|text| format!("{text:?}")).collect();
+        let (value, allowed) = (go_value(value), quoted.join(", "));
+        let body = format!("Unsupported value: {value}: supported values: {allowed}");
+        Self::new(path, Fault::NotSupported, body)
     }
 
     /// Reports a field that may not be set or changed.
     #[must_use]
     pub fn forbidden(path: impl Into<String>, detail: impl AsRef<str>) -> Self {
-        Self::new(
-            path,
-            Fault::Forbidden,
-            format!("Forbidden: {}", detail.as_ref()),
-        )
+        let body = format!("Forbidden: {}", detail.as_ref());
+        Self::new(path, Fault::Forbidden, body)
     }
 
     /// Reports a value that occurs twice; `shown` is its text in Go's form.
@@ -128,21 +114,15 @@ impl FieldError {
     /// Reports a string longer than `max` bytes.
     #[must_use]
     pub fn too_long(path: impl Into<String>, max: u64) -> Self {
-        Self::new(
-            path,
-            Fault::TooLong,
-            format!("Too long: may not be more than {max} bytes"),
-        )
+        let body = format!("Too long: may not be more than {max} bytes");
+        Self::new(path, Fault::TooLong, body)
     }
 
     /// Reports a list or map with more than `max` items.
     #[must_use]
     pub fn too_many(path: impl Into<String>, actual: usize, max: u64) -> Self {
-        Self::new(
-            path,
-            Fault::TooMany,
-            format!("Too many: {actual}: must have at most {max} items"),
-        )
+        let body = format!("Too many: {actual}: must have at most {max} items");
+        Self::new(path, Fault::TooMany, body)
     }
 
     fn new(path: impl Into<String>, fault: Fault, body: String) -> Self {
@@ -161,9 +141,6 @@ impl FieldError {
 /// Formats a value as Go's field errors do with `%v` or `%q`.
 #[must_use]
 pub(crate) fn go_value(value: &Value) -> String {
-    match value {
-        Value::String(text) => format!("{text:?}"),
-        Value::Null => "null".to_owned(),
-        Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => value.to_string(),
-    }
+    let quoted = |text: &str| format!("{text:?}");
+    value.as_str().map_or_else(|| value.to_string(), quoted)
 }

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::{Additional, Bounds, Json, List, Schema, formats, join};
-use crate::refusal::FieldError;
+use super::{Bounds, Json, List, Range, Schema, formats};
+use crate::{
+    refusal::{FieldError, go_value},
+    value::join_path,
+};
 
 /// Maximum number of validation errors that are reported for one object. The rest is left out, so that a hostile
 /// object can't cause a large answer.
@@ -28,16 +31,13 @@ impl Schema {
         path: &str,
         errors: &mut Vec<FieldError>,
     ) {
-        if errors.len() >= MAX_ERRORS || old == Some(value) {
-            return;
-        }
-        if value.is_null() && self.nullable {
+        if errors.len() >= MAX_ERRORS || old == Some(value) || (value.is_null() && self.nullable) {
             return;
         }
         if !self.check_type(value, path, errors) {
             return;
         }
-        if let Some(bounds) = self.bounds() {
+        if let Some(bounds) = &self.bounds {
             bounds.check(value, path, errors);
             bounds.check_branches(value, path, errors);
         }
@@ -48,27 +48,19 @@ impl Schema {
         }
     }
 
+    /// Returns whether `value` has the schema's type. If not, adds an error.
     fn check_type(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) -> bool {
-        let found = type_name(value);
-        let wanted = if self.int_or_string {
-            if matches!(found, "integer" | "string") {
-                return true;
-            }
-            "integer,string".to_owned()
-        } else {
-            let Some(kind) = self.kind else {
-                return true;
-            };
-            if kind.name() == found || (kind == Json::Number && found == "integer") {
-                return true;
-            }
-            kind.name().to_owned()
+        let actual = type_name(value);
+        let expected = match (self.int_or_string, self.kind, actual) {
+            (true, _, "integer" | "string")
+            | (false, None, _)
+            | (false, Some(Json::Number), "integer") => return true,
+            (true, ..) => "integer,string",
+            (false, Some(kind), _) if kind.name() == actual => return true,
+            (false, Some(kind), _) => kind.name(),
         };
-        errors.push(FieldError::type_invalid(
-            path,
-            found,
-            format!("{path} in body must be of type {wanted}: {found:?}"),
-        ));
+        let why = format!("{path} in body must be of type {expected}: {actual:?}");
+        errors.push(FieldError::type_invalid(path, actual, why));
         false
     }
 
@@ -80,16 +72,13 @@ impl Schema {
         errors: &mut Vec<FieldError>,
     ) {
         for (name, child) in map {
-            let schema = match (self.properties.get(name), &self.additional) {
-                (Some(schema), _) => schema,
-                (None, Additional::Each(each)) => each,
-                (None, Additional::None | Additional::Any) => continue,
-            };
             let old = old.and_then(|old| old.get(name));
             // Skip what is unchanged before building a path, because most of an
             // update is unchanged.
-            if old != Some(child) {
-                schema.check_node(child, old, &join(path, name), errors);
+            if old != Some(child)
+                && let Some(schema) = self.field_schema(name)
+            {
+                schema.check_node(child, old, &join_path(path, name), errors);
             }
         }
     }
@@ -106,7 +95,7 @@ impl Schema {
             return;
         };
         for (at, item) in list.iter().enumerate() {
-            let old = self.correlate(item, at, old);
+            let old = self.correlate(item, old);
             items.check_node(item, old, &format!("{path}[{at}]"), errors);
         }
     }
@@ -114,16 +103,13 @@ impl Schema {
     fn check_unique(&self, list: &[Value], path: &str, errors: &mut Vec<FieldError>) {
         let mut seen = BTreeSet::new();
         for (at, item) in list.iter().enumerate() {
-            let (key, shown) = match &self.list {
+            let key = match &self.list {
                 List::Atomic => return,
-                List::Set => (item.to_string(), super::super::refusal::go_value(item)),
-                List::Map(_) => {
-                    let key = self.list_key(item).to_string();
-                    (key.clone(), key)
-                }
+                List::Set => go_value(item),
+                List::Map(_) => self.list_key(item).to_string(),
             };
-            if !seen.insert(key) {
-                errors.push(FieldError::duplicate(format!("{path}[{at}]"), &shown));
+            if let Some(key) = seen.replace(key) {
+                errors.push(FieldError::duplicate(format!("{path}[{at}]"), &key));
             }
         }
     }
@@ -138,18 +124,12 @@ impl Schema {
                 let default = || self.items.as_ref()?.properties.get(key)?.default.as_deref();
                 Some((key.clone(), item.get(key).or_else(default)?.clone()))
             })
-            .collect::<Map<_, _>>()
-            .into()
+            .collect()
     }
 
     /// Returns the old entry that `item` continues: the one with the same key in a list of type
     /// map. In other lists there is none, since a position says nothing about identity.
-    pub(super) fn correlate<'v>(
-        &self,
-        item: &Value,
-        _at: usize,
-        old: Option<&'v Value>,
-    ) -> Option<&'v Value> {
+    pub(super) fn correlate<'v>(&self, item: &Value, old: Option<&'v Value>) -> Option<&'v Value> {
         let old = old?.as_array()?;
         match &self.list {
             List::Atomic | List::Set => None,
@@ -174,8 +154,14 @@ impl Bounds {
         match value {
             Value::String(text) => self.check_text(text, value, path, errors),
             Value::Number(_) => self.check_number(value, path, errors),
-            Value::Array(list) => self.check_list(list, value, path, errors),
-            Value::Object(map) => self.check_map(map, value, path, errors),
+            Value::Array(list) => self.items.check(list.len(), "items", value, path, errors),
+            Value::Object(map) => {
+                for name in self.required.iter().filter(|name| !map.contains_key(*name)) {
+                    errors.push(FieldError::required(join_path(path, name), ""));
+                }
+                self.properties
+                    .check(map.len(), "properties", value, path, errors);
+            }
             Value::Null | Value::Bool(_) => {}
         }
     }
@@ -201,11 +187,8 @@ impl Bounds {
         if let Some(format) = &self.format
             && !formats::valid(format, text)
         {
-            errors.push(FieldError::type_invalid(
-                path,
-                text,
-                format!("{path} in body must be of type {format}: {text:?}"),
-            ));
+            let detail = format!("{path} in body must be of type {format}: {text:?}");
+            errors.push(FieldError::type_invalid(path, text, detail));
         }
     }
 
@@ -214,11 +197,8 @@ impl Bounds {
             return;
         };
         let mut invalid = |detail: String| {
-            errors.push(FieldError::invalid(
-                path,
-                value,
-                format!("{path} in body {detail}"),
-            ));
+            let detail = format!("{path} in body {detail}");
+            errors.push(FieldError::invalid(path, value, detail));
         };
         if let Some(min) = &self.minimum {
             if min.exclusive && number <= min.value {
@@ -247,88 +227,54 @@ impl Bounds {
         }
     }
 
-    fn check_list(&self, list: &[Value], value: &Value, path: &str, errors: &mut Vec<FieldError>) {
-        let count = u64::try_from(list.len()).unwrap_or(u64::MAX);
-        if let Some(max) = self.items.max
-            && count > max
-        {
-            errors.push(FieldError::too_many(path, list.len(), max));
-        }
-        if let Some(min) = self.items.min
-            && count < min
-        {
-            let detail = format!("{path} in body should have at least {min} items");
-            errors.push(FieldError::invalid(path, value, detail));
-        }
-    }
-
-    fn check_map(
-        &self,
-        map: &Map<String, Value>,
-        value: &Value,
-        path: &str,
-        errors: &mut Vec<FieldError>,
-    ) {
-        for name in &self.required {
-            if !map.contains_key(name) {
-                errors.push(FieldError::required(join(path, name), ""));
-            }
-        }
-        let count = u64::try_from(map.len()).unwrap_or(u64::MAX);
-        if let Some(max) = self.properties.max
-            && count > max
-        {
-            errors.push(FieldError::too_many(path, map.len(), max));
-        }
-        if let Some(min) = self.properties.min
-            && count < min
-        {
-            let detail = format!("{path} in body should have at least {min} properties");
-            errors.push(FieldError::invalid(path, value, detail));
-        }
-    }
-
+    /// Checks a value by the schemas in `anyOf`, `oneOf`, `not` and `allOf`.
     fn check_branches(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
         let passes = |schema: &Schema| {
             let mut found = Vec::new();
             schema.check_node(value, None, path, &mut found);
             found.is_empty()
         };
-        let mut invalid = |detail: String| {
-            errors.push(FieldError::invalid(path, value, detail));
-        };
+        let invalid = |why: &str| FieldError::invalid(path, value, format!("{path:?} {why}"));
         if !self.any_of.is_empty() && !self.any_of.iter().any(passes) {
-            invalid(format!(
-                "{path:?} must validate at least one schema (anyOf)"
-            ));
+            errors.push(invalid("must validate at least one schema (anyOf)"));
         }
-        if !self.one_of.is_empty() {
-            let count = self.one_of.iter().filter(|schema| passes(schema)).count();
-            if count != 1 {
-                let found = if count == 0 {
-                    "Found none valid".to_owned()
-                } else {
-                    format!("Found {count} valid alternatives")
-                };
-                invalid(format!(
-                    "{path:?} must validate one and only one schema (oneOf). {found}"
-                ));
-            }
+        let one_of = "must validate one and only one schema (oneOf)";
+        match self.one_of.iter().filter(|schema| passes(schema)).count() {
+            count if count == 1 || self.one_of.is_empty() => {}
+            0 => errors.push(invalid(&format!("{one_of}. Found none valid"))),
+            count => errors.push(invalid(&format!(
+                "{one_of}. Found {count} valid alternatives"
+            ))),
         }
-        if let Some(not) = &self.not
-            && passes(not)
-        {
-            invalid(format!("{path:?} must not validate the schema (not)"));
+        if self.not.as_deref().is_some_and(passes) {
+            errors.push(invalid("must not validate the schema (not)"));
         }
         if !self.all_of.iter().all(passes) {
             for schema in &self.all_of {
                 schema.check_node(value, None, path, errors);
             }
-            errors.push(FieldError::invalid(
-                path,
-                value,
-                format!("{path:?} must validate all the schemas (allOf)"),
-            ));
+            errors.push(invalid("must validate all the schemas (allOf)"));
+        }
+    }
+}
+
+impl Range {
+    /// Checks that `value`, a list or map with `len` entries, is within the range. Messages call the entries `noun`.
+    fn check(
+        &self,
+        len: usize,
+        noun: &str,
+        value: &Value,
+        path: &str,
+        errors: &mut Vec<FieldError>,
+    ) {
+        let count = u64::try_from(len).unwrap_or(u64::MAX);
+        if let Some(max) = self.max.filter(|max| count > *max) {
+            errors.push(FieldError::too_many(path, len, max));
+        }
+        if let Some(min) = self.min.filter(|min| count < *min) {
+            let detail = format!("{path} in body should have at least {min} {noun}");
+            errors.push(FieldError::invalid(path, value, detail));
         }
     }
 }
@@ -337,12 +283,8 @@ fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "boolean",
-        Value::Number(number) => {
-            let whole = number.is_i64()
-                || number.is_u64()
-                || number.as_f64().is_some_and(|number| number.fract() == 0.0);
-            if whole { "integer" } else { "number" }
-        }
+        Value::Number(_) if value.as_f64().is_some_and(|number| number.fract() == 0.0) => "integer",
+        Value::Number(_) => "number",
         Value::String(_) => "string",
         Value::Array(_) => "array",
         Value::Object(_) => "object",

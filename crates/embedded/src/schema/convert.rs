@@ -6,15 +6,42 @@ use serde_json::Value;
 
 use super::{Additional, Json, Schema};
 
-/// Converts a JSON value by its schema: `date-time` becomes a timestamp, `duration` a duration,
-/// `byte` bytes and `number` a double.
-pub(super) fn to_cel(value: &Value, schema: &Schema, root: bool) -> Cel {
-    part_to_cel(value, schema, root, |_| true)
+/// Words that CEL doesn't allow as identifiers.
+const RESERVED_WORDS: [&str; 21] = [
+    "true",
+    "false",
+    "null",
+    "in",
+    "as",
+    "break",
+    "const",
+    "continue",
+    "else",
+    "for",
+    "function",
+    "if",
+    "import",
+    "let",
+    "loop",
+    "package",
+    "namespace",
+    "return",
+    "var",
+    "void",
+    "while",
+];
+
+/// Converts a part of an object for CEL rules, with all its fields.
+fn child_to_cel(value: &Value, schema: Option<&Schema>) -> Cel {
+    match schema {
+        Some(schema) => part_to_cel(value, schema, false, |_| true),
+        None => untyped_to_cel(value),
+    }
 }
 
-/// Converts a JSON value for CEL rules as [`to_cel`] does, but leaves out those fields of an object for which
-/// `asked` returns false. `asked` gets each field's name as CEL rules write it, with escapes for characters that
-/// CEL doesn't allow in names.
+/// Converts a JSON value for CEL rules by its schema: `date-time` becomes a timestamp, `duration` a duration,
+/// `byte` bytes and `number` a double. Of an object, only the fields that `asked` accepts are converted; it gets
+/// their names as rules write them, with escapes.
 pub(super) fn part_to_cel(
     value: &Value,
     schema: &Schema,
@@ -30,28 +57,24 @@ pub(super) fn part_to_cel(
                 if !asked(&key) {
                     continue;
                 }
-                let child = match (schema.properties.get(name), &schema.additional) {
-                    // Of an object's metadata, rules see only the name.
-                    (_, Additional::None) if root && name == "metadata" => name_fields(child),
-                    (Some(below), _) => to_cel(child, below, false),
-                    (None, Additional::Each(each)) => to_cel(child, each, false),
-                    (None, Additional::None | Additional::Any) => untyped_to_cel(child),
+                // Of an object's metadata, rules see only the name.
+                let child = if root && !is_map && name == "metadata" {
+                    name_fields(child)
+                } else {
+                    child_to_cel(child, schema.field_schema(name))
                 };
                 cel.push((Key::String(key.into()), child));
             }
             Cel::map(cel)
         }
         Value::Array(list) => {
-            let convert = |item| match &schema.items {
-                Some(items) => to_cel(item, items, false),
-                None => untyped_to_cel(item),
-            };
+            let convert = |item| child_to_cel(item, schema.items.as_deref());
             Cel::list(list.iter().map(convert).collect())
         }
         Value::String(text) => {
-            let format = schema.bounds().and_then(|bounds| bounds.format.as_deref());
-            format
-                .and_then(|format| formatted_to_cel(format, text))
+            let bounds = schema.bounds.as_deref();
+            bounds
+                .and_then(|bounds| formatted_to_cel(bounds.format.as_deref()?, text))
                 .unwrap_or_else(|| untyped_to_cel(value))
         }
         Value::Number(number) if schema.kind == Some(Json::Number) => {
@@ -71,10 +94,7 @@ fn formatted_to_cel(format: &str, text: &str) -> Option<Cel> {
     match format {
         "date-time" => times::rfc3339(text).map(Cel::Timestamp),
         "duration" => times::duration(text).map(Cel::Duration),
-        "byte" => STANDARD
-            .decode(text)
-            .ok()
-            .map(|bytes| Cel::Bytes(bytes.into())),
+        "byte" => Some(Cel::Bytes(STANDARD.decode(text).ok()?.into())),
         _ => None,
     }
 }
@@ -92,43 +112,15 @@ fn untyped_to_cel(value: &Value) -> Cel {
         Value::String(text) => Cel::text(text),
         Value::Array(list) => Cel::list(list.iter().map(untyped_to_cel).collect()),
         Value::Object(map) => {
-            let entries = map.iter();
-            Cel::record(
-                entries
-                    .map(|(name, child)| (name.as_str(), untyped_to_cel(child)))
-                    .collect(),
-            )
+            let values = map.values().map(untyped_to_cel);
+            Cel::record(map.keys().map(String::as_str).zip(values).collect())
         }
     }
 }
 
 /// Returns a property's name as an identifier in CEL, escaped by Kubernetes' rules.
 pub(super) fn escape(name: &str) -> String {
-    let reserved = matches!(
-        name,
-        "true"
-            | "false"
-            | "null"
-            | "in"
-            | "as"
-            | "break"
-            | "const"
-            | "continue"
-            | "else"
-            | "for"
-            | "function"
-            | "if"
-            | "import"
-            | "let"
-            | "loop"
-            | "package"
-            | "namespace"
-            | "return"
-            | "var"
-            | "void"
-            | "while"
-    );
-    if reserved {
+    if RESERVED_WORDS.contains(&name) {
         return format!("__{name}__");
     }
     if !name.contains(['.', '-', '/']) && !name.contains("__") {

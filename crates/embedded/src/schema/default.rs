@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Additional, Schema};
+use super::Schema;
 
 impl Schema {
     fn takes_null(&self) -> bool {
@@ -15,33 +15,20 @@ impl Schema {
         match value {
             Value::Object(map) => {
                 for (name, schema) in &self.properties {
-                    let Some(default) = &schema.default else {
-                        continue;
-                    };
-                    // A null that the schema doesn't allow counts as absent.
-                    let absent = match map.get(name) {
-                        None => true,
-                        Some(found) => found.is_null() && !schema.nullable,
-                    };
-                    if absent {
+                    let is_set = |value: &Value| !value.is_null() || schema.nullable;
+                    if let Some(default) = &schema.default
+                        && !map.get(name).is_some_and(is_set)
+                    {
                         map.insert(name.clone(), (**default).clone());
                     }
                 }
                 map.retain(|name, child| {
-                    let schema = match (self.properties.get(name), &self.additional) {
-                        (Some(schema), _) => Some(schema),
-                        (None, Additional::Each(each)) => Some(&**each),
-                        (None, Additional::None | Additional::Any) => None,
+                    let Some(schema) = self.field_schema(name) else {
+                        return true;
                     };
-                    !child.is_null() || schema.is_none_or(Self::takes_null)
+                    schema.fill_defaults(child);
+                    !child.is_null() || schema.takes_null()
                 });
-                for (name, child) in map.iter_mut() {
-                    if let Some(schema) = self.properties.get(name) {
-                        schema.fill_defaults(child);
-                    } else if let Additional::Each(each) = &self.additional {
-                        each.fill_defaults(child);
-                    }
-                }
             }
             Value::Array(list) => {
                 if let Some(items) = &self.items {

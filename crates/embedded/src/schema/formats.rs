@@ -3,7 +3,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use base64::Engine as _;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 /// Returns whether `text` has the schema's `format`, such as `date-time`.
@@ -12,9 +12,7 @@ pub(super) fn valid(format: &str, text: &str) -> bool {
         "date-time" => date_time(text),
         "date" => text.parse::<jiff::civil::Date>().is_ok() && text.len() == 10,
         "duration" => cel::times::duration(text).is_some(),
-        "byte" => base64::engine::general_purpose::STANDARD
-            .decode(text)
-            .is_ok(),
+        "byte" => STANDARD.decode(text).is_ok(),
         "ipv4" => text.parse::<Ipv4Addr>().is_ok(),
         "ipv6" => text.parse::<Ipv6Addr>().is_ok(),
         "cidr" => text.parse::<ipnet::IpNet>().is_ok(),
@@ -42,19 +40,13 @@ fn date_time(text: &str) -> bool {
 
 /// Returns whether a number is in the range of an integer `format`, such as `int32`.
 pub(super) fn in_range(format: &str, value: &Value) -> bool {
+    let fits_i32 = |number: f64| number.fract() == 0.0 && number.abs() <= f64::from(i32::MAX);
     match format {
-        "int32" => {
-            value
-                .as_i64()
-                .is_some_and(|number| i32::try_from(number).is_ok())
-                || value.as_f64().is_some_and(|number| {
-                    number.fract() == 0.0 && number.abs() <= f64::from(i32::MAX)
-                })
-        }
+        "int32" => value.as_f64().is_some_and(fits_i32) || value.as_i64() == Some(i32::MIN.into()),
         "uint32" => value
             .as_u64()
-            .is_some_and(|number| u32::try_from(number).is_ok()),
-        "uint64" => value.as_u64().is_some(),
+            .is_some_and(|number| number <= u32::MAX.into()),
+        "uint64" => value.is_u64(),
         _ => true,
     }
 }

@@ -3,20 +3,22 @@
 use serde_json::Value;
 
 use super::{
-    Additional, Bounds, Json, Limit, List, MAX_DEPTH, Range, RuleKinds, Schema, join,
+    Additional, Bounds, Json, Limit, List, MAX_DEPTH, Range, RuleKinds, Schema,
     rules::{self, Rule},
 };
-use crate::refusal::FieldError;
+use crate::{
+    refusal::FieldError,
+    value::{ValueExt as _, join_path},
+};
 
 /// Position of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
 #[derive(Clone, Copy)]
 pub(super) struct NodePosition {
-    pub(super) depth: usize,
-    pub(super) form: Form,
+    depth: usize,
+    form: Form,
 }
 
-/// Strictness for a node of a CRD's schema: it may have to fulfil Kubernetes' rules for structural schemas, for example
-/// that it names its type.
+/// Strictness for a node of a CRD's schema.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     /// The node is part of the schema's structure: it must name its type, and may have defaults and CEL rules.
@@ -26,6 +28,9 @@ pub(super) enum Form {
 }
 
 impl NodePosition {
+    pub(super) fn root(form: Form) -> Self {
+        Self { depth: 0, form }
+    }
     fn below(self) -> Self {
         Self {
             depth: self.depth.saturating_add(1),
@@ -49,38 +54,39 @@ pub(super) fn node(
     errors: &mut Vec<FieldError>,
 ) -> Schema {
     if position.depth > MAX_DEPTH {
-        errors.push(FieldError::invalid_shown(
-            path,
-            "\"\"",
-            format!("must not nest more than {MAX_DEPTH} levels"),
-        ));
+        let why = format!("must not nest more than {MAX_DEPTH} levels");
+        errors.push(FieldError::invalid_text(path, "", why));
         return Schema::default();
     }
     if raw.get("$ref").is_some() {
         // Only generated schemas of built-in kinds have references, where a type contains itself.
-        return Schema::anything();
+        return Schema {
+            preserve: true,
+            ..Schema::default()
+        };
     }
-    let flag = |name: &str| flag(raw, name);
     let kind = node_type(raw, path, position.form, errors);
     let below = position.below();
     let properties = raw
-        .get("properties")
-        .and_then(Value::as_object)
-        .into_iter()
-        .flatten()
+        .entries("properties")
         .map(|(name, child)| {
             let at = format!("{path}.properties[{name}]");
             (name.clone(), node(child, &at, below, errors))
         })
         .collect();
     let additional = additional(raw, path, below, errors);
-    let items = items(raw, path, (kind, below), errors);
+    let items_path = format!("{path}.items");
+    let items = raw.get("items").filter(|items| items.is_object());
+    if kind == Some(Json::Array) && items.is_none() {
+        errors.push(FieldError::required(&items_path, "must be specified"));
+    }
+    let items = items.map(|items| Box::new(node(items, &items_path, below, errors)));
     let mut schema = Schema {
         kind,
-        nullable: flag("nullable"),
-        int_or_string: flag("x-kubernetes-int-or-string"),
-        preserve: flag("x-kubernetes-preserve-unknown-fields"),
-        embedded: flag("x-kubernetes-embedded-resource"),
+        nullable: raw.is_true("nullable"),
+        int_or_string: raw.is_true("x-kubernetes-int-or-string"),
+        preserve: raw.is_true("x-kubernetes-preserve-unknown-fields"),
+        embedded: raw.is_true("x-kubernetes-embedded-resource"),
         properties,
         additional,
         items,
@@ -90,23 +96,16 @@ pub(super) fn node(
         rules: rules::parse(raw, path, errors),
         ruled: RuleKinds::Not,
     };
-    let below = schema.properties.values().chain(schema.items.as_deref());
-    let below = below.chain(match &schema.additional {
-        Additional::Each(each) => Some(&**each),
-        Additional::None | Additional::Any => None,
-    });
-    schema.ruled = below
-        .map(|below| below.ruled)
+    let children = schema.properties.values().chain(schema.items.as_deref());
+    schema.ruled = children
+        .chain(schema.additional.schema())
+        .map(|child| child.ruled)
         .chain(schema.rules.iter().map(Rule::ruled))
         .max()
         .unwrap_or_default();
     rules::verify(&schema, position.depth == 0, path, errors);
     check_default(&schema, path, errors);
     schema
-}
-
-fn flag(raw: &Value, name: &str) -> bool {
-    raw.get(name).and_then(Value::as_bool).unwrap_or(false)
 }
 
 fn additional(
@@ -125,22 +124,6 @@ fn additional(
     }
 }
 
-fn items(
-    raw: &Value,
-    path: &str,
-    (kind, below): (Option<Json>, NodePosition),
-    errors: &mut Vec<FieldError>,
-) -> Option<Box<Schema>> {
-    let items = raw.get("items").filter(|items| items.is_object());
-    if kind == Some(Json::Array) && items.is_none() {
-        errors.push(FieldError::required(
-            format!("{path}.items"),
-            "must be specified",
-        ));
-    }
-    items.map(|items| Box::new(node(items, &format!("{path}.items"), below, errors)))
-}
-
 /// Refuses a default value in a CRD's schema that the schema itself doesn't allow. It would make every object
 /// invalid that gets the default.
 fn check_default(schema: &Schema, path: &str, errors: &mut Vec<FieldError>) {
@@ -150,49 +133,36 @@ fn check_default(schema: &Schema, path: &str, errors: &mut Vec<FieldError>) {
     let path = format!("{path}.default");
     let mut pruned = (**default).clone();
     for field in schema.prune_below(&mut pruned) {
-        let at = join(&path, &field);
-        errors.push(FieldError::invalid(
-            at,
-            default,
-            "must not have unknown fields",
-        ));
+        let why = "must not have unknown fields";
+        errors.push(FieldError::invalid(join_path(&path, &field), default, why));
     }
     schema.check_node(default, None, &path, errors);
 }
 
 fn node_type(raw: &Value, path: &str, form: Form, errors: &mut Vec<FieldError>) -> Option<Json> {
-    let name = raw.get("type").and_then(Value::as_str).unwrap_or_default();
+    let (name, path) = (raw.text("type"), format!("{path}.type"));
     if name.is_empty() {
-        let free = flag(raw, "x-kubernetes-int-or-string")
-            || flag(raw, "x-kubernetes-preserve-unknown-fields");
-        if !free && form == Form::Structural {
-            errors.push(FieldError::required(
-                format!("{path}.type"),
-                "must not be empty for specified object fields",
-            ));
+        let needs_no_type = raw.is_true("x-kubernetes-int-or-string")
+            || raw.is_true("x-kubernetes-preserve-unknown-fields");
+        if !needs_no_type && form == Form::Structural {
+            let why = "must not be empty for specified object fields";
+            errors.push(FieldError::required(path, why));
         }
         return None;
     }
-    let kind = Json::parse(name);
-    if kind.is_none() {
-        let allowed: Vec<String> = Json::ALL
-            .iter()
-            .map(|(name, _)| (*name).to_owned())
-            .collect();
-        errors.push(FieldError::not_supported(
-            format!("{path}.type"),
-            &Value::from(name),
-            &allowed,
-        ));
+    let json_type = Json::ALL.into_iter().find(|known| known.name() == name);
+    if json_type.is_none() {
+        let allowed = Json::ALL.map(|known| known.name().to_owned());
+        errors.push(FieldError::not_supported(path, &name.into(), &allowed));
     }
-    kind
+    json_type
 }
 
 fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> List {
     match raw.get("x-kubernetes-list-type").and_then(Value::as_str) {
         Some("set") => List::Set,
         Some("map") => {
-            let keys: Vec<String> = texts(raw, "x-kubernetes-list-map-keys");
+            let keys: Vec<String> = raw.texts("x-kubernetes-list-map-keys");
             if keys.is_empty() {
                 errors.push(FieldError::required(
                     format!("{path}.x-kubernetes-list-map-keys"),
@@ -237,10 +207,8 @@ fn node_bounds(
         return None;
     }
     let mut branches = |name: &str| -> Vec<Schema> {
-        raw.get(name)
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
+        raw.items(name)
+            .iter()
             .enumerate()
             .map(|(at, child)| {
                 let path = format!("{path}.{name}[{at}]");
@@ -254,12 +222,8 @@ fn node_bounds(
         .filter(|not| not.is_object())
         .map(|not| Box::new(node(not, &format!("{path}.not"), position.branch(), errors)));
     Some(Bounds {
-        required: texts(raw, "required"),
-        enumeration: raw
-            .get("enum")
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap_or_default(),
+        required: raw.texts("required"),
+        enumeration: raw.items("enum").to_vec(),
         pattern: pattern(raw, path, errors),
         format: raw.get("format").and_then(Value::as_str).map(str::to_owned),
         minimum: limit(raw, "minimum", "exclusiveMinimum"),
@@ -278,23 +242,12 @@ fn node_bounds(
 fn pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<regex::Regex> {
     let text = raw.get("pattern")?.as_str()?;
     regex::Regex::new(text)
-        .map_err(|error| {
-            errors.push(FieldError::invalid(
-                format!("{path}.pattern"),
-                &Value::from(text),
-                format!("must be a valid regular expression, but isn't: {error}"),
-            ));
+        .inspect_err(|error| {
+            let why = format!("must be a valid regular expression, but isn't: {error}");
+            let path = format!("{path}.pattern");
+            errors.push(FieldError::invalid_text(path, text, why));
         })
         .ok()
-}
-
-fn texts(raw: &Value, name: &str) -> Vec<String> {
-    raw.get(name)
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter_map(|text| text.as_str().map(str::to_owned))
-        .collect()
 }
 
 fn limit(raw: &Value, name: &str, exclusive: &str) -> Option<Limit> {
@@ -307,7 +260,7 @@ fn limit(raw: &Value, name: &str, exclusive: &str) -> Option<Limit> {
     Some(Limit {
         value: number,
         shown,
-        exclusive: raw.get(exclusive).and_then(Value::as_bool).unwrap_or(false),
+        exclusive: raw.is_true(exclusive),
     })
 }
 

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::{Additional, Schema, join};
+use super::{Additional, Schema};
+use crate::value::join_path;
 
 impl Schema {
     /// Removes unknown fields and returns their paths. `apiVersion`, `kind` and `metadata` of the
@@ -31,22 +32,16 @@ impl Schema {
                     map.retain(|name, _| {
                         let known = keep(name) || self.properties.contains_key(name);
                         if !known {
-                            dropped.push(join(path, name));
+                            dropped.push(join_path(path, name));
                         }
                         known
                     });
                 }
                 for (name, child) in map.iter_mut() {
-                    if keep(name) {
-                        continue;
-                    }
-                    let schema = match (self.properties.get(name), &self.additional) {
-                        (Some(schema), _) => Some(schema),
-                        (None, Additional::Each(each)) => Some(&**each),
-                        (None, Additional::None | Additional::Any) => None,
-                    };
-                    if let Some(schema) = schema {
-                        schema.prune_node(child, &join(path, name), false, dropped);
+                    if !keep(name)
+                        && let Some(schema) = self.field_schema(name)
+                    {
+                        schema.prune_node(child, &join_path(path, name), false, dropped);
                     }
                 }
             }

@@ -5,8 +5,15 @@ use std::{collections::BTreeSet, sync::Arc};
 use cel::{Budget, Inputs, Program, Scope, Value as Cel, Variable};
 use serde_json::Value;
 
-use super::{Additional, Json, RuleKinds, Schema, convert::part_to_cel, join, types};
-use crate::refusal::{Fault, FieldError, go_value};
+use super::{
+    Additional, Json, RuleKinds, Schema,
+    convert::part_to_cel,
+    types::{self, SchemaNode},
+};
+use crate::{
+    refusal::{Fault, FieldError, go_value},
+    value::{ValueExt as _, join_path},
+};
 
 #[derive(Debug)]
 pub(super) struct Rule {
@@ -29,10 +36,7 @@ const VARIABLES: Scope = Scope::of(&[Variable::This, Variable::Old]);
 /// Reads and compiles the CEL rules (`x-kubernetes-validations`) of a schema's node.
 pub(super) fn parse(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Vec<Rule> {
     let mut rules = Vec::new();
-    let found = raw
-        .get("x-kubernetes-validations")
-        .and_then(Value::as_array);
-    for (at, raw) in found.into_iter().flatten().enumerate() {
+    for (at, raw) in raw.items("x-kubernetes-validations").iter().enumerate() {
         let path = format!("{path}.x-kubernetes-validations[{at}]");
         match rule(raw, &path) {
             Ok(rule) => rules.push(rule),
@@ -44,14 +48,11 @@ pub(super) fn parse(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Ve
 
 fn rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     let text = |name: &str| raw.get(name).and_then(Value::as_str).map(str::to_owned);
-    let source = text("rule").unwrap_or_default();
+    let (source, rule_path) = (raw.text("rule"), format!("{path}.rule"));
     if source.trim().is_empty() {
-        return Err(FieldError::required(
-            format!("{path}.rule"),
-            "rule is not specified",
-        ));
+        return Err(FieldError::required(rule_path, "rule is not specified"));
     }
-    let program = compile(&source, &format!("{path}.rule"))?;
+    let program = compile(source, &rule_path)?;
     let message_program = text("messageExpression")
         .map(|source| compile(&source, &format!("{path}.messageExpression")))
         .transpose()?;
@@ -69,16 +70,13 @@ fn rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     Ok(Rule {
         fields,
         transition: program.uses().has(Variable::Old),
-        text: source,
+        text: source.to_owned(),
         program,
         message: text("message"),
         message_program,
         reason,
         field_path: text("fieldPath"),
-        optional_old_self: raw
-            .get("optionalOldSelf")
-            .and_then(Value::as_bool)
-            .unwrap_or(false),
+        optional_old_self: raw.is_true("optionalOldSelf"),
     })
 }
 
@@ -97,31 +95,23 @@ fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
 
 /// Reports the CEL rules of a schema's node that can't work.
 pub(super) fn verify(schema: &Schema, root: bool, path: &str, errors: &mut Vec<FieldError>) {
-    for (at, rule) in schema.rules.iter().enumerate() {
-        let path = format!("{path}.x-kubernetes-validations[{at}]");
-        let optional = rule.optional_old_self;
-        if let Err(why) = types::check_rule(schema, root, optional, &rule.program) {
+    let node = SchemaNode { schema, root };
+    for (index, rule) in schema.rules.iter().enumerate() {
+        let path = format!("{path}.x-kubernetes-validations[{index}]");
+        if let Err(why) = types::check_rule(node, rule.optional_old_self, &rule.program) {
             errors.push(compile_error(&format!("{path}.rule"), &rule.text, &why));
         }
-        let message = rule.message_program.as_ref();
-        if let Some(Err(why)) =
-            message.map(|message| types::check_message(schema, root, optional, message))
+        if let Some(message) = &rule.message_program
+            && let Err(why) = types::check_message(node, rule.optional_old_self, message)
         {
-            errors.push(compile_error(
-                &format!("{path}.messageExpression"),
-                &rule.text,
-                &why,
-            ));
+            let path = format!("{path}.messageExpression");
+            errors.push(compile_error(&path, &rule.text, &why));
         }
     }
 }
 
 fn compile_error(path: &str, source: &str, why: &str) -> FieldError {
-    FieldError::invalid(
-        path,
-        &Value::from(source),
-        format!("compilation failed: {why}"),
-    )
+    FieldError::invalid_text(path, source, format!("compilation failed: {why}"))
 }
 
 impl Schema {
@@ -130,15 +120,13 @@ impl Schema {
         if !self.has_rules() {
             return Vec::new();
         }
-        let mut walk = Walk {
-            budget: Budget::default(),
-            errors: Vec::new(),
-        };
+        let mut walk = Walk::default();
         walk.node(self, value, (old, false), "");
         walk.errors
     }
 }
 
+#[derive(Default)]
 struct Walk {
     budget: Budget,
     errors: Vec<FieldError>,
@@ -166,7 +154,7 @@ impl Walk {
             Value::Object(map) => {
                 for (name, child) in map {
                     let (below, path) = match (schema.properties.get(name), &schema.additional) {
-                        (Some(below), _) => (below, join(path, name)),
+                        (Some(below), _) => (below, join_path(path, name)),
                         (None, Additional::Each(each)) => (&**each, format!("{path}[{name}]")),
                         (None, Additional::None | Additional::Any) => continue,
                     };
@@ -181,7 +169,7 @@ impl Walk {
                     return;
                 };
                 for (at, item) in list.iter().enumerate() {
-                    let old = schema.correlate(item, at, old);
+                    let old = schema.correlate(item, old);
                     self.node(items, item, (old, unchanged), &format!("{path}[{at}]"));
                 }
             }
@@ -189,6 +177,7 @@ impl Walk {
         }
     }
 
+    /// Evaluates the CEL rules of one schema node for `value`. If it is unchanged, only those that use `oldSelf` run.
     fn rules(
         &mut self,
         schema: &Schema,
@@ -197,27 +186,22 @@ impl Walk {
         unchanged: bool,
         path: &str,
     ) {
-        let due = |rule: &&Rule| rule.transition || !unchanged;
-        if !schema.rules.iter().any(|rule| due(&rule)) {
+        let must_run = |rule: &&Rule| rule.transition || !unchanged;
+        let rules = || schema.rules.iter().filter(must_run);
+        if rules().next().is_none() {
             return;
         }
         let root = path.is_empty();
         // Convert only the fields that some rule names, because an object may have a large part
         // that none does, such as a map of shards.
-        let seen = |field: &str| {
-            schema
-                .rules
-                .iter()
-                .filter(due)
-                .any(|rule| rule.reads_field(field))
-        };
-        let shown = |value| part_to_cel(value, schema, root, seen);
+        let is_read = |field: &str| rules().any(|rule| rule.reads_field(field));
+        let convert = |value| part_to_cel(value, schema, root, is_read);
         let mut inputs = Inputs::default();
-        inputs.set(Variable::This, shown(value));
-        let compares = |rule: &Rule| rule.transition || rule.message_program.is_some();
-        let compared = schema.rules.iter().any(compares);
-        let old_self = old.filter(|_| compared).map(shown);
-        for rule in schema.rules.iter().filter(due) {
+        inputs.set(Variable::This, convert(value));
+        let may_read_old = |rule: &Rule| rule.transition || rule.message_program.is_some();
+        let needs_old = schema.rules.iter().any(may_read_old);
+        let old_self = old.filter(|_| needs_old).map(convert);
+        for rule in rules() {
             match old_self.clone() {
                 old if rule.transition && rule.optional_old_self => {
                     inputs.set(Variable::Old, Cel::Optional(old.map(Arc::new)));
@@ -241,9 +225,9 @@ impl Walk {
             Ok(_) => format!("rule must evaluate to a bool: {}", rule.text),
             Err(error) => {
                 let message = format!("{error} evaluating rule: {}", rule.static_message());
-                let shown = format!("{:?}", schema.kind.map_or("", Json::name));
+                let type_ = schema.kind.map_or("", Json::name);
                 self.errors
-                    .push(FieldError::invalid_shown(path, &shown, message));
+                    .push(FieldError::invalid_text(path, type_, message));
                 return;
             }
         };

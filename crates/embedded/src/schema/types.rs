@@ -8,47 +8,44 @@ use super::{Additional, Json, Schema, convert::escape};
 
 /// Schema of the object that a CEL rule checks, or of a part of it.
 #[derive(Clone, Copy)]
-struct SchemaNode<'s> {
-    schema: &'s Schema,
+pub(super) struct SchemaNode<'s> {
+    pub(super) schema: &'s Schema,
     /// True if this is the whole object. It has metadata, although its schema doesn't declare them.
-    root: bool,
+    pub(super) root: bool,
 }
 
 /// Checks the types in a CEL rule of a schema's node. `optional` says that `oldSelf` is an optional value.
 pub(super) fn check_rule(
-    schema: &Schema,
-    root: bool,
+    node: SchemaNode<'_>,
     optional: bool,
     rule: &Program,
 ) -> Result<(), String> {
-    let is_bool = match infer(schema, root, optional, rule)? {
-        Type::Unknown | Type::Bool => true,
-        Type::Other => false,
-        Type::Described(part) => matches!(part.schema.kind, Some(Json::Boolean) | None),
-    };
-    if is_bool {
-        Ok(())
-    } else {
-        Err("cel expression must evaluate to a bool".to_owned())
+    match infer(node, optional, rule)? {
+        Type::Unknown | Type::Bool => Ok(()),
+        Type::Described(result) if matches!(result.schema.kind, Some(Json::Boolean) | None) => {
+            Ok(())
+        }
+        Type::Other | Type::Described(_) => {
+            Err("cel expression must evaluate to a bool".to_owned())
+        }
     }
 }
 
 /// Checks a `messageExpression`, which must give a string.
 pub(super) fn check_message(
-    schema: &Schema,
-    root: bool,
+    node: SchemaNode<'_>,
     optional: bool,
     message: &Program,
 ) -> Result<(), String> {
-    match infer(schema, root, optional, message)? {
+    match infer(node, optional, message)? {
         Type::Bool => Err("messageExpression must evaluate to a string".to_owned()),
         Type::Unknown | Type::Other | Type::Described(_) => Ok(()),
     }
 }
 
+/// Returns the type of a CEL program's result. `self` has the schema `node`, and so has `oldSelf` unless optional.
 fn infer<'s>(
-    schema: &'s Schema,
-    root: bool,
+    node: SchemaNode<'s>,
     optional: bool,
     program: &Program,
 ) -> Result<Type<SchemaNode<'s>>, String> {
@@ -56,7 +53,7 @@ fn infer<'s>(
         if optional && variable == Variable::Old {
             Type::Unknown
         } else {
-            Type::Described(SchemaNode { schema, root })
+            Type::Described(node)
         }
     })
 }

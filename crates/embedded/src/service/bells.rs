@@ -78,11 +78,9 @@ impl Drop for Bell {
         let Some(bells) = all.get_mut(&self.resource) else {
             return;
         };
-        // This one is still counted, and nobody comes while the lock is held.
-        if bells
-            .get(&self.scope)
-            .is_some_and(|bell| bell.receiver_count() <= 1)
-        {
+        // This receiver is still counted, and nobody subscribes while the lock is held.
+        let is_last = |bell: &watch::Sender<u64>| bell.receiver_count() <= 1;
+        if bells.get(&self.scope).is_some_and(is_last) {
             bells.remove(&self.scope);
         }
         if bells.is_empty() {
@@ -91,8 +89,7 @@ impl Drop for Bell {
     }
 }
 
-/// Returns which watches to wake for these changes. If several changes wake the same watches, these are returned
-/// only once.
+/// Returns which watches to wake for these changes, without duplicates.
 pub(super) fn rings(changes: &[ObjectChange]) -> Vec<Ring> {
     let mut rings: Vec<_> = changes.iter().flat_map(ObjectChange::rings).collect();
     rings.sort();
@@ -106,8 +103,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::store::{Action, At, Delete, Limits, Request, Store, Target, Watch, Write};
-    use base::Millis;
+    use crate::store::{
+        Limits, Target, Watch,
+        tests::{create_at, delete_at, store},
+    };
 
     fn secrets(namespace: Option<&str>, name: Option<&str>) -> Target {
         Target {
@@ -122,7 +121,12 @@ mod tests {
     struct Watching {
         watch: Watch,
         bell: Bell,
+        /// Version up to which the watch has read when it reads only after a wakeup.
         cursor: u64,
+        /// The same when it reads after every change.
+        polling_cursor: u64,
+        wakeups: usize,
+        events: usize,
     }
 
     /// A watch that sleeps until a change wakes it sees the same changes as one that reads the history all the
@@ -130,37 +134,28 @@ mod tests {
     #[test]
     fn no_wakeup_is_lost() {
         let mut random = StdRng::seed_from_u64(23);
-        let limits = Limits {
+        let mut store = store(Limits {
             events: 16,
             bytes: 20_000,
-        };
-        let at = At {
-            now: Millis(0),
-            entropy: 7,
-        };
-        let mut store = Store::new(limits);
-        store.prepare(&at);
+        });
         let bells = Arc::new(Bells::default());
-        let mut sleepers = Vec::new();
         let targets = [
             secrets(None, None),
             secrets(Some("default"), None),
             secrets(Some("default"), Some("s0")),
             secrets(Some("kube-system"), Some("s1")),
         ];
-        for target in targets {
+        let mut watchers = targets.map(|target| {
             let watch = store.watch(&target, "", "").unwrap();
-            let bell = bells.listen(&watch.kind().shelf, &watch.scope());
-            let cursor = store.revision();
-            sleepers.push(Watching {
+            Watching {
+                bell: bells.listen(&watch.kind().shelf, &watch.scope()),
                 watch,
-                bell,
-                cursor,
-            });
-        }
-        let mut always: Vec<u64> = sleepers.iter().map(|one| one.cursor).collect();
-        let (mut seen, mut expected) = (vec![0; 4], vec![0; 4]);
-        let mut woken = vec![0; 4];
+                cursor: store.revision(),
+                polling_cursor: store.revision(),
+                wakeups: 0,
+                events: 0,
+            }
+        });
         for step in 0..3_000 {
             let namespace = ["default", "kube-system"][random.random_range(0..2)];
             // The first two change rarely.
@@ -170,37 +165,34 @@ mod tests {
             let value = format!("{step:0width$}");
             let object = json!({"apiVersion": "v1", "kind": "Secret",
                 "metadata": {"name": name}, "stringData": {"a": value}});
-            let request = if random.random_ratio(1, 5) {
-                let target = secrets(Some(namespace), Some(&name));
-                let action = Action::Delete(Delete::default());
-                Request { target, action }
+            drop(if random.random_ratio(1, 5) {
+                delete_at(&mut store, secrets(Some(namespace), Some(&name)))
             } else {
-                let target = secrets(Some(namespace), None);
-                let action = Action::Create(object, Write::default());
-                Request { target, action }
-            };
-            drop(store.apply(&at, request));
-            let changes = store.take_changes();
-            bells.ring(store.revision(), &rings(&changes));
-            for (number, one) in sleepers.iter_mut().enumerate() {
-                let revision = store.revision();
-                let look = |from| store.changes(&one.watch, from, revision, usize::MAX);
-                let (new, now) = look(always[number]).unwrap();
-                expected[number] += new.len();
-                always[number] = now;
-                if one.bell.rung.has_changed().unwrap() {
-                    one.bell.rung.mark_unchanged();
-                    woken[number] += 1;
-                    let (new, now) = look(one.cursor).expect("it is never too late");
-                    seen[number] += new.len();
-                    one.cursor = now;
+                create_at(&mut store, secrets(Some(namespace), None), object)
+            });
+            let revision = store.revision();
+            bells.ring(revision, &rings(&store.take_changes()));
+            for watcher in &mut watchers {
+                let read_from = |cursor| {
+                    store
+                        .changes(&watcher.watch, cursor, revision, usize::MAX)
+                        .unwrap()
+                };
+                let (expected, polled_to) = read_from(watcher.polling_cursor);
+                watcher.polling_cursor = polled_to;
+                let mut events = Vec::new();
+                if watcher.bell.rung.has_changed().unwrap() {
+                    watcher.bell.rung.mark_unchanged();
+                    watcher.wakeups += 1;
+                    (events, watcher.cursor) = read_from(watcher.cursor);
                 }
-                assert_eq!(seen[number], expected[number], "watch {number}");
+                assert_eq!(events, expected, "{:?}", watcher.watch.scope());
+                watcher.events += events.len();
             }
         }
-        assert!(expected.iter().all(|count| *count > 0), "{expected:?}");
-        assert!(woken[2] * 3 < woken[0], "{woken:?}");
-        drop(sleepers);
+        assert!(watchers.iter().all(|watcher| watcher.events > 0));
+        assert!(watchers[2].wakeups * 3 < watchers[0].wakeups);
+        drop(watchers);
         assert!(bells.0.lock().is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! Converts the answers of the embedded API to HTTP responses.
 
-use std::{convert::Infallible, sync::Arc};
+use std::convert::Infallible;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::Content;
 use crate::{
     kind::Kind,
+    meta,
     refusal::Refusal,
     store::{Answer, Body, Page},
     table,
@@ -39,11 +40,8 @@ pub(super) fn open_api(document: Bytes) -> Response<Content> {
 }
 
 pub(super) fn text(code: u16, body: &str) -> Response<Content> {
-    respond(
-        code,
-        "text/plain; charset=utf-8",
-        Bytes::from(body.to_owned()),
-    )
+    let media_type = "text/plain; charset=utf-8";
+    respond(code, media_type, body.to_owned().into())
 }
 
 fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<Content> {
@@ -59,7 +57,7 @@ fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<Content
     response
 }
 
-pub(super) fn refusal(refusal: &Refusal) -> Response<Content> {
+pub(crate) fn refusal(refusal: &Refusal) -> Response<Content> {
     if let Some(page) = refusal.page() {
         return text(404, &page);
     }
@@ -73,30 +71,24 @@ pub(super) fn refusal(refusal: &Refusal) -> Response<Content> {
 }
 
 pub(super) fn discovery(which: &Discovery, document: &Value) -> Response<Content> {
-    let mut response = json(200, document.to_string().into());
-    if let Discovery::Aggregated { .. } = which {
-        response.headers_mut().insert(
-            header::CONTENT_TYPE,
-            HeaderValue::from_static(
-                "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList",
-            ),
-        );
-    }
-    response
+    let media_type = if let Discovery::Aggregated { .. } = which {
+        "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+    } else {
+        "application/json"
+    };
+    respond(200, media_type, document.to_string().into())
 }
 
 pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response<Content> {
     let frames = lines.map(|line| Ok(Frame::data(line)));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/json"),
-    );
+    let json = HeaderValue::from_static("application/json");
+    response.headers_mut().insert(header::CONTENT_TYPE, json);
     response
 }
 
 pub(super) fn answer(
-    kind: &Arc<Kind>,
+    kind: &Kind,
     answer: &Answer,
     shown: ResponseForm,
     now: Millis,
@@ -136,12 +128,8 @@ fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
         json!(api_version),
         list_metadata(page),
     );
-    let size: usize = page
-        .items
-        .iter()
-        .map(|item| item.len().saturating_add(1))
-        .sum();
-    let mut body = Vec::with_capacity(size.saturating_add(head.len()).saturating_add(2));
+    let size: usize = page.items.iter().map(|item| item.len() + 1).sum();
+    let mut body = Vec::with_capacity(head.len() + size + 2);
     body.extend_from_slice(head.as_bytes());
     for (at, item) in page.items.iter().enumerate() {
         if at > 0 {
@@ -161,10 +149,8 @@ fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
 }
 
 fn only(object: &Bytes) -> Page {
-    let version = partial(object)
-        .pointer("/metadata/resourceVersion")
-        .and_then(Value::as_str)
-        .and_then(|text| text.parse().ok());
+    let metadata = partial(object);
+    let version = meta::text(&metadata, "resourceVersion").parse();
     Page {
         items: vec![object.clone()],
         version: version.unwrap_or_default(),
@@ -176,19 +162,4 @@ fn yaml(body: &Bytes) -> Bytes {
     let value: Value = serde_json::from_slice(body).unwrap_or_default();
     // Formatting a tree of JSON values never fails.
     Bytes::from(serde_saphyr::to_string(&value).unwrap_or_default())
-}
-
-/// Returns an object in the form in which a watch sends it to the client.
-pub(super) fn watched(
-    kind: &Kind,
-    object: &Bytes,
-    shown: ResponseForm,
-    first: bool,
-    now: Millis,
-) -> Bytes {
-    match shown {
-        ResponseForm::Object | ResponseForm::Yaml => object.clone(),
-        ResponseForm::Metadata => Bytes::from(partial(object).to_string()),
-        ResponseForm::Table(with) => table::of_change(kind, object, with, first, now),
-    }
 }

@@ -19,10 +19,13 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Api, render};
+use super::Api;
 use crate::{
     refusal::Refusal,
     store::{EventType, Watch, WatchEvent},
+    table,
+    value::ValueExt as _,
+    view::partial,
     wire::{ResponseForm, WatchRequest},
 };
 
@@ -61,14 +64,15 @@ pub(super) fn events(
     watch: Watch,
     begin: Begin,
     ask: &WatchRequest,
-    (shown, permit): (ResponseForm, OwnedSemaphorePermit),
+    shown: ResponseForm,
+    permit: OwnedSemaphorePermit,
 ) -> impl Stream<Item = Bytes> + Send + use<> {
     let (initial, bookmarks) = (ask.initial, ask.bookmarks);
     let mut timers = Timers::new(ask.timeout);
     async_stream::stream! {
         let _permit = permit;
         let mut lines = Lines { watch, shown, first: true, now: api.clock.now() };
-        let mut bell = api.bell(&lines.watch);
+        let mut bell = api.bells.listen(&lines.watch.kind().shelf, &lines.watch.scope());
         let mut cursor = match begin {
             Begin::After(version) => version,
             Begin::Refused(refusal) => {
@@ -183,6 +187,7 @@ struct Next {
     current: bool,
 }
 
+/// Reads the next batch of durable changes for a watch, after the `resourceVersion` `cursor`.
 fn next(api: &Api, watch: &Watch, cursor: u64) -> Result<Next, Refusal> {
     let durable = api.durable.load(Ordering::Acquire);
     let store = api.store.lock();
@@ -219,16 +224,17 @@ impl Lines {
         self.changes(&seen)
     }
 
+    /// Encodes watch events, one on each line.
     fn changes(&mut self, seen: &[WatchEvent]) -> Bytes {
         let mut chunk = Vec::with_capacity(seen.iter().map(|one| one.object.len() + 40).sum());
         for one in seen {
-            let object = render::watched(
-                self.watch.kind(),
-                &one.object,
-                self.shown,
-                self.first,
-                self.now,
-            );
+            let object = match self.shown {
+                ResponseForm::Object | ResponseForm::Yaml => one.object.clone(),
+                ResponseForm::Metadata => partial(&one.object).to_string().into(),
+                ResponseForm::Table(rows) => {
+                    table::of_change(self.watch.kind(), &one.object, rows, self.first, self.now)
+                }
+            };
             self.first = false;
             chunk.extend_from_slice(b"{\"type\":\"");
             chunk.extend_from_slice(one.what.name().as_bytes());
@@ -239,15 +245,13 @@ impl Lines {
         chunk.into()
     }
 
+    /// Encodes a `BOOKMARK` event. `initial_end` marks it as the end of the objects with which the watch began.
     fn bookmark(&mut self, version: u64, initial_end: bool) -> Bytes {
         let kind = self.watch.kind();
         let mut metadata =
             json!({"resourceVersion": version.to_string(), "creationTimestamp": null});
-        if initial_end && let Some(metadata) = metadata.as_object_mut() {
-            metadata.insert(
-                "annotations".to_owned(),
-                json!({"k8s.io/initial-events-end": "true"}),
-            );
+        if initial_end {
+            metadata.set("annotations", json!({"k8s.io/initial-events-end": "true"}));
         }
         let object = match self.shown {
             ResponseForm::Object | ResponseForm::Yaml => {

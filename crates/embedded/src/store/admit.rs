@@ -1,13 +1,14 @@
 //! Checks objects before they are written.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Fields, Write, strategy};
 use crate::{
     definition,
-    kind::{BuiltIn, Kind, Traits},
+    kind::{BuiltIn, Kind},
     meta,
     refusal::{Fault, FieldError, Refusal},
+    value::ValueExt as _,
 };
 
 /// Checks that a body is an object of the kind, brings it into canonical form, and returns the
@@ -30,99 +31,71 @@ pub(super) fn admit(
     let unknown = unknown.iter().map(|path| format!("unknown field {path:?}"));
     let faults: Vec<String> = repeated.chain(unknown).collect();
     let mut warnings: Vec<String> = kind.deprecation.clone().into_iter().collect();
-    if !faults.is_empty() {
-        match write.fields {
-            Fields::Ignore => {}
-            Fields::Warn => warnings.extend(faults),
-            Fields::Strict => return Err(strict(kind, &faults, patched)),
-        }
+    match write.fields {
+        Fields::Strict if !faults.is_empty() => return Err(strict(kind, &faults, patched)),
+        Fields::Strict | Fields::Ignore => {}
+        Fields::Warn => warnings.extend(faults),
     }
     kind.schema.fill_defaults(object);
     if kind.is(BuiltIn::Definition) {
         definition::fill_defaults(object);
     }
-    let found = meta::text(object, "namespace").to_owned();
-    match namespace {
-        Some(namespace) if found.is_empty() => {
-            meta::set(object, "namespace", json!(namespace));
-        }
-        Some(namespace) if found != namespace => {
+    match (namespace, meta::text(object, "namespace")) {
+        (Some(namespace), "") => meta::set(object, "namespace", namespace),
+        (None, _) if kind.is(BuiltIn::Namespace) => meta::clear(object, "namespace"),
+        (in_path, in_body) if in_path.unwrap_or_default() == in_body => {}
+        _ => {
             return Err(Refusal::bad_request(
                 "the namespace of the provided object does not match the namespace sent on the request",
             ));
         }
-        None if !found.is_empty() && kind.is(BuiltIn::Namespace) => {
-            meta::clear(object, "namespace");
-        }
-        None if !found.is_empty() => {
-            return Err(Refusal::bad_request(
-                "the namespace of the provided object does not match the namespace sent on the request",
-            ));
-        }
-        Some(_) | None => {}
     }
     Ok(warnings)
 }
 
+/// Checks that `apiVersion` and `kind` of a request's body are those of `kind`, and fills them in.
 fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
-    let (expected, found) = (
-        kind.api_version(),
-        object.get("apiVersion").and_then(Value::as_str),
-    );
-    match found {
-        Some(found) if found == expected => {}
-        // A body of a built-in kind may leave out its type: it is decoded as what the path says.
-        None | Some("") if !kind.is_custom() => {}
-        found => {
-            return Err(Refusal::bad_request(format!(
-                "the API version in the data ({}) does not match the expected API version ({expected})",
-                found.unwrap_or_default()
-            )));
-        }
+    // A body of a built-in kind may leave out its type: it is decoded as what the path says.
+    let fits = |actual: &str, expected: &str| {
+        actual == expected || (actual.is_empty() && !kind.is_custom())
+    };
+    let (actual, expected) = (object.text("apiVersion"), kind.api_version());
+    if !fits(actual, &expected) {
+        return Err(Refusal::bad_request(format!(
+            "the API version in the data ({actual}) does not match the expected API version ({expected})"
+        )));
     }
-    let found = object
-        .get("kind")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    if found != kind.kind && (kind.is_custom() || !found.is_empty()) {
+    let actual = object.text("kind");
+    if !fits(actual, &kind.kind) {
         if !kind.is_custom() {
             return Err(Refusal::bad_request(format!(
-                "the object provided is unrecognized (must be of type {}): no kind {found:?} is registered",
+                "the object provided is unrecognized (must be of type {}): no kind {actual:?} is registered",
                 kind.kind
             )));
         }
-        let why = format!("must be {}", kind.kind);
-        let error = FieldError::invalid("kind", &json!(found), why);
-        let qualified = format!("{found}.{}", kind.group);
+        let error = FieldError::invalid_text("kind", actual, format!("must be {}", kind.kind));
+        let qualified = format!("{actual}.{}", kind.group);
         let name = meta::text(object, "name");
-        return Err(Refusal::invalid_as(
-            &qualified,
-            &kind.group,
-            found,
-            name,
-            &[error],
-        ));
+        let refusal = Refusal::invalid_as(&qualified, &kind.group, actual, name, &[error]);
+        return Err(refusal);
     }
-    if let Some(map) = object.as_object_mut() {
-        map.insert("apiVersion".to_owned(), json!(expected));
-        map.insert("kind".to_owned(), json!(kind.kind));
-        Ok(())
-    } else {
-        Err(Refusal::bad_request("the body must be an object"))
+    if !object.is_object() {
+        return Err(Refusal::bad_request("the body must be an object"));
     }
+    object.set("apiVersion", expected);
+    object.set("kind", kind.kind.as_str());
+    Ok(())
 }
 
+/// Returns the refusal of unknown or repeated fields. `patched` is the object as JSON if a patch has made it.
 fn strict(kind: &Kind, faults: &[String], patched: Option<&str>) -> Refusal {
     let why = format!("strict decoding error: {}", faults.join(", "));
     match patched {
         Some(text) => {
-            let error = FieldError::invalid("patch", &json!(text), why);
+            let error = FieldError::invalid_text("patch", text, why);
             Refusal::invalid_as("", "", "", "", &[error])
         }
-        None => Refusal::bad_request(format!(
-            "{} in version {:?} cannot be handled as a {}: {why}",
-            kind.kind, kind.version, kind.kind
-        )),
+        None => Refusal::undecodable(kind, &why),
     }
 }
 
@@ -136,30 +109,22 @@ pub(super) fn check(
 ) -> Result<(), Refusal> {
     let mut errors = meta::check(kind, object, old);
     let structure = kind.schema.check(object, old);
-    if let Traits::BuiltIn(_) = kind.traits
-        && let Some(error) = structure
-            .iter()
-            .find(|error| error.fault == Fault::TypeInvalid)
+    let is_type_error = |error: &&FieldError| error.fault == Fault::TypeInvalid;
+    if !kind.is_custom()
+        && let Some(error) = structure.iter().find(is_type_error)
     {
-        if let Some(at) = error
-            .body
-            .find("must be of type byte")
-            .and_then(|_| illegal_base64(object))
-        {
-            return Err(Refusal::bad_request(format!(
-                "{} in version {:?} cannot be handled as a {}: illegal base64 data at input byte {at}",
-                kind.kind, kind.version, kind.kind
-            )));
-        }
-        return Err(Refusal::bad_request(format!(
-            "{} in version {:?} cannot be handled as a {}: json: cannot unmarshal {} into Go struct field {}.{}",
-            kind.kind,
-            kind.version,
-            kind.kind,
-            error.body.trim_start_matches("Invalid value: "),
-            kind.kind,
-            error.path
-        )));
+        let why = match illegal_base64(object) {
+            Some(offset) if error.body.contains("must be of type byte") => {
+                format!("illegal base64 data at input byte {offset}")
+            }
+            _ => format!(
+                "json: cannot unmarshal {} into Go struct field {}.{}",
+                error.body.trim_start_matches("Invalid value: "),
+                kind.kind,
+                error.path
+            ),
+        };
+        return Err(Refusal::undecodable(kind, &why));
     }
     errors.extend(structure);
     errors.extend(strategy::check(kind, object, old));
@@ -183,15 +148,11 @@ pub(super) fn check(
 /// Returns the position at which data of a Secret or a `ConfigMap` stops being base64, as Go's
 /// decoder counts it.
 fn illegal_base64(object: &Value) -> Option<usize> {
-    let data = ["data", "binaryData"]
-        .into_iter()
-        .filter_map(|field| object.get(field)?.as_object());
-    data.flat_map(serde_json::Map::values)
-        .filter_map(Value::as_str)
-        .find_map(|text| {
-            let foreign = text
-                .bytes()
-                .position(|byte| !(byte.is_ascii_alphanumeric() || b"+/=".contains(&byte)));
-            foreign.or_else(|| (text.len() % 4 != 0).then_some(text.len()))
-        })
+    let is_illegal = |byte: u8| !(byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
+    let mut data = object.entries("data").chain(object.entries("binaryData"));
+    data.find_map(|(_, value)| {
+        let text = value.as_str()?;
+        let unpadded_end = (text.len() % 4 != 0).then_some(text.len());
+        text.bytes().position(is_illegal).or(unpadded_end)
+    })
 }

@@ -1,11 +1,9 @@
 //! Removes objects. If a namespace or a CRD is deleted, this also removes all objects that belong to it.
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, Body, DEFINITIONS, Delete, List, NAMESPACES, Page, Store, Target, decode, shown,
+    Answer, At, Body, DEFINITIONS, Delete, List, NAMESPACES, Store, Stored, Target, decode, shown,
     storage_form, strategy,
 };
 use crate::{
@@ -13,6 +11,7 @@ use crate::{
     kind::{BuiltIn, Kind},
     meta,
     refusal::Refusal,
+    value::ValueExt as _,
 };
 
 /// The namespaces that can't be deleted, because every cluster has them.
@@ -26,36 +25,29 @@ impl Store {
         target: &Target,
         delete: &Delete,
     ) -> Result<Answer, Refusal> {
-        let name = target.name.as_deref().unwrap_or_default();
+        let (name, key) = (target.name(), target.key());
         if kind.is(BuiltIn::Namespace) && LASTING.contains(&name) {
             let why = "this namespace may not be deleted";
             return Err(Refusal::forbidden(kind, name, why, &Value::Null));
         }
-        let key = Kind::key(target.namespace.as_deref(), name);
-        let stored = self
-            .stored(kind, &key)
-            .ok_or_else(|| Refusal::not_found(kind, name))?;
-        let object = storage_form(kind, stored);
+        let object = storage_form(kind, self.existing(kind, target)?);
         check_preconditions(kind, name, &object, delete)?;
         let uid = meta::text(&object, "uid").to_owned();
         if !delete.dry_run {
             self.remove_or_terminate(at, kind, &key, object);
-        }
-        if let Some(stored) = self.stored(kind, &key).filter(|_| !delete.dry_run) {
-            return Ok(Answer::object(200, shown(kind, stored)));
+            if let Some(terminating) = self.stored(kind, &key) {
+                return Ok(Answer::new(200, Body::Object(shown(kind, terminating))));
+            }
         }
         let mut details = json!({"name": name, "kind": kind.plural, "uid": uid});
-        if let Some(details) = details.as_object_mut().filter(|_| !kind.group.is_empty()) {
-            details.insert("group".to_owned(), json!(kind.group));
+        if !kind.group.is_empty() {
+            details.set("group", kind.group.as_str());
         }
-        Ok(Answer {
-            code: 200,
-            body: Body::Status(json!({
-                "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success",
-                "details": details,
-            })),
-            warnings: Vec::new(),
-        })
+        let status = json!({
+            "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success",
+            "details": details,
+        });
+        Ok(Answer::new(200, Body::Status(status)))
     }
 
     pub(super) fn delete_collection(
@@ -69,33 +61,16 @@ impl Store {
         if kind.is(BuiltIn::Namespace) {
             return Err(Refusal::method_not_allowed());
         }
-        let page = self.page(kind, target, list)?;
-        let found: Vec<(Box<str>, Value)> = page
-            .items
-            .iter()
-            .map(|(key, stored)| ((*key).into(), storage_form(kind, stored)))
-            .collect();
-        let items = page
-            .items
-            .iter()
-            .map(|(_, stored)| shown(kind, stored))
-            .collect();
-        let next = page.next;
+        let selected = self.page(kind, target, list)?;
+        let objects = decode_all(kind, selected.items.iter().copied());
+        let mut page = selected.encode(kind);
         if !delete.dry_run {
-            for (key, object) in found {
+            for (key, object) in objects {
                 self.remove_or_terminate(at, kind, &key, object);
             }
         }
-        Ok(Answer {
-            code: 200,
-            body: Body::List(Page {
-                items,
-                version: self.revision,
-                next,
-                remaining: None,
-            }),
-            warnings: Vec::new(),
-        })
+        (page.version, page.remaining) = (self.revision, None);
+        Ok(Answer::new(200, Body::List(page)))
     }
 
     /// Removes an object or, if it has finalizers, marks it as terminating.
@@ -120,29 +95,21 @@ impl Store {
             return;
         }
         let now = strategy::timestamp(at.now);
-        meta::set(&mut object, "deletionTimestamp", json!(now));
-        if kind.is(BuiltIn::Namespace) {
-            if let Some(status) = object.get_mut("status").and_then(Value::as_object_mut) {
-                status.insert("phase".to_owned(), json!("Terminating"));
-            }
-        } else {
-            meta::set(&mut object, "deletionGracePeriodSeconds", json!(0));
+        meta::set(&mut object, "deletionTimestamp", now);
+        if !kind.is(BuiltIn::Namespace) {
+            meta::set(&mut object, "deletionGracePeriodSeconds", 0);
+        } else if let Some(status) = object.get_mut("status") {
+            status.set("phase", "Terminating");
         }
-        let generation = object
-            .pointer("/metadata/generation")
-            .and_then(Value::as_i64);
-        if let Some(generation) = generation {
-            meta::set(
-                &mut object,
-                "generation",
-                json!(generation.saturating_add(1)),
-            );
+        if let Some(generation) = object.field("metadata").field("generation").as_i64() {
+            meta::set(&mut object, "generation", generation.saturating_add(1));
         }
         self.put(kind, key, object);
     }
 
+    /// Removes a CRD without objects and finalizers. Any other CRD is marked as terminating, and its objects deleted.
     fn terminate_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
-        let empty = self.shelves.get(key).is_none_or(|shelf| shelf.len() == 0);
+        let empty = self.objects(key, "").next().is_none();
         if empty && meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
             return;
@@ -150,7 +117,7 @@ impl Store {
         if !meta::is_terminating(&object) && !empty {
             let mut finalizers = meta::finalizers(&object);
             finalizers.push(definition::CLEANUP.to_owned());
-            meta::set(&mut object, "finalizers", json!(finalizers));
+            meta::set(&mut object, "finalizers", finalizers);
             definition::terminating(&mut object, &strategy::timestamp(at.now));
         }
         self.mark_terminating(at, kind, key, object);
@@ -162,10 +129,7 @@ impl Store {
     pub(super) fn resume_deletions(&mut self, at: &At) {
         for shelf in [NAMESPACES, DEFINITIONS] {
             let terminating: Vec<Box<str>> = self
-                .shelves
-                .get(shelf)
-                .into_iter()
-                .flat_map(|shelf| shelf.range("", ""))
+                .objects(shelf, "")
                 .filter(|(_, stored)| meta::is_terminating(&decode(&stored.bytes)))
                 .map(|(key, _)| key.into())
                 .collect();
@@ -194,6 +158,7 @@ impl Store {
         }
     }
 
+    /// Deletes the objects in a terminating namespace, and then the namespace. Returns whether it still waits.
     fn finalize_namespace(&mut self, at: &At, name: &str) -> bool {
         let Some(kind) = self.registry.get("", "v1", NAMESPACES).cloned() else {
             return false;
@@ -219,30 +184,21 @@ impl Store {
         true
     }
 
+    /// Deletes the objects of a terminating CRD, and then the CRD. Returns whether it still waits.
     fn finalize_definition(&mut self, at: &At, name: &str) -> bool {
-        let kind = self
-            .registry
-            .iter()
-            .find(|kind| &*kind.shelf == name)
-            .cloned();
-        if let Some(kind) = kind {
+        if let Some(kind) = self.registry.by_resource(name).cloned() {
             self.delete_all(at, &kind, "");
         }
-        let Some(definitions) = self
-            .registry
-            .get("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-            .cloned()
-        else {
+        let Some(definitions) = self.registry.by_resource(DEFINITIONS).cloned() else {
             return false;
         };
-        let empty = self.shelves.get(name).is_none_or(|shelf| shelf.len() == 0);
         let Some(stored) = self.stored(&definitions, name).cloned() else {
             return false;
         };
-        let mut object = decode(&stored.bytes);
-        if !empty {
+        if self.objects(name, "").next().is_some() {
             return true;
         }
+        let mut object = decode(&stored.bytes);
         let mut finalizers = meta::finalizers(&object);
         finalizers.retain(|one| one != definition::CLEANUP);
         if finalizers.is_empty() {
@@ -250,7 +206,7 @@ impl Store {
             self.remove(&definitions, name, object);
             return false;
         }
-        meta::set(&mut object, "finalizers", json!(finalizers));
+        meta::set(&mut object, "finalizers", finalizers);
         if object != decode(&stored.bytes) {
             self.put(&definitions, name, object);
         }
@@ -259,15 +215,8 @@ impl Store {
 
     /// Deletes the objects of a kind whose key begins with `prefix`. Those with finalizers are only marked as
     /// terminating.
-    fn delete_all(&mut self, at: &At, kind: &Arc<Kind>, prefix: &str) {
-        let found: Vec<(Box<str>, Value)> = self
-            .shelves
-            .get(&kind.shelf)
-            .into_iter()
-            .flat_map(|shelf| shelf.range(prefix, ""))
-            .map(|(key, stored)| (key.into(), storage_form(kind, stored)))
-            .collect();
-        for (key, object) in found {
+    fn delete_all(&mut self, at: &At, kind: &Kind, prefix: &str) {
+        for (key, object) in decode_all(kind, self.objects(&kind.shelf, prefix)) {
             if meta::finalizers(&object).is_empty() {
                 self.remove(kind, &key, object);
             } else {
@@ -277,29 +226,38 @@ impl Store {
     }
 }
 
+/// Copies objects with their keys out of the store, so that it can be changed for each of them.
+fn decode_all<'s>(
+    kind: &Kind,
+    objects: impl Iterator<Item = (&'s str, &'s Stored)>,
+) -> Vec<(Box<str>, Value)> {
+    objects
+        .map(|(key, stored)| (key.into(), storage_form(kind, stored)))
+        .collect()
+}
+
 fn check_preconditions(
     kind: &Kind,
     name: &str,
     object: &Value,
     delete: &Delete,
 ) -> Result<(), Refusal> {
-    let found = meta::text(object, "uid");
-    if let Some(uid) = delete.uid.as_deref().filter(|uid| *uid != found) {
-        let why = format!(
-            "the UID in the precondition ({uid}) does not match the UID in record ({found}). The object might have been deleted and then recreated"
-        );
-        return Err(Refusal::precondition(kind, name, &why));
-    }
-    let found = meta::text(object, "resourceVersion");
-    if let Some(version) = delete
-        .version
-        .as_deref()
-        .filter(|version| *version != found)
-    {
-        let why = format!(
-            "the ResourceVersion in the precondition ({version}) does not match the ResourceVersion in record ({found}). The object might have been modified"
-        );
-        return Err(Refusal::precondition(kind, name, &why));
+    for (field, label, expected, change) in [
+        ("uid", "UID", &delete.uid, "deleted and then recreated"),
+        (
+            "resourceVersion",
+            "ResourceVersion",
+            &delete.version,
+            "modified",
+        ),
+    ] {
+        let actual = meta::text(object, field);
+        if let Some(expected) = expected.as_deref().filter(|expected| *expected != actual) {
+            let why = format!(
+                "the {label} in the precondition ({expected}) does not match the {label} in record ({actual}). The object might have been {change}"
+            );
+            return Err(Refusal::precondition(kind, name, &why));
+        }
     }
     Ok(())
 }

@@ -17,56 +17,37 @@ const MAX_WRITES: usize = 100_000;
 pub(super) const EVENTS: &str = "events";
 
 /// Writes of Event objects, oldest first: the time, the Event's key, and the `resourceVersion` that the write made.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Expiry(VecDeque<(Millis, Box<str>, u64)>);
+pub(super) type Expiry = VecDeque<(Millis, Box<str>, u64)>;
 
 impl Store {
     /// Remembers that an Event object was written, and removes the Events that have expired.
     pub(super) fn event_written(&mut self, at: &At, key: &str) {
-        let revision = self.revision;
-        self.expiry.0.push_back((at.now, key.into(), revision));
-        self.expire_events(at);
-    }
-
-    /// Restarts the time until removal for all Event objects that the store had when it was opened.
-    pub(super) fn restore_events(&mut self, at: &At) {
-        let found: Vec<(Box<str>, u64)> = self
-            .shelves
-            .get(EVENTS)
-            .into_iter()
-            .flat_map(|shelf| shelf.range("", ""))
-            .map(|(key, stored)| (key.into(), version(&decode(&stored.bytes))))
-            .collect();
-        self.expiry.0.extend(
-            found
-                .into_iter()
-                .map(|(key, version)| (at.now, key, version)),
-        );
-    }
-
-    fn expire_events(&mut self, at: &At) {
+        self.expiry.push_back((at.now, key.into(), self.revision));
         let ttl = i64::try_from(TTL.as_millis()).unwrap_or(i64::MAX);
-        let oldest = at.now.0.saturating_sub(ttl);
-        while let Some((written, _, _)) = self.expiry.0.front() {
-            if written.0 > oldest && self.expiry.0.len() <= MAX_WRITES {
-                return;
-            }
-            let Some((_, key, revision)) = self.expiry.0.pop_front() else {
-                return;
-            };
+        let cutoff = Millis(at.now.0.saturating_sub(ttl));
+        while let Some((written_at, ..)) = self.expiry.front()
+            && (*written_at <= cutoff || self.expiry.len() > MAX_WRITES)
+            && let Some((_, key, revision)) = self.expiry.pop_front()
+        {
             self.expire(&key, revision);
         }
     }
 
+    /// Restarts the time until removal for all Event objects that the store had when it was opened.
+    pub(super) fn restore_events(&mut self, at: &At) {
+        let writes: Vec<_> = self
+            .objects(EVENTS, "")
+            .map(|(key, stored)| (at.now, key.into(), version(&decode(&stored.bytes))))
+            .collect();
+        self.expiry.extend(writes);
+    }
+
     /// Removes an Event object unless it was written again after the `resourceVersion` `revision`.
     fn expire(&mut self, key: &str, revision: u64) {
-        let Some(kind) = self.registry.get("", "v1", EVENTS).cloned() else {
-            return;
-        };
-        let Some(object) = self.stored(&kind, key).map(|stored| decode(&stored.bytes)) else {
-            return;
-        };
-        if version(&object) == revision {
+        if let Some(kind) = self.registry.get("", "v1", EVENTS).cloned()
+            && let Some(object) = self.stored(&kind, key).map(|stored| decode(&stored.bytes))
+            && version(&object) == revision
+        {
             self.remove(&kind, key, object);
         }
     }

@@ -6,7 +6,7 @@ use std::{cmp::Ordering, collections::BTreeMap};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, AsOf, Body, List, Page, Store, Target, shelf::Stored, shown, storage_form};
+use super::{AsOf, List, Page, Store, Target, shelf::Stored, shown, storage_form};
 use crate::{kind::Kind, refusal::Refusal, selector::Selector};
 
 /// Content of a continue token: the `resourceVersion` of the list, and the key of the next page's first object.
@@ -36,30 +36,6 @@ impl Token {
 }
 
 impl Store {
-    pub(super) fn list(
-        &self,
-        kind: &Kind,
-        target: &Target,
-        list: &List,
-    ) -> Result<Answer, Refusal> {
-        let page = self.page(kind, target, list)?;
-        let items = page
-            .items
-            .iter()
-            .map(|(_, stored)| shown(kind, stored))
-            .collect();
-        Ok(Answer {
-            code: 200,
-            body: Body::List(Page {
-                items,
-                version: page.version,
-                next: page.next,
-                remaining: page.remaining,
-            }),
-            warnings: Vec::new(),
-        })
-    }
-
     /// Returns one page of the objects that a list request selects. Each object has its key in the store, which is
     /// `namespace/name`, or `name` for cluster-wide kinds.
     pub(super) fn page(
@@ -68,17 +44,10 @@ impl Store {
         target: &Target,
         list: &List,
     ) -> Result<Found<'_>, Refusal> {
-        let mut selector = Selector::parse(kind, &list.labels, &list.fields)?;
-        if let Some(name) = &target.name {
-            // A watch of a single object begins with a list of that object alone.
-            selector = selector.and_name(name);
-        }
+        let selector = Selector::parse(kind, target.name.as_deref(), &list.labels, &list.fields)?;
         let from = self.snapshot_of(list)?;
         let version = from.rv;
-        let prefix = target
-            .namespace
-            .as_ref()
-            .map_or_else(String::new, |namespace| format!("{namespace}/"));
+        let prefix = target.key_prefix();
         let Some(objects) = self.shelves.get(&kind.shelf) else {
             return Ok(Found {
                 version,
@@ -92,12 +61,15 @@ impl Store {
                 Refusal::too_old(version, objects.floor())
             });
         }
-        let one = selector.name().map(|name| format!("{prefix}{name}"));
-        let one = one.filter(|_| version >= self.revision && prefix.is_empty() != kind.namespaced);
-        if let Some(key) = one {
-            let found = objects.range(&key, &from.start).take(1);
-            let found = found.filter(|(found, _)| *found == key);
-            return Ok(take_page(kind, &selector, list.limit, from, found));
+        // A list of one name in the present needs only that key, if the request says in which namespace.
+        if let Some(name) = selector.name()
+            && version >= self.revision
+            && prefix.is_empty() != kind.namespaced
+        {
+            let key = format!("{prefix}{name}");
+            let first = objects.range(&key, &from.start).take(1);
+            let named = first.filter(|(first_key, _)| *first_key == key);
+            return Ok(take_page(kind, &selector, list.limit, from, named));
         }
         let now = objects.range(&prefix, &from.start);
         if version >= self.revision {
@@ -109,6 +81,7 @@ impl Store {
         Ok(take_page(kind, &selector, list.limit, from, as_was))
     }
 
+    /// Returns where a page begins: the list's continue token, or the start of the list at the requested version.
     fn snapshot_of(&self, list: &List) -> Result<Token, Refusal> {
         let first = |rv| Token {
             rv,
@@ -146,6 +119,19 @@ pub(super) struct Found<'s> {
     pub(super) remaining: Option<usize>,
 }
 
+impl Found<'_> {
+    /// Encodes the objects as JSON in the API version of `kind`.
+    pub(super) fn encode(self, kind: &Kind) -> Page {
+        let items = self.items.iter().map(|(_, stored)| shown(kind, stored));
+        Page {
+            items: items.collect(),
+            version: self.version,
+            next: self.next,
+            remaining: self.remaining,
+        }
+    }
+}
+
 /// Returns the objects of a list as they were at an earlier `resourceVersion`: those of `now`, but with the states
 /// in `then` for objects that have changed since.
 fn objects_at<'s>(
@@ -174,6 +160,7 @@ fn objects_at<'s>(
     })
 }
 
+/// Takes up to `limit` objects that `selector` matches; 0 means no limit. If more follow, adds a continue token.
 fn take_page<'s>(
     kind: &Kind,
     selector: &Selector,
@@ -193,14 +180,12 @@ fn take_page<'s>(
                 let left = from.left.map(|left| left.saturating_sub(shown));
                 left.unwrap_or_else(|| objects.count().saturating_add(1))
             });
-            found.next = Some(
-                Token {
-                    rv: from.rv,
-                    start: key.to_owned(),
-                    left: found.remaining,
-                }
-                .text(),
-            );
+            let next = Token {
+                rv: from.rv,
+                start: key.to_owned(),
+                left: found.remaining,
+            };
+            found.next = Some(next.text());
             break;
         }
         if selector.is_empty() || selector.matches(&storage_form(kind, stored)) {

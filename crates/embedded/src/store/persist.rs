@@ -30,20 +30,11 @@ impl Store {
                 .registry
                 .iter()
                 .find(|kind| kind.shelf == *shelf && kind.version == kind.storage_version);
-            let Some(found) = self.shelves.get(shelf) else {
-                continue;
-            };
-            for (key, stored) in found.range("", "") {
-                let object = kind.map_or_else(
-                    || stored.bytes.clone(),
-                    |kind| {
-                        if kind.epoch == stored.epoch {
-                            stored.bytes.clone()
-                        } else {
-                            encode(&storage_form(kind, stored))
-                        }
-                    },
-                );
+            for (key, stored) in self.objects(shelf, "") {
+                let object = match kind {
+                    Some(kind) if kind.epoch != stored.epoch => encode(&storage_form(kind, stored)),
+                    _ => stored.bytes.clone(),
+                };
                 changes.push(ObjectChange {
                     revision: self.revision,
                     shelf: Arc::clone(shelf),
@@ -61,31 +52,23 @@ impl Store {
         self.revision = self.revision.max(change.revision);
         self.opened = self.revision;
         if &*change.shelf == DEFINITIONS {
-            let object = change
+            match change
                 .object
-                .as_ref()
-                .and_then(|bytes| serde_json::from_slice::<Value>(bytes).ok());
-            match object {
-                Some(object) => self.define(&object),
-                None => self.forget_definition(&change.key),
+                .as_deref()
+                .map(serde_json::from_slice::<Value>)
+            {
+                Some(Ok(definition)) => self.define(&definition),
+                Some(Err(_)) | None => self.registry.replace(&change.key, Vec::new()),
             }
         }
-        let epoch = self
-            .registry
-            .iter()
-            .find(|kind| kind.shelf == change.shelf)
-            .map_or(0, |kind| kind.epoch);
-        let opened = self.opened;
+        let kind = self.registry.by_resource(&change.shelf);
+        let epoch = kind.map_or(0, |kind| kind.epoch);
         let objects = self
             .shelves
             .entry(change.shelf)
-            .or_insert_with(|| Shelf::new(opened));
+            .or_insert_with(|| Shelf::new(self.opened));
         let stored = change.object.map(|bytes| Stored { bytes, epoch });
         objects.restore(change.key, stored);
-    }
-
-    fn forget_definition(&mut self, key: &str) {
-        self.registry.replace(key, Vec::new());
     }
 
     /// Ends the rebuilding of the store from disk. From now on the store remembers the latest changes for watches,

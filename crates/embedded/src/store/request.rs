@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use crate::patch::Patch;
+use crate::{kind::Kind, patch::Patch};
 use base::Millis;
 
 /// Time and randomness for one request. The store gets nothing else from the outside world.
@@ -39,6 +39,22 @@ pub struct Target {
     pub name: Option<String>,
     /// The subresource that the request is for, if any.
     pub part: Subresource,
+}
+
+impl Target {
+    /// Returns the object's name; empty for a request about several objects.
+    pub(crate) fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn key(&self) -> Box<str> {
+        Kind::key(self.namespace.as_deref(), self.name())
+    }
+
+    /// Returns how the keys of the requested objects begin: `namespace/`, or empty for all namespaces.
+    pub(super) fn key_prefix(&self) -> String {
+        Kind::key(self.namespace.as_deref(), "").into()
+    }
 }
 
 /// An object as a whole, or one of its subresources.
@@ -201,10 +217,10 @@ impl EventType {
 }
 
 impl Answer {
-    pub(super) fn object(code: u16, object: Bytes) -> Self {
+    pub(super) fn new(code: u16, body: Body) -> Self {
         Self {
             code,
-            body: Body::Object(object),
+            body,
             warnings: Vec::new(),
         }
     }

@@ -10,16 +10,14 @@ use bytes::Bytes;
 use super::Limits;
 
 /// The objects of one resource by `namespace/name`, with the history of their changes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Shelf {
     objects: BTreeMap<Box<str>, Stored>,
     history: VecDeque<Event>,
     /// An upper bound for the size of the `history`, in bytes. The state of an object after one change is also its
     /// state before the next; it is in memory only once, but counts twice.
     weight: usize,
-    /// Number and bytes of the changes since all watches of the resource were last woken. A change usually wakes
-    /// only the watches that select its object, and the others sleep on. When half of what `history` can hold is
-    /// new, all are woken, so that each reads the changes that it needs before they are dropped.
+    /// Number and bytes of the changes since all watches of the resource were last woken, see [`Shelf::record`].
     passed: (usize, usize),
     /// Oldest `resourceVersion` from which the history is complete. A watch can't begin before it.
     floor: u64,
@@ -48,22 +46,15 @@ impl Event {
     fn weight(&self) -> usize {
         let before = self.before.as_ref().map_or(0, |before| before.bytes.len());
         // An entry of the history takes roughly 200 bytes besides the objects.
-        self.after
-            .bytes
-            .len()
-            .saturating_add(before)
-            .saturating_add(200)
+        self.after.bytes.len() + before + 200
     }
 }
 
 impl Shelf {
     pub(super) fn new(floor: u64) -> Self {
         Self {
-            objects: BTreeMap::new(),
-            history: VecDeque::new(),
-            weight: 0,
-            passed: (0, 0),
             floor,
+            ..Self::default()
         }
     }
 
@@ -85,9 +76,8 @@ impl Shelf {
         prefix: &'p str,
         start: &str,
     ) -> impl Iterator<Item = (&'s str, &'s Stored)> + use<'s, 'p> {
-        let from = if start > prefix { start } else { prefix };
         self.objects
-            .range::<str, _>((Bound::Included(from), Bound::Unbounded))
+            .range::<str, _>((Bound::Included(start.max(prefix)), Bound::Unbounded))
             .take_while(move |(key, _)| key.starts_with(prefix))
             .map(|(key, stored)| (&**key, stored))
     }
@@ -137,21 +127,15 @@ impl Shelf {
         }
     }
 
-    /// Writes or removes an object without adding the change to the history that watches read, for example when the
-    /// stored objects are loaded at the start.
+    /// Writes or removes an object that was read from disk, without adding the change to the history for watches.
     pub(super) fn restore(&mut self, key: Box<str>, stored: Option<Stored>) {
         match stored {
-            Some(stored) => {
-                self.objects.insert(key, stored);
-            }
-            None => {
-                self.objects.remove(&key);
-            }
-        }
+            Some(stored) => self.objects.insert(key, stored),
+            None => self.objects.remove(&key),
+        };
     }
 
-    /// Deletes the history of changes. New watches can then begin only at the `resourceVersion` `revision` or
-    /// later.
+    /// Deletes the history of changes. New watches can then begin only at `revision` or later.
     pub(super) fn clear_history(&mut self, revision: u64) {
         self.history.clear();
         self.weight = 0;

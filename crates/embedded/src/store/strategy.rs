@@ -1,13 +1,14 @@
 //! Applies the rules by which built-in and custom kinds differ when their objects are written.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::Subresource;
 use crate::{
     kind::{BuiltIn, Kind, Traits},
     meta, names,
     refusal::FieldError,
+    value::ValueExt as _,
 };
 use base::Millis;
 
@@ -54,42 +55,23 @@ pub(super) fn needs_version(kind: &Kind) -> bool {
     )
 }
 
-pub(super) fn drop_status(object: &mut Value) {
-    if let Some(map) = object.as_object_mut() {
-        map.remove("status");
-    }
-}
-
 /// Adds the fields that the server itself sets in a new object of this kind.
 pub(super) fn prepare_create(kind: &Kind, object: &mut Value) {
-    match kind.traits {
-        Traits::BuiltIn(BuiltIn::Namespace) => {
-            label_namespace(object);
-            if let Some(map) = object.as_object_mut() {
-                map.insert("spec".to_owned(), json!({"finalizers": ["kubernetes"]}));
-                map.insert("status".to_owned(), json!({"phase": "Active"}));
-            }
-        }
-        Traits::BuiltIn(BuiltIn::Secret) => prepare_secret(object),
-        Traits::BuiltIn(_) | Traits::Custom => {}
+    if kind.status {
+        object.unset("status");
     }
-    drop_nulls(kind, object);
+    if kind.is(BuiltIn::Namespace) {
+        object.set("spec", json!({"finalizers": ["kubernetes"]}));
+        object.set("status", json!({"phase": "Active"}));
+    }
+    prepare_write(kind, object);
 }
 
-/// Adds the fields that the server itself sets in a changed object of this kind.
-pub(super) fn prepare_update(kind: &Kind, object: &mut Value, old: &Value) {
+/// Adds the fields that the server itself sets in every new or changed object of this kind.
+pub(super) fn prepare_write(kind: &Kind, object: &mut Value) {
     match kind.traits {
         Traits::BuiltIn(BuiltIn::Namespace) => label_namespace(object),
-        Traits::BuiltIn(BuiltIn::Secret) => {
-            prepare_secret(object);
-            // If the type is left out, the Secret keeps the one that it has.
-            let kept = old.get("type").cloned();
-            if let (Some(map), Some(kept)) = (object.as_object_mut(), kept)
-                && map.get("type") == Some(&json!(""))
-            {
-                map.insert("type".to_owned(), kept);
-            }
-        }
+        Traits::BuiltIn(BuiltIn::Secret) => prepare_secret(object),
         Traits::BuiltIn(_) | Traits::Custom => {}
     }
     drop_nulls(kind, object);
@@ -110,35 +92,24 @@ fn drop_nulls(kind: &Kind, object: &mut Value) {
 
 fn label_namespace(object: &mut Value) {
     let name = meta::text(object, "name").to_owned();
-    if let Some(metadata) = meta::metadata_mut(object) {
-        let labels = metadata.entry("labels").or_insert_with(|| json!({}));
-        if let Some(labels) = labels.as_object_mut() {
-            labels.insert("kubernetes.io/metadata.name".to_owned(), json!(name));
-        }
+    let metadata = object.field_or_insert("metadata");
+    if let Some(labels) = metadata.and_then(|metadata| metadata.field_or_insert("labels")) {
+        labels.set("kubernetes.io/metadata.name", name);
     }
 }
 
+/// Moves a Secret's `stringData` into its `data` as base64, and sets the default type.
 fn prepare_secret(object: &mut Value) {
-    let Some(map) = object.as_object_mut() else {
-        return;
-    };
-    let plain = map.remove("stringData");
-    if let Some(plain) = plain
-        .as_ref()
-        .and_then(Value::as_object)
-        .filter(|plain| !plain.is_empty())
+    if let Some(Value::Object(string_data)) = object.unset("stringData")
+        && !string_data.is_empty()
+        && let Some(data) = object.field_or_insert("data")
     {
-        let data = map.entry("data").or_insert_with(|| json!({}));
-        if let Some(data) = data.as_object_mut() {
-            for (key, value) in plain {
-                let text = value.as_str().unwrap_or_default();
-                data.insert(key.clone(), json!(STANDARD.encode(text)));
-            }
+        for (key, value) in string_data {
+            data.set(&key, STANDARD.encode(value.as_str().unwrap_or_default()));
         }
     }
-    let type_ = map.entry("type").or_insert_with(|| json!("Opaque"));
-    if type_ == "" {
-        *type_ = json!("Opaque");
+    if object.get("type").is_none_or(|type_| type_ == "") {
+        object.set("type", "Opaque");
     }
 }
 
@@ -150,52 +121,39 @@ pub(super) fn restore_other_subresources(
     object: &mut Value,
     old: &Value,
 ) {
-    let keep = |object: &mut Map<String, Value>, field: &str| match old.get(field) {
-        Some(value) => {
-            object.insert(field.to_owned(), value.clone());
-        }
-        None => {
-            object.remove(field);
-        }
-    };
     match part {
         Subresource::Whole => {
-            if let Some(map) = object.as_object_mut().filter(|_| kind.status) {
-                keep(map, "status");
+            if kind.status {
+                copy_field(old, object, "status");
+            }
+            if kind.is(BuiltIn::Namespace) {
+                copy_field(old, object, "spec");
             }
         }
         Subresource::Status => {
-            let status = object.get("status").cloned();
-            *object = old.clone();
-            if let Some(map) = object.as_object_mut() {
-                match status {
-                    Some(status) => map.insert("status".to_owned(), status),
-                    None => map.remove("status"),
-                };
-            }
+            let requested = std::mem::replace(object, old.clone());
+            copy_field(&requested, object, "status");
         }
         Subresource::Finalize => {
             let finalizers = object.pointer("/spec/finalizers").cloned();
             *object = old.clone();
-            if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
-                spec.insert(
-                    "finalizers".to_owned(),
-                    finalizers.unwrap_or_else(|| json!([])),
-                );
+            if let Some(spec) = object.get_mut("spec") {
+                spec.set("finalizers", finalizers.unwrap_or_else(|| json!([])));
             }
         }
     }
-    for field in meta::SYSTEM {
-        match old.get("metadata").and_then(|metadata| metadata.get(field)) {
-            Some(value) => meta::set(object, field, value.clone()),
-            None => meta::clear(object, field),
+    if let Some(metadata) = object.field_or_insert("metadata") {
+        for field in meta::SYSTEM {
+            copy_field(old.field("metadata"), metadata, field);
         }
     }
-    if kind.is(BuiltIn::Namespace)
-        && part == Subresource::Whole
-        && let Some(map) = object.as_object_mut()
-    {
-        keep(map, "spec");
+}
+
+/// Gives a field of `to` the value that it has in `from`, or removes it if `from` lacks it.
+fn copy_field(from: &Value, to: &mut Value, field: &str) {
+    match from.get(field) {
+        Some(value) => to.set(field, value.clone()),
+        None => drop(to.unset(field)),
     }
 }
 
@@ -215,7 +173,7 @@ pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
     if let Some(generation) = generation
         && !(is_within(object, old) && is_within(old, object))
     {
-        meta::set(object, "generation", json!(generation.saturating_add(1)));
+        meta::set(object, "generation", generation.saturating_add(1));
     }
 }
 
@@ -225,47 +183,29 @@ pub(super) fn is_finished(kind: &Kind, object: &Value) -> bool {
         return false;
     }
     // A namespace is removed once it is empty, which `finalize_terminating` finds out.
-    let held = object
-        .pointer("/spec/finalizers")
-        .and_then(Value::as_array)
-        .is_some_and(|list| !list.is_empty());
-    !(kind.is(BuiltIn::Namespace) && held)
+    !kind.is(BuiltIn::Namespace) || object.field("spec").items("finalizers").is_empty()
 }
 
 /// Brings an object into the form in which it is stored.
 pub(super) fn to_storage(kind: &Kind, object: &mut Value) {
     if kind.is(BuiltIn::Event) {
-        rename(object, |(core, new)| (new, core));
-        if let Some(map) = object.as_object_mut() {
-            map.insert("apiVersion".to_owned(), json!("v1"));
-        }
-    } else if kind.version != kind.storage_version
-        && let Some(map) = object.as_object_mut()
-    {
-        let version = kind.api_version_of(&kind.storage_version);
-        map.insert("apiVersion".to_owned(), json!(version));
+        rename_fields(object, EVENT_FIELDS.map(|(core, new)| (new, core)));
+        object.set("apiVersion", "v1");
+    } else if kind.version != kind.storage_version {
+        object.set("apiVersion", kind.api_version_of(&kind.storage_version));
     }
 }
 
 /// Turns a stored Event into the form of `events.k8s.io`.
 pub(super) fn event_to_new(object: &mut Value) {
-    rename(object, |(core, new)| (core, new));
-    if let Some(map) = object.as_object_mut() {
-        map.insert("apiVersion".to_owned(), json!("events.k8s.io/v1"));
-    }
+    rename_fields(object, EVENT_FIELDS);
+    object.set("apiVersion", "events.k8s.io/v1");
 }
 
-fn rename(
-    object: &mut Value,
-    direction: impl Fn((&'static str, &'static str)) -> (&'static str, &'static str),
-) {
-    let Some(map) = object.as_object_mut() else {
-        return;
-    };
-    for pair in EVENT_FIELDS {
-        let (from, to) = direction(pair);
-        if let Some(value) = map.remove(from) {
-            map.insert(to.to_owned(), value);
+fn rename_fields(object: &mut Value, renames: [(&str, &str); 7]) {
+    for (from, to) in renames {
+        if let Some(value) = object.unset(from) {
+            object.set(to, value);
         }
     }
 }
@@ -283,41 +223,32 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
             if let Some(old) = old
                 && old.get("roleRef") != object.get("roleRef")
             {
-                let value = object.get("roleRef").unwrap_or(&Value::Null);
-                errors.push(FieldError::invalid(
-                    "roleRef",
-                    value,
-                    "cannot change roleRef",
-                ));
+                let (value, why) = (object.field("roleRef"), "cannot change roleRef");
+                errors.push(FieldError::invalid("roleRef", value, why));
             }
         }
         Traits::BuiltIn(BuiltIn::CoreEvent) => check_event(object, "involvedObject", &mut errors),
         Traits::BuiltIn(BuiltIn::Event) => {
             check_event(object, "regarding", &mut errors);
-            check_new_event(object, old, &mut errors);
+            if old.is_none() {
+                check_new_event(object, &mut errors);
+            }
         }
         Traits::BuiltIn(_) | Traits::Custom => {}
     }
     errors
 }
 
+/// Checks the keys and the size of the data in a Secret or a `ConfigMap`, and that nothing immutable has changed.
 fn check_data(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
     /// Maximum size of a Secret's data in bytes, as in `core.MaxSecretSize`. A `ConfigMap` has the same limit.
     const MAX_SIZE: usize = 1024 * 1024;
     let mut size = 0_usize;
     for field in ["data", "binaryData"] {
-        for (key, value) in object
-            .get(field)
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
-        {
+        for (key, value) in object.entries(field) {
             if let Some(why) = names::data_key(key) {
-                errors.push(FieldError::invalid(
-                    format!("{field}[{key}]"),
-                    &json!(key),
-                    why,
-                ));
+                let path = format!("{field}[{key}]");
+                errors.push(FieldError::invalid_text(path, key, why));
             }
             size = size.saturating_add(value.as_str().unwrap_or_default().len());
         }
@@ -328,7 +259,7 @@ fn check_data(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>)
     let Some(old) = old else {
         return;
     };
-    if old.get("immutable") == Some(&json!(true)) {
+    if old.is_true("immutable") {
         let detail = "field is immutable when `immutable` is set";
         for field in ["immutable", "data", "binaryData"] {
             if old.get(field) != object.get(field) {
@@ -339,64 +270,38 @@ fn check_data(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>)
     if let Some(type_) = old.get("type")
         && object.get("type") != Some(type_)
     {
-        let found = object.get("type").unwrap_or(&Value::Null);
-        errors.push(FieldError::invalid("type", found, "field is immutable"));
+        let new_type = object.field("type");
+        errors.push(FieldError::invalid("type", new_type, "field is immutable"));
     }
 }
 
 fn check_lease(object: &Value, errors: &mut Vec<FieldError>) {
-    let number = |field: &str| object.get("spec")?.get(field)?.as_i64();
-    if let Some(seconds) = number("leaseDurationSeconds")
-        && seconds <= 0
-    {
-        errors.push(FieldError::invalid(
-            "spec.leaseDurationSeconds",
-            &json!(seconds),
-            "must be greater than 0",
-        ));
-    }
-    if let Some(transitions) = number("leaseTransitions")
-        && transitions < 0
-    {
-        errors.push(FieldError::invalid(
-            "spec.leaseTransitions",
-            &json!(transitions),
-            "must be greater than or equal to 0",
-        ));
+    for (field, min, why) in [
+        ("leaseDurationSeconds", 1, "must be greater than 0"),
+        ("leaseTransitions", 0, "must be greater than or equal to 0"),
+    ] {
+        let value = object.field("spec").field(field);
+        if value.as_i64().is_some_and(|number| number < min) {
+            errors.push(FieldError::invalid(format!("spec.{field}"), value, why));
+        }
     }
 }
 
+/// Checks that an Event is in the namespace of the object that its `field` refers to.
 fn check_event(object: &Value, field: &str, errors: &mut Vec<FieldError>) {
-    let about = object
-        .get(field)
-        .and_then(|about| about.get("namespace"))
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    let namespace = meta::text(object, "namespace");
-    let fits = if about.is_empty() {
-        matches!(namespace, "default" | "kube-system")
-    } else {
-        about == namespace
+    let object_namespace = object.field(field).text("namespace");
+    let fits = match (object_namespace, meta::text(object, "namespace")) {
+        ("", event_namespace) => matches!(event_namespace, "default" | "kube-system"),
+        (_, event_namespace) => event_namespace == object_namespace,
     };
     if !fits {
-        errors.push(FieldError::invalid(
-            "involvedObject.namespace",
-            &json!(about),
-            "does not match event.namespace",
-        ));
+        let (path, why) = ("involvedObject.namespace", "does not match event.namespace");
+        errors.push(FieldError::invalid_text(path, object_namespace, why));
     }
 }
 
-fn check_new_event(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
-    if old.is_some() {
-        return;
-    }
-    let text = |field: &str| {
-        object
-            .get(field)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
+/// Checks the fields that `events.k8s.io` requires of an Event when it is created.
+fn check_new_event(object: &Value, errors: &mut Vec<FieldError>) {
     for field in [
         "eventTime",
         "reportingController",
@@ -404,15 +309,13 @@ fn check_new_event(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldEr
         "action",
         "reason",
     ] {
-        if text(field).is_empty() {
+        if object.text(field).is_empty() {
             errors.push(FieldError::required(field, ""));
         }
     }
-    if !matches!(text("type"), "Normal" | "Warning") {
-        errors.push(FieldError::invalid(
-            "type",
-            &json!(text("type")),
-            "has invalid value: ",
-        ));
+    let type_ = object.text("type");
+    if !matches!(type_, "Normal" | "Warning") {
+        let why = "has invalid value: ";
+        errors.push(FieldError::invalid_text("type", type_, why));
     }
 }

@@ -2,6 +2,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::Patch;
 use base::Millis;
 
 pub(crate) fn at(entropy: u128) -> At {
@@ -21,55 +22,44 @@ pub(crate) fn maps(name: Option<&str>) -> Target {
     }
 }
 
-fn store(limits: Limits) -> Store {
+pub(crate) fn store(limits: Limits) -> Store {
     let mut store = Store::new(limits);
     store.prepare(&at(1));
     store
 }
 
+pub(crate) fn create_at(
+    store: &mut Store,
+    target: Target,
+    object: Value,
+) -> Result<Answer, Refusal> {
+    let action = Action::Create(object, Write::default());
+    store.apply(&at(2), Request { target, action })
+}
+
+pub(crate) fn delete_at(store: &mut Store, target: Target) -> Result<Answer, Refusal> {
+    let action = Action::Delete(Delete::default());
+    store.apply(&at(4), Request { target, action })
+}
+
 fn create(store: &mut Store, name: &str) -> Result<Answer, Refusal> {
     let object = json!({"metadata": {"name": name, "labels": {"n": name}}, "data": {"v": "0"}});
-    let request = Request {
-        target: maps(None),
-        action: Action::Create(object, Write::default()),
-    };
-    store.apply(&at(2), request)
+    create_at(store, maps(None), object)
 }
 
 fn patch(store: &mut Store, name: &str, change: Value) -> Result<Answer, Refusal> {
-    let request = Request {
-        target: maps(Some(name)),
-        action: Action::Patch(crate::Patch::Merge(change), Write::default()),
-    };
-    store.apply(&at(3), request)
+    let target = maps(Some(name));
+    let action = Action::Patch(Patch::Merge(change), Write::default());
+    store.apply(&at(3), Request { target, action })
 }
 
-fn delete(store: &mut Store, name: &str) -> Result<Answer, Refusal> {
-    let request = Request {
-        target: maps(Some(name)),
-        action: Action::Delete(Delete::default()),
-    };
-    store.apply(&at(4), request)
-}
-
-fn page(store: &mut Store, list: List) -> Result<Page, Refusal> {
-    let request = Request {
-        target: maps(None),
-        action: Action::List(list),
-    };
-    match store.apply(&at(5), request)?.body {
-        Body::List(page) => Ok(page),
-        other => panic!("{other:?}"),
-    }
+fn page(store: &Store, list: &List) -> Result<Page, Refusal> {
+    let kind = store.kind(&maps(None))?;
+    Ok(store.page(&kind, &maps(None), list)?.encode(&kind))
 }
 
 fn name(object: &Bytes) -> String {
-    let value: Value = serde_json::from_slice(object).unwrap();
-    value["metadata"]["name"].as_str().unwrap().to_owned()
-}
-
-fn value(object: &Bytes) -> Value {
-    serde_json::from_slice(object).unwrap()
+    meta::text(&decode(object), "name").to_owned()
 }
 
 #[test]
@@ -104,23 +94,15 @@ fn expired_history_gives_410() {
     let (seen, upto) = store.changes(&watch, start + 2, u64::MAX, 10).unwrap();
     assert_eq!((seen.len(), upto), (4, store.revision()));
 
-    let first = page(
-        &mut store,
-        List {
-            limit: 2,
-            ..List::default()
-        },
-    )
-    .unwrap();
+    let mut list = List {
+        limit: 2,
+        ..List::default()
+    };
+    list.token = page(&store, &list).unwrap().next;
     for number in 6..12 {
         create(&mut store, &format!("m{number}")).unwrap();
     }
-    let next = List {
-        limit: 2,
-        token: first.next,
-        ..List::default()
-    };
-    assert_eq!(page(&mut store, next).unwrap_err().code, 410);
+    assert_eq!(page(&store, &list).unwrap_err().code, 410);
 }
 
 #[test]
@@ -148,14 +130,14 @@ fn a_watch_by_label_sees_objects_come_and_go() {
     patch(&mut store, "a", json!({"metadata": {"labels": {"n": "b"}}})).unwrap();
     patch(&mut store, "a", json!({"data": {"v": "1"}})).unwrap();
     patch(&mut store, "a", json!({"metadata": {"labels": {"n": "a"}}})).unwrap();
-    delete(&mut store, "a").unwrap();
+    delete_at(&mut store, maps(Some("a"))).unwrap();
     let (seen, _) = store.changes(&watch, from, u64::MAX, 10).unwrap();
     let whats: Vec<_> = seen.iter().map(|one| one.what).collect();
     assert_eq!(
         whats,
         [EventType::Deleted, EventType::Added, EventType::Deleted]
     );
-    let left = value(&seen[0].object);
+    let left = decode(&seen[0].object);
     assert_eq!(
         left["metadata"]["labels"]["n"], "a",
         "as it was when it was selected"
@@ -166,51 +148,29 @@ fn a_watch_by_label_sees_objects_come_and_go() {
 #[test]
 fn events_expire_after_an_hour() {
     let mut store = store(Limits::default());
-    let minutes = |minutes: i64| At {
-        now: Millis(at(1).now.0 + minutes * 60_000),
-        entropy: 1,
-    };
-    let events = |name: Option<&str>| Target {
-        plural: "events".to_owned(),
-        ..maps(name)
-    };
-    let event = |name: &str| json!({"metadata": {"name": name}, "involvedObject": {"namespace": "default"}});
-    let mut make = |at: At, name: &str| {
-        let request = Request {
-            target: events(None),
-            action: Action::Create(event(name), Write::default()),
+    // Returns the names of the Events that exist after the write.
+    let mut write_at = |minute: i64, name: &str| {
+        let now = Millis(minute * 60_000);
+        let target = Target {
+            plural: "events".to_owned(),
+            ..maps(Some(name))
         };
-        store.apply(&at, request).unwrap();
-        store.shelves["events"]
-            .range("", "")
-            .map(|(key, _)| key.to_owned())
+        let event = json!({"metadata": {"name": name}, "involvedObject": {"namespace": "default"}, "count": minute});
+        let action = Action::Update(event, Write::default());
+        store
+            .apply(&At { now, entropy: 1 }, Request { target, action })
+            .unwrap();
+        let events = store.objects("events", "");
+        events
+            .map(|(_, event)| self::name(&event.bytes))
             .collect::<Vec<_>>()
     };
-    make(minutes(0), "a");
-    make(minutes(30), "b");
-    assert_eq!(
-        make(minutes(59), "c"),
-        ["default/a", "default/b", "default/c"]
-    );
-    assert_eq!(
-        make(minutes(61), "d"),
-        ["default/b", "default/c", "default/d"]
-    );
-    let touch = Request {
-        target: events(Some("b")),
-        action: Action::Patch(crate::Patch::Merge(json!({"count": 2})), Write::default()),
-    };
-    store.apply(&minutes(80), touch).unwrap();
-    let request = Request {
-        target: events(None),
-        action: Action::Create(event("e"), Write::default()),
-    };
-    store.apply(&minutes(125), request).unwrap();
-    let left: Vec<_> = store.shelves["events"]
-        .range("", "")
-        .map(|(key, _)| key)
-        .collect();
-    assert_eq!(left, ["default/b", "default/e"]);
+    write_at(0, "a");
+    write_at(30, "b");
+    assert_eq!(write_at(59, "c"), ["a", "b", "c"]);
+    assert_eq!(write_at(61, "d"), ["b", "c", "d"]);
+    write_at(80, "b");
+    assert_eq!(write_at(125, "e"), ["b", "e"]);
 }
 
 #[derive(Clone, Debug)]
@@ -233,25 +193,22 @@ fn act(store: &mut Store, step: &Step) {
     // The step may be refused; that doesn't matter here.
     drop(match step {
         Step::Create(name) => create(store, &format!("m{name}")),
-        Step::Patch(name, value) => patch(
-            store,
-            &format!("m{name}"),
-            json!({"data": {"v": value.to_string()}}),
-        ),
-        Step::Delete(name) => delete(store, &format!("m{name}")),
+        Step::Patch(name, value) => {
+            let change = json!({"data": {"v": value.to_string()}});
+            patch(store, &format!("m{name}"), change)
+        }
+        Step::Delete(name) => delete_at(store, maps(Some(&format!("m{name}")))),
     });
 }
 
-fn objects(store: &mut Store, as_of: AsOf) -> BTreeMap<String, Bytes> {
+/// Returns the ConfigMaps by name.
+pub(crate) fn objects(store: &Store, as_of: AsOf) -> BTreeMap<String, Bytes> {
     let list = List {
         as_of,
         ..List::default()
     };
-    let page = page(store, list).unwrap();
-    page.items
-        .into_iter()
-        .map(|item| (name(&item), item))
-        .collect()
+    let items = page(store, &list).unwrap().items.into_iter();
+    items.map(|item| (name(&item), item)).collect()
 }
 
 proptest! {
@@ -265,7 +222,7 @@ proptest! {
         for step in &steps[..from] {
             act(&mut store, step);
         }
-        let mut known = objects(&mut store, AsOf::Newest);
+        let mut known = objects(&store, AsOf::Newest);
         let mut cursor = store.revision();
         let watch = store.watch(&maps(None), "", "").unwrap();
         for step in &steps[from..] {
@@ -286,20 +243,20 @@ proptest! {
             }
             cursor = upto;
         }
-        prop_assert_eq!(known, objects(&mut store, AsOf::Newest));
+        prop_assert_eq!(known, objects(&store, AsOf::Newest));
     }
 
     /// A list as of an old `resourceVersion` is equal to the list that the store gave at that time.
     #[test]
     fn the_past_can_be_listed(steps in steps()) {
         let mut store = store(Limits::default());
-        let mut moments = vec![(store.revision(), objects(&mut store, AsOf::Newest))];
+        let mut moments = vec![(store.revision(), objects(&store, AsOf::Newest))];
         for step in &steps {
             act(&mut store, step);
-            moments.push((store.revision(), objects(&mut store, AsOf::Newest)));
+            moments.push((store.revision(), objects(&store, AsOf::Newest)));
         }
         for (version, then) in moments {
-            prop_assert_eq!(objects(&mut store, AsOf::Exactly(version)), then);
+            prop_assert_eq!(objects(&store, AsOf::Exactly(version)), then);
         }
     }
 
@@ -319,7 +276,7 @@ proptest! {
         }
         for copy in [&mut again, &mut whole] {
             copy.opened(&at(9), store.revision());
-            prop_assert_eq!(objects(copy, AsOf::Newest), objects(&mut store, AsOf::Newest));
+            prop_assert_eq!(objects(copy, AsOf::Newest), objects(&store, AsOf::Newest));
             prop_assert_eq!(copy.revision(), store.revision());
         }
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde_json::json;
 
 use super::{
     EventType, List, Store, Subresource, Target, WatchEvent, decode, encode,
@@ -56,18 +55,15 @@ impl Watch {
             (None, true) => (EventType::Added, shown(&self.kind, &event.after)),
             (Some(_), true) => (EventType::Modified, shown(&self.kind, &event.after)),
             (Some(_), false) if event.gone => (EventType::Deleted, shown(&self.kind, &event.after)),
-            // The object no longer matches. It is shown as it was, with the version at
-            // which it stopped to.
-            (Some(before), false) => (EventType::Deleted, self.left(before, event.revision)),
+            // The object no longer matches. It is shown as it was, with the version of this change.
+            (Some(before), false) => {
+                let mut object = viewed(&self.kind, before);
+                meta::set(&mut object, "resourceVersion", event.revision.to_string());
+                (EventType::Deleted, encode(&object))
+            }
             (None, false) => return None,
         };
         Some(WatchEvent { what, object })
-    }
-
-    fn left(&self, before: &Stored, revision: u64) -> Bytes {
-        let mut object = viewed(&self.kind, before);
-        meta::set(&mut object, "resourceVersion", json!(revision.to_string()));
-        encode(&object)
     }
 }
 
@@ -82,18 +78,11 @@ impl Store {
         if target.part != Subresource::Whole {
             return Err(Refusal::method_not_allowed());
         }
-        let mut selector = Selector::parse(&kind, labels, fields)?;
-        if let Some(name) = &target.name {
-            selector = selector.and_name(name);
-        }
-        let prefix = target
-            .namespace
-            .as_ref()
-            .map_or_else(String::new, |namespace| format!("{namespace}/"));
+        let selector = Selector::parse(&kind, target.name.as_deref(), labels, fields)?;
         Ok(Watch {
             kind,
             target: target.clone(),
-            prefix,
+            prefix: target.key_prefix(),
             only: selector.name().map(str::to_owned),
             selector,
         })
@@ -114,13 +103,10 @@ impl Store {
     /// The objects can't be listed, for example because the history doesn't reach back to the `resourceVersion`
     /// that the client asks for (410).
     pub fn present(&self, watch: &Watch, list: &List) -> Result<(Vec<Bytes>, u64), Refusal> {
-        let page = self.page(&watch.kind, &watch.target, list)?;
-        let items = page
-            .items
-            .iter()
-            .map(|(_, stored)| shown(&watch.kind, stored))
-            .collect();
-        Ok((items, page.version))
+        let page = self
+            .page(&watch.kind, &watch.target, list)?
+            .encode(&watch.kind);
+        Ok((page.items, page.version))
     }
 
     /// Returns at most `max` changes for a watch, after the `resourceVersion` `after` and up to `until`. Also

@@ -4,13 +4,14 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, NAMESPACES, Store, Stored, Subresource, Target, Write,
+    Answer, At, Body, NAMESPACES, Store, Stored, Subresource, Target, Write,
     admit::{admit, check},
     decode, encode,
     expiry::EVENTS,
     shown, shows_as_stored, storage_form, strategy, viewed,
 };
 use crate::{
+    definition,
     kind::{BuiltIn, Kind},
     meta,
     patch::Patch,
@@ -27,7 +28,7 @@ const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 /// An update of an existing object, before it is checked.
 struct Update<'s> {
     stored: &'s Stored,
-    write: Write,
+    dry_run: bool,
     warnings: Vec<String>,
     /// True if the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not as a
     /// conflict.
@@ -45,25 +46,19 @@ impl Store {
     ) -> Result<Answer, Refusal> {
         let mut warnings = admit(kind, &mut object, namespace, write, None)?;
         if !meta::text(&object, "resourceVersion").is_empty() {
-            return Err(Refusal::plain(
-                500,
-                "",
-                "resourceVersion should not be set on objects to be created",
-            ));
+            let message = "resourceVersion should not be set on objects to be created";
+            return Err(Refusal::plain(500, "", message));
         }
         if let Some(namespace) = namespace {
             self.check_namespace(kind, namespace, meta::text(&object, "name"))?;
         }
-        name_and_stamp(at, kind, namespace, &mut object);
-        if kind.status {
-            strategy::drop_status(&mut object);
-        }
+        name_and_stamp(at, kind, &mut object);
         strategy::prepare_create(kind, &mut object);
         let name = meta::text(&object, "name").to_owned();
         check(kind, &object, None, &name)?;
         strategy::to_storage(kind, &mut object);
         if kind.is(BuiltIn::Definition) {
-            warnings.extend(self.accept_definition(at, &mut object)?);
+            warnings.extend(self.accept_definition(at, kind, &mut object)?);
         }
         let key = Kind::key(namespace, &name);
         if self.stored(kind, &key).is_some() {
@@ -83,38 +78,29 @@ impl Store {
         kind: &Kind,
         target: &Target,
         mut object: Value,
-        write: Write,
+        write: &Write,
     ) -> Result<Answer, Refusal> {
-        let namespace = target.namespace.as_deref();
-        let name = target.name.as_deref().unwrap_or_default();
-        let mut warnings = admit(kind, &mut object, namespace, &write, None)?;
+        let (namespace, name) = (target.namespace.as_deref(), target.name());
+        let mut warnings = admit(kind, &mut object, namespace, write, None)?;
         check_named(&object, name)?;
-        let key = Kind::key(namespace, name);
-        let Some(stored) = self.stored(kind, &key).cloned() else {
+        let Some(stored) = self.stored(kind, &target.key()).cloned() else {
             if target.part == Subresource::Whole && strategy::creates_on_update(kind) {
-                let mut answer = self.create(at, kind, namespace, object, &write)?;
+                let mut answer = self.create(at, kind, namespace, object, write)?;
                 answer.warnings.append(&mut warnings);
                 return Ok(answer);
             }
             return Err(Refusal::not_found(kind, name));
         };
         if meta::text(&object, "resourceVersion").is_empty() && strategy::needs_version(kind) {
-            let error = FieldError::invalid_shown(
-                "metadata.resourceVersion",
-                "0",
-                "must be specified for an update",
-            );
-            return Err(Refusal::invalid_as(
-                &kind.qualified(),
-                &kind.group,
-                &kind.plural,
-                name,
-                &[error],
-            ));
+            let why = "must be specified for an update";
+            let error = FieldError::invalid_shown("metadata.resourceVersion", "0", why);
+            let resource = kind.qualified();
+            let refusal = Refusal::invalid_as(&resource, &kind.group, &kind.plural, name, &[error]);
+            return Err(refusal);
         }
         let update = Update {
             stored: &stored,
-            write,
+            dry_run: write.dry_run,
             warnings,
             patched: false,
         };
@@ -127,22 +113,18 @@ impl Store {
         kind: &Kind,
         target: &Target,
         patch: &Patch,
-        write: Write,
+        write: &Write,
     ) -> Result<Answer, Refusal> {
-        let namespace = target.namespace.as_deref();
-        let name = target.name.as_deref().unwrap_or_default();
-        let stored = self
-            .stored(kind, &Kind::key(namespace, name))
-            .cloned()
-            .ok_or_else(|| Refusal::not_found(kind, name))?;
+        let (namespace, name) = (target.namespace.as_deref(), target.name());
+        let stored = self.existing(kind, target)?.clone();
         let mut object = viewed(kind, &stored);
         patch.apply(kind, &mut object)?;
         let text = object.to_string();
-        let warnings = admit(kind, &mut object, namespace, &write, Some(&text))?;
+        let warnings = admit(kind, &mut object, namespace, write, Some(&text))?;
         check_named(&object, name)?;
         let update = Update {
             stored: &stored,
-            write,
+            dry_run: write.dry_run,
             warnings,
             patched: true,
         };
@@ -156,39 +138,30 @@ impl Store {
         kind: &Kind,
         target: &Target,
         mut object: Value,
-        change: Update<'_>,
+        update: Update<'_>,
     ) -> Result<Answer, Refusal> {
-        let Update {
-            stored,
-            write,
-            mut warnings,
-            patched,
-        } = change;
-        let name = target.name.as_deref().unwrap_or_default();
+        let mut warnings = update.warnings;
+        let (name, key, stored) = (target.name(), target.key(), update.stored);
         let mut old = viewed(kind, stored);
-        check_identity(kind, name, (&object, &old), patched)?;
+        check_identity(kind, name, &object, &old, update.patched)?;
         // Normalize the old object too, so that both are compared in canonical form.
         meta::normalize(kind, &mut old)?;
         strategy::restore_other_subresources(kind, target.part, &mut object, &old);
-        strategy::prepare_update(kind, &mut object, &old);
+        strategy::prepare_write(kind, &mut object);
         strategy::bump_generation(kind, &mut object, &old);
         check(kind, &object, Some(&old), name)?;
         strategy::to_storage(kind, &mut object);
         if kind.is(BuiltIn::Definition) && target.part == Subresource::Whole {
-            warnings.extend(self.accept_definition(at, &mut object)?);
+            warnings.extend(self.accept_definition(at, kind, &mut object)?);
         }
-        let key = Kind::key(target.namespace.as_deref(), name);
-        meta::set(
-            &mut object,
-            "resourceVersion",
-            json!(meta::text(&old, "resourceVersion")),
-        );
+        let version = meta::text(&old, "resourceVersion");
+        meta::set(&mut object, "resourceVersion", version);
         let unchanged = if shows_as_stored(kind, stored) {
             object == old
         } else {
             object == storage_form(kind, stored)
         };
-        if write.dry_run || unchanged {
+        if update.dry_run || unchanged {
             return Ok(Self::write_answer(kind, 200, encode(&object), warnings));
         }
         let bytes = if strategy::is_finished(kind, &object) {
@@ -217,11 +190,13 @@ impl Store {
             epoch: kind.epoch,
         };
         Answer {
+            code,
+            body: Body::Object(shown(kind, &stored)),
             warnings,
-            ..Answer::object(code, shown(kind, &stored))
         }
     }
 
+    /// Refuses a new object unless its namespace exists and is not being deleted.
     fn check_namespace(&self, kind: &Kind, namespace: &str, name: &str) -> Result<(), Refusal> {
         let stored = self
             .shelves
@@ -244,18 +219,14 @@ impl Store {
     }
 
     /// Checks a CRD, writes the status that a real server's controllers would write, and returns the warnings.
-    fn accept_definition(&self, at: &At, object: &mut Value) -> Result<Vec<String>, Refusal> {
-        use crate::definition;
-        let name = meta::text(object, "name").to_owned();
-        definition::kinds(object, 0).map_err(|errors| {
-            Refusal::invalid_as(
-                "CustomResourceDefinition.apiextensions.k8s.io",
-                "apiextensions.k8s.io",
-                "CustomResourceDefinition",
-                &name,
-                &errors,
-            )
-        })?;
+    fn accept_definition(
+        &self,
+        at: &At,
+        kind: &Kind,
+        object: &mut Value,
+    ) -> Result<Vec<String>, Refusal> {
+        let name = meta::text(object, "name");
+        definition::kinds(object, 0).map_err(|errors| Refusal::invalid(kind, name, &errors))?;
         let taken = definition::conflicting_name(object, &self.registry);
         definition::write_status(object, taken.as_deref(), &strategy::timestamp(at.now));
         Ok(definition::warnings(object))
@@ -267,7 +238,8 @@ impl Store {
 fn check_identity(
     kind: &Kind,
     name: &str,
-    (object, old): (&Value, &Value),
+    object: &Value,
+    old: &Value,
     patched: bool,
 ) -> Result<(), Refusal> {
     let differs = |field: &str| {
@@ -276,7 +248,7 @@ fn check_identity(
     };
     let immutable = |field: &str, asked: &str| {
         let path = format!("metadata.{field}");
-        let error = FieldError::invalid(path, &json!(asked), "field is immutable");
+        let error = FieldError::invalid_text(path, asked, "field is immutable");
         Err(Refusal::invalid(kind, name, &[error]))
     };
     if differs("resourceVersion").is_some() {
@@ -308,26 +280,20 @@ fn check_named(object: &Value, name: &str) -> Result<(), Refusal> {
     }
 }
 
-fn name_and_stamp(at: &At, kind: &Kind, namespace: Option<&str>, object: &mut Value) {
+/// Sets the metadata that the server gives a new object: a generated name, the UID, the time and the generation.
+fn name_and_stamp(at: &At, kind: &Kind, object: &mut Value) {
     for field in meta::SYSTEM {
         meta::clear(object, field);
     }
     let base = meta::text(object, "generateName").to_owned();
     if meta::text(object, "name").is_empty() && !base.is_empty() {
-        meta::set(object, "name", json!(generate_name(&base, at.entropy)));
-    }
-    if let Some(namespace) = namespace {
-        meta::set(object, "namespace", json!(namespace));
+        meta::set(object, "name", generate_name(&base, at.entropy));
     }
     let uid = uuid::Builder::from_random_bytes(at.entropy.to_be_bytes()).into_uuid();
-    meta::set(object, "uid", json!(uid.to_string()));
-    meta::set(
-        object,
-        "creationTimestamp",
-        json!(strategy::timestamp(at.now)),
-    );
+    meta::set(object, "uid", uid.to_string());
+    meta::set(object, "creationTimestamp", strategy::timestamp(at.now));
     if kind.is_custom() || kind.is(BuiltIn::Definition) {
-        meta::set(object, "generation", json!(1));
+        meta::set(object, "generation", 1);
     }
 }
 

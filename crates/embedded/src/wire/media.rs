@@ -25,18 +25,14 @@ pub(super) fn content(headers: &HeaderMap, body: &[u8]) -> Result<(Value, Vec<St
         "application/vnd.kubernetes.protobuf" => protobuf::decode(body)
             .map(|object| (object, Vec::new()))
             .ok_or_else(|| {
-                unsupported_media(
+                Refusal::unsupported_media(
                     "protobuf is read for the common built-in kinds alone; send application/json",
                 )
             }),
-        _ => Err(unsupported_media(
+        _ => Err(Refusal::unsupported_media(
             "the body of the request was in an unknown format - accepted media types include: application/json, application/yaml",
         )),
     }
-}
-
-fn unsupported_media(message: &str) -> Refusal {
-    Refusal::plain(415, "UnsupportedMediaType", message)
 }
 
 /// Returns the media type of the body; empty if none is given.
@@ -60,11 +56,11 @@ pub(super) fn accept(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 /// Returns the first form in the client's `Accept` header in which the API can answer: whole objects as JSON or
 /// YAML, a table, or only the objects' metadata.
 pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<ResponseForm, Refusal> {
-    let mut asked = false;
-    for one in accept(headers).filter(|one| !one.is_empty()) {
-        asked = true;
-        let mut parts = one.split(';').map(str::trim);
-        match parts.next() {
+    if accept(headers).all(str::is_empty) {
+        return Ok(ResponseForm::Object);
+    }
+    for one in accept(headers) {
+        match one.split(';').next().map(str::trim) {
             Some("application/json" | "*/*" | "application/*") => {}
             Some("application/yaml") => return Ok(ResponseForm::Yaml),
             Some(_) | None => continue,
@@ -73,24 +69,15 @@ pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<ResponseForm, 
             one.split(';')
                 .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
         };
-        match param("as") {
-            None => return Ok(ResponseForm::Object),
-            Some("Table") if param("v") == Some("v1") => return Ok(ResponseForm::Table(rows)),
-            Some("PartialObjectMetadata" | "PartialObjectMetadataList")
-                if param("v") == Some("v1") =>
-            {
+        match (param("as"), param("v")) {
+            (None, _) => return Ok(ResponseForm::Object),
+            (Some("Table"), Some("v1")) => return Ok(ResponseForm::Table(rows)),
+            (Some("PartialObjectMetadata" | "PartialObjectMetadataList"), Some("v1")) => {
                 return Ok(ResponseForm::Metadata);
             }
-            Some(_) => {}
+            (Some(_), _) => {}
         }
     }
-    if asked {
-        Err(Refusal::plain(
-            406,
-            "NotAcceptable",
-            "only the following media types are accepted: application/json, application/yaml",
-        ))
-    } else {
-        Ok(ResponseForm::Object)
-    }
+    let message = "only the following media types are accepted: application/json, application/yaml";
+    Err(Refusal::plain(406, "NotAcceptable", message))
 }

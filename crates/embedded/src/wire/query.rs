@@ -7,15 +7,12 @@ pub(super) struct Query(Vec<(String, String)>);
 
 impl Query {
     pub(super) fn parse(text: &str) -> Self {
-        Self(
-            text.split('&')
-                .filter(|pair| !pair.is_empty())
-                .map(|pair| {
-                    let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-                    (percent_decode(name, true), percent_decode(value, true))
-                })
-                .collect(),
-        )
+        let decode = |part: &str| percent_decode(&part.replace('+', " "));
+        let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            (decode(name), decode(value))
+        });
+        Self(pairs.collect())
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
@@ -29,8 +26,7 @@ impl Query {
     }
 
     pub(super) fn flag(&self, name: &str) -> bool {
-        self.get(name)
-            .is_some_and(|value| matches!(value, "true" | "1" | ""))
+        matches!(self.get(name), Some("true" | "1" | ""))
     }
 
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Refusal> {
@@ -44,26 +40,19 @@ impl Query {
 }
 
 /// Decodes the percent escapes in a part of a URL.
-pub(super) fn percent_decode(text: &str, plus_is_space: bool) -> String {
+pub(super) fn percent_decode(text: &str) -> String {
+    let hex = |digit: &u8| u8::try_from(char::from(*digit).to_digit(16)?).ok();
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    while let Some((byte, behind)) = rest.split_first() {
-        rest = behind;
-        let hex = |byte: &u8| {
-            char::from(*byte)
-                .to_digit(16)
-                .and_then(|digit| u8::try_from(digit).ok())
-        };
-        match (byte, behind) {
-            (b'%', [high, low, behind @ ..]) => match (hex(high), hex(low)) {
-                (Some(high), Some(low)) => {
-                    bytes.push(high.wrapping_shl(4) | low);
-                    rest = behind;
-                }
-                _ => bytes.push(b'%'),
-            },
-            (b'+', _) if plus_is_space => bytes.push(b' '),
-            (byte, _) => bytes.push(*byte),
+    while let Some((byte, tail)) = rest.split_first() {
+        if let [b'%', high, low, after_escape @ ..] = rest
+            && let (Some(high), Some(low)) = (hex(high), hex(low))
+        {
+            bytes.push((high << 4) | low);
+            rest = after_escape;
+        } else {
+            bytes.push(*byte);
+            rest = tail;
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()
