@@ -1,9 +1,9 @@
 //! Test environment of one conformance case: a Kubernetes client and a namespace. It sends raw requests, so that
 //! the case sees every status, reason, cause and header.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, future::ready, time::Duration};
 
-use futures::{AsyncBufReadExt as _, Stream, StreamExt as _, stream::BoxStream};
+use futures::{AsyncBufReadExt as _, StreamExt as _, stream::BoxStream};
 use http::{HeaderMap, Method, Request, header};
 use http_body_util::BodyExt as _;
 use kube::{Client, client::Body};
@@ -48,22 +48,21 @@ impl Bench {
     /// Creates the namespace of the test case. Also creates the tests' own `CustomResourceDefinition`s if they
     /// don't exist yet.
     pub(crate) async fn new(client: Client, finisher: Finisher) -> Self {
-        let bench = Self {
-            client,
-            namespace: unique("case"),
-            finisher,
-            kept: None,
-        };
+        let bench = Self::in_namespace(client, &unique("case"), finisher);
         bench.install(&from_yaml(WIDGET)).await;
         bench.install(&from_yaml(GADGET)).await;
         bench.new_namespace(&bench.namespace).await;
         bench
     }
 
-    /// Keeps a value, such as the API server, alive until the test case is over.
-    pub(crate) fn keeping(mut self, kept: impl std::any::Any + Send + Sync) -> Self {
-        self.kept = Some(Box::new(kept));
-        self
+    /// Uses a namespace that exists already, and sends no request.
+    pub(crate) fn in_namespace(client: Client, namespace: &str, finisher: Finisher) -> Self {
+        Self {
+            client,
+            namespace: namespace.to_owned(),
+            finisher,
+            kept: None,
+        }
     }
 
     pub(crate) async fn new_namespace(&self, name: &str) {
@@ -81,11 +80,8 @@ impl Bench {
     /// Waits until the API server answers requests for every served version of a `CustomResourceDefinition`.
     pub(crate) async fn wait_established(&self, definition: &str) {
         let path = format!("{DEFINITIONS}/{definition}");
-        self.eventually("the definition is established", async || {
-            let found = self.get(&path).await.ok();
-            condition(&found, "Established")?.eq("True").then_some(())
-        })
-        .await;
+        let holds = async || is_condition_true(&self.get(&path).await.ok(), "Established");
+        self.until("the definition is established", holds).await;
         let found = self.get(&path).await.ok();
         for version in found["spec"]["versions"].as_array().unwrap() {
             if version["served"] == true {
@@ -169,8 +165,13 @@ impl Bench {
 
     /// Creates a ConfigMap with one entry.
     pub(crate) async fn make_config_map(&self, name: &str) -> Value {
-        let path = self.core("configmaps");
-        self.post(&path, &config_map(name)).await.created()
+        let answer = self.create_core("configmaps", &config_map(name)).await;
+        answer.created()
+    }
+
+    /// Asks the API server to create an object of a core kind in the test case's namespace.
+    pub(crate) async fn create_core(&self, plural: &str, object: &Value) -> Answer {
+        self.post(&self.core(plural), object).await
     }
 
     /// Lists the widgets in the test case's namespace.
@@ -201,12 +202,12 @@ impl Bench {
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.send(Method::GET, path, &[], None).await
+        self.send(Method::GET, path, &[], String::new()).await
     }
 
     /// Requests an object or list in the representation that the header `accept` asks for, such as a table.
     pub(crate) async fn get_as(&self, path: &str, accept: &str) -> Answer {
-        self.send(Method::GET, path, &[("accept", accept)], None)
+        self.send(Method::GET, path, &[("accept", accept)], String::new())
             .await
     }
 
@@ -224,13 +225,11 @@ impl Bench {
             Patch::Json => "application/json-patch+json",
             Patch::Strategic => "application/strategic-merge-patch+json",
         };
-        let headers = [("content-type", content_type)];
-        self.send(Method::PATCH, path, &headers, Some(body.to_string()))
-            .await
+        self.send_as(Method::PATCH, path, content_type, body).await
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Answer {
-        self.send(Method::DELETE, path, &[], None).await
+        self.send(Method::DELETE, path, &[], String::new()).await
     }
 
     pub(crate) async fn delete_with(&self, path: &str, options: &Value) -> Answer {
@@ -238,26 +237,34 @@ impl Bench {
     }
 
     async fn send_json(&self, method: Method, path: &str, body: &Value) -> Answer {
-        let headers = [("content-type", "application/json")];
-        self.send(method, path, &headers, Some(body.to_string()))
-            .await
+        self.send_as(method, path, "application/json", body).await
     }
 
-    pub(crate) async fn send(
+    /// Sends a request whose body has this content type.
+    pub(crate) async fn send_as(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: impl ToString,
+    ) -> Answer {
+        let headers = [("content-type", content_type)];
+        self.send(method, path, &headers, body.to_string()).await
+    }
+
+    async fn send(
         &self,
         method: Method,
         path: &str,
         headers: &[(&str, &str)],
-        body: Option<String>,
+        body: String,
     ) -> Answer {
-        let asked = format!("{method} {path} {}", body.as_deref().unwrap_or_default());
+        let asked = format!("{method} {path} {body}");
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request
-            .body(Body::from(body.unwrap_or_default().into_bytes()))
-            .unwrap();
+        let request = request.body(Body::from(body.into_bytes())).unwrap();
         let exchange = async {
             let response = self.client.send(request).await.unwrap();
             let (head, body) = response.into_parts();
@@ -288,9 +295,14 @@ impl Bench {
             .await
             .expect("the watch is answered")
             .unwrap();
-        Watch {
-            events: events(reader.lines()).boxed(),
-        }
+        // A connection that breaks ends the watch; only a whole line is an event.
+        let events = reader
+            .lines()
+            .take_while(|line| ready(line.is_ok()))
+            .filter_map(|line| ready(line.ok().filter(|line| !line.trim().is_empty())))
+            .map(|line| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line}")))
+            .boxed();
+        Watch { events }
     }
 
     /// Calls `check` repeatedly until it returns a value. Panics if that takes too long.
@@ -480,7 +492,6 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Returns the next event of the watch.
     pub(crate) async fn next(&mut self) -> Value {
         self.next_or_end().await.expect("the watch goes on")
     }
@@ -502,16 +513,6 @@ impl Watch {
         }
         names
     }
-}
-
-fn events(
-    lines: impl Stream<Item = std::io::Result<String>> + Send + 'static,
-) -> impl Stream<Item = Value> + Send + 'static {
-    // A connection that breaks ends the watch; only a whole line is an event.
-    lines
-        .take_while(|line| std::future::ready(line.is_ok()))
-        .filter_map(|line| std::future::ready(line.ok().filter(|line| !line.trim().is_empty())))
-        .map(|line| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line}")))
 }
 
 /// Returns a widget, an object of the tests' custom resource.
@@ -575,11 +576,11 @@ pub(crate) fn names(list: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Returns the status of the condition `kind`, such as "True", if the object has it.
-pub(crate) fn condition(object: &Value, kind: &str) -> Option<String> {
-    object["status"]["conditions"]
-        .as_array()?
-        .iter()
-        .find(|condition| condition["type"] == kind)
-        .map(|condition| text(&condition["status"]))
+/// Returns whether the object's status has this condition, and it is true.
+pub(crate) fn is_condition_true(object: &Value, type_: &str) -> bool {
+    let mut conditions = object["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    conditions.any(|condition| condition["type"] == type_ && condition["status"] == "True")
 }

@@ -18,18 +18,18 @@ fn secret(name: &str) -> serde_json::Value {
 pub(crate) async fn config_map_holds_text_and_bytes(t: &Bench) {
     let mut body = config_map("a");
     body["binaryData"] = json!({ "raw": "/w==" });
-    let made = t.post(&t.core("configmaps"), &body).await.created();
+    let made = t.create_core("configmaps", &body).await.created();
     assert_eq!(made["data"], json!({ "a": "1" }));
     assert_eq!(made["binaryData"], json!({ "raw": "/w==" }));
 
     let mut body = config_map("b");
     body["data"] = json!({ "not a key": "1" });
-    t.post(&t.core("configmaps"), &body)
+    t.create_core("configmaps", &body)
         .await
         .invalid("data[not a key]: Invalid value: \"not a key\"");
     let mut body = config_map("b");
     body["data"] = json!({ "n": 1 });
-    t.post(&t.core("configmaps"), &body)
+    t.create_core("configmaps", &body)
         .await
         .refused(400, "BadRequest");
 }
@@ -39,17 +39,14 @@ pub(crate) async fn config_map_may_be_immutable(t: &Bench) {
     let mut body = config_map("a");
     body["immutable"] = true.into();
     let path = format!("{}/a", t.core("configmaps"));
-    t.post(&t.core("configmaps"), &body).await.created();
-    t.merge(&path, &json!({ "data": { "a": "2" } }))
-        .await
-        .invalid_for(&[
-            "FieldValueForbidden data: Forbidden: field is immutable when `immutable` is set",
-        ]);
-    t.merge(&path, &json!({ "immutable": false }))
-        .await
-        .invalid_for(&[
-            "FieldValueForbidden immutable: Forbidden: field is immutable when `immutable` is set",
-        ]);
+    t.create_core("configmaps", &body).await.created();
+    for (field, value) in [("data", json!({ "a": "2" })), ("immutable", json!(false))] {
+        let cause = format!(
+            "FieldValueForbidden {field}: Forbidden: field is immutable when `immutable` is set"
+        );
+        let answer = t.merge(&path, &json!({ field: value })).await;
+        answer.invalid_for(&[&cause]);
+    }
     let label = json!({ "metadata": { "labels": { "x": "y" } } });
     t.merge(&path, &label).await.ok();
 }
@@ -60,7 +57,7 @@ pub(crate) async fn secret_encodes_string_data(t: &Bench) {
     let mut body = secret("a");
     body["data"] = json!({ "k": "b2xk", "other": "AAE=" });
     body["stringData"] = json!({ "k": "new" });
-    let made = t.post(&t.core("secrets"), &body).await.created();
+    let made = t.create_core("secrets", &body).await.created();
     assert_eq!(made["data"], json!({ "k": "bmV3", "other": "AAE=" }));
     assert_eq!(made.get("stringData"), None);
     assert_eq!(made["type"], "Opaque");
@@ -72,33 +69,22 @@ pub(crate) async fn secret_encodes_string_data(t: &Bench) {
     assert_eq!(after["data"]["k"], "dGhpcmQ=");
 }
 
-/// A Secret's type can't be changed.
-pub(crate) async fn secret_type_is_immutable(t: &Bench) {
-    t.post(&t.core("secrets"), &secret("a")).await.created();
-    let path = format!("{}/a", t.core("secrets"));
-    t.merge(&path, &json!({ "type": "example.test/other" }))
-        .await
-        .invalid_for(&[
-            "FieldValueInvalid type: Invalid value: \"example.test/other\": field is immutable",
-        ]);
-}
-
-/// A Secret is refused if its data is not base64.
-pub(crate) async fn secret_data_is_base64(t: &Bench) {
-    let mut body = secret("a");
-    body["data"] = json!({ "k": "not base64!" });
-    t.post(&t.core("secrets"), &body)
-        .await
-        .bad_request("illegal base64 data at input byte 3");
-}
-
-/// A Secret with more than one mebibyte of data is refused.
-pub(crate) async fn secret_has_a_bound(t: &Bench) {
-    let mut body = secret("a");
-    body["stringData"] = json!({ "k": "x".repeat(1024 * 1024 + 1) });
-    t.post(&t.core("secrets"), &body)
-        .await
-        .invalid_for(&["FieldValueTooLong data: Too long: may not be more than 1048576 bytes"]);
+/// A Secret's data must be base64 and at most one mebibyte, and its type can't be changed.
+pub(crate) async fn secret_is_validated(t: &Bench) {
+    let create_with = async |field: &str, value: &str| {
+        let mut body = secret("a");
+        body[field] = json!({ "k": value });
+        t.create_core("secrets", &body).await
+    };
+    let answer = create_with("data", "not base64!").await;
+    answer.bad_request("illegal base64 data at input byte 3");
+    let answer = create_with("stringData", &"x".repeat(1024 * 1024 + 1)).await;
+    answer.invalid_for(&["FieldValueTooLong data: Too long: may not be more than 1048576 bytes"]);
+    create_with("stringData", "x").await.created();
+    let patch = json!({ "type": "example.test/other" });
+    t.merge(&t.core("secrets/a"), &patch).await.invalid_for(&[
+        "FieldValueInvalid type: Invalid value: \"example.test/other\": field is immutable",
+    ]);
 }
 
 /// A Lease is taken by compare-and-swap: of two clients that saw it free, only one gets it.
@@ -111,21 +97,15 @@ pub(crate) async fn lease_is_taken_once(t: &Bench) {
     .unwrap();
     let seen = leases.create(&Default::default(), &free).await.unwrap();
     assert_eq!(seen.metadata.generation, None);
-    let taken_by = |holder: &str| {
+    let take = async |holder: &str| {
         let mut lease = seen.clone();
         let spec = lease.spec.as_mut().unwrap();
         spec.holder_identity = Some(holder.to_owned());
         spec.renew_time = serde_json::from_value(json!("2026-01-02T03:04:05.678901Z")).ok();
-        lease
+        leases.replace("leader", &Default::default(), &lease).await
     };
-    let first = leases
-        .replace("leader", &Default::default(), &taken_by("one"))
-        .await
-        .unwrap();
-    let late = leases
-        .replace("leader", &Default::default(), &taken_by("two"))
-        .await
-        .unwrap_err();
+    let first = take("one").await.unwrap();
+    let late = take("two").await.unwrap_err();
     assert!(
         matches!(&late, kube::Error::Api(status) if status.code == 409 && status.reason == "Conflict"),
         "{late:?}"
@@ -157,13 +137,11 @@ pub(crate) async fn events_become_a_series(t: &Bench) {
         "namespace": t.namespace, "uid": about["metadata"]["uid"],
     }))
     .unwrap();
-    let recorder = Recorder::new(
-        t.client.clone(),
-        Reporter {
-            controller: "conformance.test/suite".into(),
-            instance: Some("one".into()),
-        },
-    );
+    let reporter = Reporter {
+        controller: "conformance.test/suite".into(),
+        instance: Some("one".into()),
+    };
+    let recorder = Recorder::new(t.client.clone(), reporter);
     for _ in 0..3 {
         let event = kube::runtime::events::Event {
             type_: EventType::Warning,
@@ -182,15 +160,18 @@ pub(crate) async fn events_become_a_series(t: &Bench) {
 }
 
 /// Both API groups of Events, core and `events.k8s.io`, show the same objects, each with its own field names.
+/// An Event must name the controller that reports it.
 pub(crate) async fn events_are_in_two_groups(t: &Bench) {
-    let body = json!({
+    let mut body = json!({
         "apiVersion": "events.k8s.io/v1", "kind": "Event",
         "metadata": { "name": "a.1" }, "type": "Normal", "reason": "Made", "action": "Making",
         "note": "it is made", "eventTime": "2026-01-02T03:04:05.678901Z",
-        "reportingController": "conformance.test/suite", "reportingInstance": "one",
+        "reportingInstance": "one",
         "regarding": { "kind": "Widget", "name": "a", "namespace": t.namespace },
     });
     let path = t.path("events.k8s.io", "events");
+    t.post(&path, &body).await.invalid("reportingController");
+    body["reportingController"] = "conformance.test/suite".into();
     t.post(&path, &body).await.created();
     let core = t.get(&format!("{}/a.1", t.core("events"))).await.ok();
     assert_eq!(core["apiVersion"], "v1");
@@ -199,16 +180,4 @@ pub(crate) async fn events_are_in_two_groups(t: &Bench) {
     let selector = "involvedObject.name%3Da%2Creason%3DMade";
     let about = format!("{}?fieldSelector={selector}", t.core("events"));
     assert_eq!(names(&t.get(&about).await.ok()), ["a.1"]);
-}
-
-/// An Event must be about an object in its own namespace, and must name the controller that reports it.
-pub(crate) async fn events_are_validated(t: &Bench) {
-    let path = t.path("events.k8s.io", "events");
-    let body = json!({
-        "apiVersion": "events.k8s.io/v1", "kind": "Event", "metadata": { "name": "a.1" },
-        "type": "Normal", "reason": "Made", "action": "Making",
-        "eventTime": "2026-01-02T03:04:05.678901Z",
-        "regarding": { "kind": "Widget", "name": "a", "namespace": t.namespace },
-    });
-    t.post(&path, &body).await.invalid("reportingController");
 }

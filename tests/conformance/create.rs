@@ -7,10 +7,17 @@ use crate::bench::{
     Bench, UNCHECKED, config_map, name_of, small, text, unique, version, widget, widgets_in,
 };
 
-/// The API server adds the fields that identify a new object, such as its UID, and sets its generation to 1.
+/// The API server sets the fields that identify a new object, such as its UID, whatever the client has sent.
 pub(crate) async fn fills_in_metadata(t: &Bench) {
-    let made = t.make("a", 1).await;
+    let mut body = small("a");
+    body["metadata"]["uid"] = "00000000-0000-0000-0000-000000000000".into();
+    body["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
+    body["metadata"]["generation"] = 7.into();
+    let made = t.post(&t.widgets(), &body).await.created();
     let metadata = &made["metadata"];
+    for field in ["uid", "creationTimestamp"] {
+        assert_ne!(metadata[field], body["metadata"][field]);
+    }
     assert_eq!(made["apiVersion"], "conformance.test/v1");
     assert_eq!(made["kind"], "Widget");
     assert_eq!(metadata["namespace"], t.namespace.as_str());
@@ -19,19 +26,6 @@ pub(crate) async fn fills_in_metadata(t: &Bench) {
     assert!(version(&made) > 0);
     let created: jiff::Timestamp = text(&metadata["creationTimestamp"]).parse().unwrap();
     assert_eq!(created.subsec_nanosecond(), 0, "whole seconds");
-}
-
-/// A client can't choose the fields that identify a new object, such as its UID.
-pub(crate) async fn ignores_identity_from_the_caller(t: &Bench) {
-    let mut body = small("a");
-    body["metadata"]["uid"] = "00000000-0000-0000-0000-000000000000".into();
-    body["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
-    body["metadata"]["generation"] = 7.into();
-    let made = t.post(&t.widgets(), &body).await.created();
-    for field in ["uid", "creationTimestamp"] {
-        assert_ne!(made["metadata"][field], body["metadata"][field]);
-    }
-    assert_eq!(made["metadata"]["generation"], 1);
 }
 
 /// Creating an object with a resource version is refused.
@@ -133,20 +127,16 @@ pub(crate) async fn of_another_kind_is_refused(t: &Bench) {
 
 /// Creating an object is refused if the request's body is not a JSON object.
 pub(crate) async fn of_no_json_is_refused(t: &Bench) {
-    let headers = [("content-type", "application/json")];
     for body in ["{", "[]", "null", "\"a\"", ""] {
-        let answer = t
-            .send(Method::POST, &t.widgets(), &headers, Some(body.to_owned()))
-            .await;
-        answer.refused(400, "BadRequest");
+        t.send_as(Method::POST, &t.widgets(), "application/json", body)
+            .await
+            .refused(400, "BadRequest");
     }
 }
 
 /// A request whose content type the API server can't read is refused with 415.
 pub(crate) async fn of_an_unknown_content_type_is_refused(t: &Bench) {
-    let headers = [("content-type", "text/plain")];
-    let body = small("a").to_string();
-    t.send(Method::POST, &t.widgets(), &headers, Some(body))
+    t.send_as(Method::POST, &t.widgets(), "text/plain", small("a"))
         .await
         .refused(415, "UnsupportedMediaType")
         .mentioning(
@@ -156,17 +146,16 @@ pub(crate) async fn of_an_unknown_content_type_is_refused(t: &Bench) {
 
 /// The body of a creation may be YAML.
 pub(crate) async fn of_yaml_is_taken(t: &Bench) {
-    let headers = [("content-type", "application/yaml")];
     let body =
         "apiVersion: conformance.test/v1\nkind: Widget\nmetadata:\n  name: a\nspec:\n  size: 3\n";
     let made = t
-        .send(Method::POST, &t.widgets(), &headers, Some(body.to_owned()))
+        .send_as(Method::POST, &t.widgets(), "application/yaml", body)
         .await
         .created();
     assert_eq!(made["spec"]["size"], 3);
 }
 
-/// A dry run of a creation answers with the object that would be created, but creates nothing.
+/// A dry run of a creation answers as a real creation would, also with a refusal, but creates nothing.
 pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
     let path = format!("{}?dryRun=All", t.widgets());
     let would = t.post(&path, &small("a")).await.created();
@@ -174,18 +163,11 @@ pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
     assert_eq!(text(&would["metadata"]["uid"]).len(), 36);
     assert_eq!(would["metadata"]["resourceVersion"], Value::Null);
     t.get(&t.widget("a")).await.refused(404, "NotFound");
-}
-
-/// A dry run of a creation refuses what a real creation would refuse.
-pub(crate) async fn dry_run_validates(t: &Bench) {
+    let too_large = widget("b", json!({ "size": 101 }));
+    t.post(&path, &too_large).await.refused(422, "Invalid");
     t.make("a", 1).await;
-    let path = format!("{}?dryRun=All", t.widgets());
-    t.post(&path, &small("a"))
-        .await
-        .refused(409, "AlreadyExists");
-    t.post(&path, &widget("b", json!({ "size": 101 })))
-        .await
-        .refused(422, "Invalid");
+    let again = t.post(&path, &small("a")).await;
+    again.refused(409, "AlreadyExists");
 }
 
 /// Only the value `All` of `dryRun` asks for a dry run. Any other value must be refused, or the request would write

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Answer, Bench, DEFINITIONS, Patch, condition, names, unique};
+use crate::bench::{Answer, Bench, DEFINITIONS, Patch, is_condition_true, names, unique};
 
 /// `CustomResourceDefinition` for one test case: the kind `things` in a group with a unique name.
 struct Things {
@@ -67,7 +67,7 @@ pub(crate) async fn comes_into_force(t: &Bench) {
     assert_eq!(made["spec"]["conversion"]["strategy"], "None", "by default");
     t.wait_established(&things.name()).await;
     let found = t.get(&things.own_path()).await.ok();
-    assert_eq!(condition(&found, "NamesAccepted").as_deref(), Some("True"));
+    assert!(is_condition_true(&found, "NamesAccepted"));
     assert_eq!(found["status"]["storedVersions"], json!(["v1"]));
     assert_eq!(found["status"]["acceptedNames"]["kind"], "Thing");
     things.create(t, "a", json!({ "a": "x" })).await.created();
@@ -117,71 +117,56 @@ pub(crate) async fn changes_what_holds(t: &Bench) {
     t.delete(&path).await.accepted();
 }
 
-/// A `CustomResourceDefinition` with a CEL rule that doesn't compile is refused. The error has the rule's path and
-/// the compiler's message.
-pub(crate) async fn of_a_broken_rule_is_refused(t: &Bench) {
+/// In a `CustomResourceDefinition`'s schema, every part needs a type, a default must be valid, and a CEL rule must
+/// compile and give a bool. The refusal has the path of the mistake.
+pub(crate) async fn of_a_bad_schema_is_refused(t: &Bench) {
+    let create = async |schema: Value| t.post(DEFINITIONS, &Things::new(&schema).definition).await;
     let mut schema = spec_of(json!({ "a": { "type": "string" } }));
     schema["properties"]["spec"]["x-kubernetes-validations"] =
         json!([{ "rule": "self.nothing == 1" }]);
-    t.post(DEFINITIONS, &Things::new(&schema).definition)
+    create(schema)
         .await
         .invalid(
             "spec.validation.openAPIV3Schema.properties[spec].x-kubernetes-validations[0].rule: \
              Invalid value",
         )
         .mentioning("undefined field 'nothing'");
-}
-
-/// A CEL rule of a `CustomResourceDefinition` must evaluate to a bool.
-pub(crate) async fn of_a_rule_without_verdict_is_refused(t: &Bench) {
-    let mut schema = spec_of(json!({ "a": { "type": "string", "maxLength": 3 } }));
-    schema["properties"]["spec"]["properties"]["a"]["x-kubernetes-validations"] =
-        json!([{ "rule": "self + 'x'" }]);
-    t.post(DEFINITIONS, &Things::new(&schema).definition)
-        .await
-        .invalid("x-kubernetes-validations[0].rule: Invalid value");
-}
-
-/// The name of a `CustomResourceDefinition` must be the plural name and the group of its kind.
-pub(crate) async fn of_another_name_is_refused(t: &Bench) {
-    let mut definition = Things::new(&spec_of(json!({}))).definition;
-    definition["metadata"]["name"] = "other.things.test".into();
-    t.post(DEFINITIONS, &definition)
-        .await
-        .invalid("metadata.name: Invalid value: \"other.things.test\": must be spec.names.plural+\".\"+spec.group");
-}
-
-/// Every part of a `CustomResourceDefinition`'s schema must have a type.
-pub(crate) async fn of_a_schema_without_types_is_refused(t: &Bench) {
-    let schema = json!({ "type": "object", "properties": { "spec": { "properties": {} } } });
-    t.post(DEFINITIONS, &Things::new(&schema).definition)
+    let no_bool = json!([{ "rule": "self + 'x'" }]);
+    for (field, why) in [
+        (
+            json!({ "type": "string", "maxLength": 3, "x-kubernetes-validations": no_bool }),
+            "x-kubernetes-validations[0].rule: Invalid value",
+        ),
+        (
+            json!({ "type": "string", "maxLength": 1, "default": "long" }),
+            "properties[a].default: ",
+        ),
+    ] {
+        create(spec_of(json!({ "a": field }))).await.invalid(why);
+    }
+    let untyped = json!({ "type": "object", "properties": { "spec": { "properties": {} } } });
+    create(untyped)
         .await
         .invalid("properties[spec].type: Required value");
 }
 
-/// A default value in a `CustomResourceDefinition` must be valid under its own schema.
-pub(crate) async fn of_a_default_that_does_not_fit_is_refused(t: &Bench) {
-    let schema = spec_of(json!({ "a": { "type": "string", "maxLength": 1, "default": "long" } }));
-    t.post(DEFINITIONS, &Things::new(&schema).definition)
-        .await
-        .invalid("properties[a].default: ");
-}
-
-/// Exactly one version of a `CustomResourceDefinition` must be the storage version.
-pub(crate) async fn of_no_stored_version_is_refused(t: &Bench) {
-    let mut definition = Things::new(&spec_of(json!({}))).definition;
-    definition["spec"]["versions"][0]["storage"] = false.into();
-    t.post(DEFINITIONS, &definition)
+/// A `CustomResourceDefinition` must be named `plural.group` and have one storage version. In a group of Kubernetes
+/// itself it needs an approval annotation.
+pub(crate) async fn of_bad_names_or_versions_is_refused(t: &Bench) {
+    let valid = Things::new(&spec_of(json!({}))).definition;
+    let mut misnamed = valid.clone();
+    misnamed["metadata"]["name"] = "other.things.test".into();
+    t.post(DEFINITIONS, &misnamed).await
+        .invalid("metadata.name: Invalid value: \"other.things.test\": must be spec.names.plural+\".\"+spec.group");
+    let mut unstored = valid.clone();
+    unstored["spec"]["versions"][0]["storage"] = false.into();
+    t.post(DEFINITIONS, &unstored)
         .await
         .invalid("must have exactly one version marked as storage version");
-}
-
-/// A `CustomResourceDefinition` in a group of Kubernetes itself needs an approval annotation.
-pub(crate) async fn of_a_protected_group_needs_approval(t: &Bench) {
-    let mut definition = Things::new(&spec_of(json!({}))).definition;
-    definition["spec"]["group"] = "things.k8s.io".into();
-    definition["metadata"]["name"] = "things.things.k8s.io".into();
-    t.post(DEFINITIONS, &definition)
+    let mut protected = valid;
+    protected["spec"]["group"] = "things.k8s.io".into();
+    protected["metadata"]["name"] = "things.things.k8s.io".into();
+    t.post(DEFINITIONS, &protected)
         .await
         .invalid("api-approved.kubernetes.io");
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, names, small, text, unique, version};
+use crate::bench::{Bench, config_map, names, text, unique, version};
 
 /// Creates the widget `a` with a finalizer.
 pub(crate) async fn make_held(t: &Bench) {
@@ -10,7 +10,7 @@ pub(crate) async fn make_held(t: &Bench) {
     t.create_with("a", "finalizers", finalizers).await.created();
 }
 
-/// If the API server deletes an object at once, its answer names the object.
+/// If the API server deletes an object at once, its answer names the object. So does the 404 of later requests.
 pub(crate) async fn answers_which_object_is_gone(t: &Bench) {
     let made = t.make("a", 1).await;
     let answer = t.delete(&t.widget("a")).await.ok();
@@ -23,19 +23,17 @@ pub(crate) async fn answers_which_object_is_gone(t: &Bench) {
             "uid": made["metadata"]["uid"],
         })
     );
-    t.get(&t.widget("a"))
-        .await
-        .refused(404, "NotFound")
-        .saying("widgets.conformance.test \"a\" not found")
-        .about("widgets", "conformance.test", "a");
-}
-
-/// Deleting an object that doesn't exist is refused with 404.
-pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    t.delete(&t.widget("a"))
-        .await
-        .refused(404, "NotFound")
-        .about("widgets", "conformance.test", "a");
+    let path = t.widget("a");
+    for answer in [
+        t.get(&path).await,
+        t.delete(&path).await,
+        t.merge(&path, &json!({})).await,
+    ] {
+        answer
+            .refused(404, "NotFound")
+            .saying("widgets.conformance.test \"a\" not found")
+            .about("widgets", "conformance.test", "a");
+    }
 }
 
 /// A UID as precondition prevents the deletion of another object with the same name.
@@ -53,8 +51,13 @@ pub(crate) async fn with_another_uid_conflicts(t: &Bench) {
     ));
     t.get(&t.widget("a")).await.ok();
     let uid = &made["metadata"]["uid"];
-    let options = json!({ "preconditions": { "uid": uid } });
+    // These are the options that kubectl sends.
+    let options = json!({
+        "kind": "DeleteOptions", "apiVersion": "v1",
+        "propagationPolicy": "Background", "preconditions": { "uid": uid },
+    });
     t.delete_with(&t.widget("a"), &options).await.ok();
+    t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
 /// A resource version as precondition prevents the deletion of an object that has changed since the client read it.
@@ -76,15 +79,10 @@ pub(crate) async fn with_a_stale_version_conflicts(t: &Bench) {
     t.delete_with(&t.widget("a"), &guarded(fresh)).await.ok();
 }
 
-/// A deleted object stays in the API server until its last finalizer is removed.
+/// A deleted object stays, and keeps its name, until its last finalizer is removed. Deleting it again changes nothing.
 pub(crate) async fn waits_for_finalizers(t: &Bench) {
-    t.create_with(
-        "a",
-        "finalizers",
-        json!(["conformance.test/one", "conformance.test/two"]),
-    )
-    .await
-    .created();
+    let finalizers = json!(["conformance.test/one", "conformance.test/two"]);
+    t.create_with("a", "finalizers", finalizers).await.created();
 
     let mut going = t.delete(&t.widget("a")).await.ok();
     assert_eq!(going["kind"], "Widget", "the object itself is the answer");
@@ -92,6 +90,9 @@ pub(crate) async fn waits_for_finalizers(t: &Bench) {
     assert_eq!(going["metadata"]["deletionGracePeriodSeconds"], 0);
     assert_eq!(going["metadata"]["generation"], 2);
     assert_eq!(t.get(&t.widget("a")).await.ok(), going);
+    assert_eq!(t.delete(&t.widget("a")).await.ok(), going);
+    let namesake = t.create("a", json!({ "size": 1 })).await;
+    namesake.refused(409, "AlreadyExists");
 
     going["metadata"]["finalizers"] = json!(["conformance.test/two"]);
     let mut last = t.put(&t.widget("a"), &going).await.ok();
@@ -102,18 +103,6 @@ pub(crate) async fn waits_for_finalizers(t: &Bench) {
     last["metadata"]["finalizers"] = json!([]);
     t.put(&t.widget("a"), &last).await.ok();
     t.get(&t.widget("a")).await.refused(404, "NotFound");
-}
-
-/// Deleting an object again while it waits for its finalizers does not change its deletion time.
-pub(crate) async fn twice_keeps_the_first_time(t: &Bench) {
-    make_held(t).await;
-    let first = t.delete(&t.widget("a")).await.ok();
-    let second = t.delete(&t.widget("a")).await.ok();
-    assert_eq!(
-        second["metadata"]["deletionTimestamp"],
-        first["metadata"]["deletionTimestamp"]
-    );
-    assert_eq!(version(&second), version(&first));
 }
 
 /// An object that is being deleted can't get a new finalizer, but may change otherwise.
@@ -131,15 +120,6 @@ pub(crate) async fn forbids_new_finalizers(t: &Bench) {
     ]);
 }
 
-/// While a deleted object waits for its finalizers, no other object can have its name.
-pub(crate) async fn keeps_the_name_while_finalizers_wait(t: &Bench) {
-    make_held(t).await;
-    t.delete(&t.widget("a")).await.ok();
-    t.create("a", json!({ "size": 1 }))
-        .await
-        .refused(409, "AlreadyExists");
-}
-
 /// A dry run of a deletion deletes nothing.
 pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
     let made = t.make("a", 1).await;
@@ -149,16 +129,6 @@ pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
     let options = json!({ "dryRun": ["All"] });
     t.delete_with(&t.widget("a"), &options).await.ok();
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
-}
-
-/// With the propagation policy that kubectl uses, the object is deleted at once, and its dependents are left to the
-/// garbage collector.
-pub(crate) async fn in_the_background_is_done_at_once(t: &Bench) {
-    t.make("a", 1).await;
-    let options =
-        json!({ "propagationPolicy": "Background", "kind": "DeleteOptions", "apiVersion": "v1" });
-    t.delete_with(&t.widget("a"), &options).await.ok();
-    t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
 /// A request to delete all objects of a kind deletes those that its label selector matches, and answers with the
@@ -189,13 +159,4 @@ pub(crate) async fn of_a_collection_stays_in_its_namespace(t: &Bench) {
     t.delete(&t.core("configmaps")).await.ok();
     assert_eq!(names(&t.get(&t.core("configmaps")).await.ok()), [""; 0]);
     assert_eq!(names(&t.get(&elsewhere).await.ok()), ["a"]);
-}
-
-/// The name of a finalizer must be a qualified name, such as `example.com/cleanup`.
-pub(crate) async fn finalizer_of_a_bad_name_is_refused(t: &Bench) {
-    let mut body = small("a");
-    body["metadata"]["finalizers"] = json!(["not a name"]);
-    t.post(&t.widgets(), &body)
-        .await
-        .invalid("metadata.finalizers: Invalid value: \"not a name\"");
 }

@@ -6,7 +6,7 @@ use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::{
     bench::{Answer, Bench, text, unique},
-    identities::{Identities, bench_of},
+    identities::{bench_of, install_with_roles},
     real::cluster,
 };
 
@@ -85,17 +85,11 @@ async fn apply_fence(admin: &Bench) {
     admin.post(&bindings, &binding).await.created();
 }
 
-struct World {
-    admin: Bench,
-    one: Replica,
-    two: Replica,
-    ingestor: String,
-}
-
-/// Creates two simulated cores and an Ingestor, and waits until the admission policy is in force.
-async fn world() -> World {
+/// Creates two simulated cores and an Ingestor, and waits until the admission policy is in force. Returns the
+/// administrator's client, the Ingestor's name and the cores.
+async fn world() -> (Bench, String, [Replica; 2]) {
     let cluster = cluster().await;
-    let admin = Identities::new(cluster).await.admin;
+    let admin = install_with_roles(cluster).await;
     apply_fence(&admin).await;
     let mut ingestor: Value = serde_saphyr::from_str::<Value>(TABLE).unwrap()["base"].take();
     let name = unique("fenced");
@@ -107,18 +101,12 @@ async fn world() -> World {
     // Policies come into force a moment after they are created.
     let stranger = json!({ "owner": { "holder": "nobody#1", "podUID": "none", "epoch": 0 } });
     let path = format!("{}/{name}/status?dryRun=All", admin.zen("ingestors"));
-    admin
-        .eventually("the policy holds", async || {
-            let body = json!({ "status": stranger });
-            (admin.merge(&path, &body).await.code == 403).then_some(())
-        })
-        .await;
-    World {
-        one: Replica::new(&admin, cluster).await,
-        two: Replica::new(&admin, cluster).await,
-        admin,
-        ingestor: name,
-    }
+    let body = json!({ "status": stranger });
+    let is_refused = async || admin.merge(&path, &body).await.code == 403;
+    admin.until("the policy holds", is_refused).await;
+    let one = Replica::new(&admin, cluster).await;
+    let two = Replica::new(&admin, cluster).await;
+    (admin, name, [one, two])
 }
 
 const NOT_OWNER: &str = "the core that writes is not status.owner";
@@ -129,12 +117,7 @@ const NOT_ITSELF: &str = "status.owner names another pod than the one that write
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn stale_owner_writes_nothing() {
-    let World {
-        admin,
-        one,
-        two,
-        ingestor,
-    } = world().await;
+    let (admin, ingestor, [one, two]) = world().await;
 
     // Nobody has claimed the Ingestor yet, so a write without `owner` is refused.
     let status = json!({ "backlog": 1 });
@@ -186,9 +169,7 @@ async fn stale_owner_writes_nothing() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn a_pod_is_its_uid() {
-    let World {
-        one, two, ingestor, ..
-    } = world().await;
+    let (_, ingestor, [one, two]) = world().await;
     let mut owner = one.owner(1);
     owner["podUID"] = two.uid.clone().into();
     one.write(&ingestor, &json!({ "owner": owner }))
@@ -205,12 +186,7 @@ async fn a_pod_is_its_uid() {
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn nobody_else_writes_a_status() {
-    let World {
-        admin,
-        one,
-        ingestor,
-        ..
-    } = world().await;
+    let (admin, ingestor, [one, _]) = world().await;
     let waits = |gateway: &str, log: &str| json!({ "gateway": gateway, "log": log, "events": 5 });
     let (kept, lost) = (
         waits("gateway-0", "00000001"),
@@ -241,13 +217,8 @@ async fn nobody_else_writes_a_status() {
     assert!(matches!(gone.code, 403 | 422), "{gone}");
 
     // `zen-fabric abandon` writes this.
-    write(
-        &admin,
-        &ingestor,
-        &json!({ "backlog": 5, "waiting": [kept] }),
-    )
-    .await
-    .ok();
+    let abandoned = json!({ "backlog": 5, "waiting": [kept] });
+    write(&admin, &ingestor, &abandoned).await.ok();
     // Whoever has a role for it may write the spec, which leaves the status as it is.
     let path = format!("{}/{ingestor}", admin.zen("ingestors"));
     let spec = json!({ "spec": { "enabled": false }, "status": { "backlog": 7 } });

@@ -13,42 +13,31 @@ const CORE: &str = include_str!("../../deploy/rbac/core.yaml");
 const GATEWAY: &str = include_str!("../../deploy/rbac/gateway.yaml");
 const SECRETS: &str = include_str!("../../deploy/rbac/secrets.yaml");
 
-/// An installation with its roles, and a namespace with the Secret `hook`.
-pub(crate) struct Identities {
-    /// Client of an administrator in that namespace.
-    pub(crate) admin: Bench,
-}
-
-impl Identities {
-    pub(crate) async fn new(cluster: &RealCluster) -> Self {
-        let admin = Bench::new(cluster.client(&User::admin()).unwrap(), Finisher::Test).await;
-        install(&admin).await;
-        admin.new_namespace("zen-system").await;
-        for file in [CORE, GATEWAY] {
-            apply(&admin, file, None).await;
-        }
-        let secret = json!({
-            "apiVersion": "v1", "kind": "Secret",
-            "metadata": { "name": "hook" }, "stringData": { "key": "hunter2-hunter2" },
-        });
-        admin.post(&admin.core("secrets"), &secret).await.created();
-        for user in [User::core(), User::gateway()] {
-            let bench = bench_of(&admin, cluster.client(&user).unwrap());
-            // The authorizer reads roles from a cache, which may be behind for a moment.
-            bench.until_code(&bench.zen("ingestors"), 200).await;
-        }
-        Self { admin }
+/// Installs the kinds and the roles, and creates a namespace with the Secret `hook`. Returns the client of an
+/// administrator in that namespace.
+pub(crate) async fn install_with_roles(cluster: &RealCluster) -> Bench {
+    let admin = Bench::new(cluster.client(&User::admin()).unwrap(), Finisher::Test).await;
+    install(&admin).await;
+    admin.new_namespace("zen-system").await;
+    for file in [CORE, GATEWAY] {
+        apply(&admin, file, None).await;
     }
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret",
+        "metadata": { "name": "hook" }, "stringData": { "key": "hunter2-hunter2" },
+    });
+    admin.post(&admin.core("secrets"), &secret).await.created();
+    for user in [User::core(), User::gateway()] {
+        let bench = bench_of(&admin, cluster.client(&user).unwrap());
+        // The authorizer reads roles from a cache, which may be behind for a moment.
+        bench.until_code(&bench.zen("ingestors"), 200).await;
+    }
+    admin
 }
 
 /// Returns a test environment for another Kubernetes client in the administrator's test namespace.
 pub(crate) fn bench_of(admin: &Bench, client: kube::Client) -> Bench {
-    Bench {
-        client,
-        namespace: admin.namespace.clone(),
-        finisher: Finisher::Test,
-        kept: None,
-    }
+    Bench::in_namespace(client, &admin.namespace, Finisher::Test)
 }
 
 /// Creates every object of a YAML file, all in `namespace` if one is given.

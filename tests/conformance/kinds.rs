@@ -100,15 +100,12 @@ fn mismatch(row: &Value, answer: &Answer) -> Option<String> {
 async fn check_table(t: &Bench, plural: &str, table: &str) {
     install(t).await;
     let table: Value = from_yaml(table);
-    let mut faults = Vec::new();
-    let mut rows = 0;
+    let mut verdicts = Vec::new();
     for row in table["creates"].as_array().unwrap() {
-        rows += 1;
         let body = object(&table["base"], &row["set"]);
-        faults.extend(mismatch(row, &create(t, plural, &body).await));
+        verdicts.push(mismatch(row, &create(t, plural, &body).await));
     }
     for row in table["updates"].as_array().unwrap() {
-        rows += 1;
         let old = object(&table["base"], &row["from"]);
         let old = create(t, plural, &old).await.created();
         let mut new = object(&table["base"], &row["to"]);
@@ -116,10 +113,9 @@ async fn check_table(t: &Bench, plural: &str, table: &str) {
             new["metadata"][field] = old["metadata"][field].clone();
         }
         let path = format!("{}/{}", t.zen(plural), name_of(&new));
-        faults.extend(mismatch(row, &t.put(&path, &new).await));
+        verdicts.push(mismatch(row, &t.put(&path, &new).await));
     }
     for row in table["statuses"].as_array().into_iter().flatten() {
-        rows += 1;
         let mut made = create(t, plural, &object(&table["base"], &Value::Null))
             .await
             .created();
@@ -130,15 +126,11 @@ async fn check_table(t: &Bench, plural: &str, table: &str) {
             Value::Null => drop(held.as_object_mut().unwrap().remove("status")),
             status => held["status"] = status.clone(),
         }
-        faults.extend(mismatch(row, &t.put(&path, &held).await));
+        verdicts.push(mismatch(row, &t.put(&path, &held).await));
     }
-    assert!(rows > 40, "the table is read: {rows} rows");
-    assert!(
-        faults.is_empty(),
-        "{} of {rows}:\n{}",
-        faults.len(),
-        faults.join("\n")
-    );
+    assert!(verdicts.len() > 40, "the table is read");
+    let mismatches: Vec<String> = verdicts.into_iter().flatten().collect();
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 /// The API server accepts and refuses Ingestors as the table of test cases says: sources, verification, durations,
@@ -221,18 +213,9 @@ pub(crate) async fn details_are_compared_deeply(t: &Bench) {
         }
     }
     assert_eq!(leaks, Vec::<String>::new());
-}
-
-/// An update of an Observation is accepted if only the order of the keys in its field `details` differs, because
-/// that is no change.
-pub(crate) async fn details_in_another_order_are_the_same(t: &Bench) {
-    install(t).await;
-    let body = observation(&json!({ "a": 1, "b": { "c": [1], "d": null } }));
-    let made = create(t, "observations", &body).await.created();
-    let mut same = made.clone();
-    same["spec"]["details"] = json!({ "b": { "d": null, "c": [1] }, "a": 1 });
-    let path = t.zen(&format!("observations/{}", name_of(&made)));
-    assert_eq!(t.put(&path, &same).await.ok(), made);
+    let same = json!({ "a": 1, "b": { "c": [1], "d": null } });
+    let unchanged = change_details(t, &same, &same).await.ok();
+    assert_eq!(unchanged["metadata"]["generation"], 1);
 }
 
 /// Consumers of an Observation may write its status, but nobody can change its spec.
@@ -318,19 +301,6 @@ pub(crate) async fn definitions_bring_no_warnings(t: &Bench) {
         assert_eq!(answer.warnings(), Vec::<String>::new());
         answer.ok();
     }
-}
-
-/// If an Observation is created in a namespace that is gone, the 404 names the namespace. This is how Zen Fabric
-/// distinguishes a missing namespace from a missing kind.
-pub(crate) async fn observation_in_an_absent_namespace(t: &Bench) {
-    install(t).await;
-    t.post(
-        "/apis/zen.watcher.io/v1/namespaces/nowhere/observations?fieldValidation=Strict",
-        &observation(&json!({})),
-    )
-    .await
-    .refused(404, "NotFound")
-    .about("namespaces", "", "nowhere");
 }
 
 /// Every sample manifest in `examples/` can be applied without a warning.

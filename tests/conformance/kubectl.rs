@@ -26,6 +26,7 @@ struct Kubectl {
     namespace: String,
     folder: TempDir,
     transcript: Vec<(String, String)>,
+    /// The embedded API server, which must live as long as the test; `None` for the real one.
     _handle: Option<Handle>,
 }
 
@@ -175,13 +176,7 @@ async fn compare(scenario: impl AsyncFn(&mut Kubectl)) {
             format!("$ kubectl {line}\n--- real\n{real}\n--- embedded\n{embedded}\n")
         })
         .collect();
-    assert!(
-        differing.is_empty(),
-        "{} of {} differ:\n{}",
-        differing.len(),
-        real.transcript.len(),
-        differing.join("\n")
-    );
+    assert!(differing.is_empty(), "{}", differing.join("\n"));
 }
 
 const INGESTOR: &str = include_str!("../../examples/github.yaml");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, names, small, text, unique, version, widgets_in};
+use crate::bench::{Bench, names, text, version};
 
 async fn labeled(t: &Bench, name: &str, labels: Value) {
     t.create_with(name, "labels", labels).await.created();
@@ -14,6 +14,9 @@ async fn selected(t: &Bench, query: &str) -> Vec<String> {
 
 /// A list of objects has a kind and a resource version of its own. Its items are ordered by name.
 pub(crate) async fn is_ordered_by_name(t: &Bench) {
+    let empty = t.get(&t.widgets()).await.ok();
+    assert_eq!(empty["items"], json!([]));
+    assert!(version(&empty) > 0);
     for name in ["b", "c", "a"] {
         t.make(name, 1).await;
     }
@@ -35,34 +38,6 @@ pub(crate) async fn of_a_core_kind_leaves_out_the_items_kind(t: &Bench) {
     assert_eq!(list["kind"], "ConfigMapList");
     assert_eq!(list["items"][0].get("kind"), None);
     assert_eq!(list["items"][0].get("apiVersion"), None);
-}
-
-/// A list without any objects has the field `items` with an empty array.
-pub(crate) async fn of_nothing_is_empty(t: &Bench) {
-    let list = t.get(&t.widgets()).await.ok();
-    assert_eq!(list["items"], json!([]));
-    assert!(version(&list) > 0);
-}
-
-/// A list over all namespaces has the objects of each namespace.
-pub(crate) async fn spans_namespaces(t: &Bench) {
-    let other = unique("other");
-    t.new_namespace(&other).await;
-    let mark = unique("mark");
-    for namespace in [&t.namespace, &other] {
-        let mut body = small("a");
-        body["metadata"]["labels"] = json!({ "mark": mark });
-        let path = widgets_in(namespace);
-        t.post(&path, &body).await.created();
-    }
-    let path = format!("/apis/conformance.test/v1/widgets?labelSelector=mark%3D{mark}");
-    let list = t.get(&path).await.ok();
-    let items = list["items"].as_array().unwrap().iter();
-    let mut found: Vec<_> = items.map(|it| text(&it["metadata"]["namespace"])).collect();
-    let mut expected = vec![t.namespace.clone(), other];
-    expected.sort();
-    found.sort();
-    assert_eq!(found, expected);
 }
 
 /// If a client requests a list in pages, no page has more items than requested, and all pages show the resource
@@ -112,11 +87,18 @@ pub(crate) async fn selected_pages_dont_count_the_rest(t: &Bench) {
     assert_eq!(page["metadata"].get("remainingItemCount"), None);
 }
 
-/// A list request is refused if its `continue` token is not one that the API server has issued.
-pub(crate) async fn of_a_made_up_continuation_is_refused(t: &Bench) {
-    t.list("limit=1&continue=bm9uc2Vuc2U")
-        .await
-        .bad_request("continue key is not valid");
+/// A list is refused for a `continue` token that the API server hasn't issued, an invalid label selector, a
+/// resource version that isn't a number, and `resourceVersionMatch` without a resource version.
+pub(crate) async fn of_bad_parameters_is_refused(t: &Bench) {
+    let answer = t.list("limit=1&continue=bm9uc2Vuc2U").await;
+    answer.bad_request("continue key is not valid");
+    for selector in ["a%20b", "tier%20in%20%28", "%3Dx", "a%3D%3D%3Db"] {
+        let answer = t.list(&format!("labelSelector={selector}")).await;
+        answer.refused(400, "BadRequest");
+    }
+    t.list("resourceVersion=abc").await.bad_request("abc");
+    let answer = t.list("resourceVersionMatch=NotOlderThan").await;
+    answer.invalid("resourceVersionMatch is forbidden unless resourceVersion is provided");
 }
 
 /// Label selectors of a list support equality, sets and existence, alone and together.
@@ -139,15 +121,6 @@ pub(crate) async fn label_selectors(t: &Bench) {
     ] {
         let found = selected(t, &format!("labelSelector={selector}")).await;
         assert_eq!(found, expected, "{selector}");
-    }
-}
-
-/// A list with an invalid label selector is refused.
-pub(crate) async fn of_a_bad_label_selector_is_refused(t: &Bench) {
-    for selector in ["a%20b", "tier%20in%20%28", "%3Dx", "a%3D%3D%3Db"] {
-        t.list(&format!("labelSelector={selector}"))
-            .await
-            .refused(400, "BadRequest");
     }
 }
 
@@ -202,18 +175,6 @@ pub(crate) async fn not_older_than_a_version(t: &Bench) {
     let list = t.list(&query).await.ok();
     assert!(version(&list) >= version(&made));
     assert_eq!(names(&list), ["a"]);
-}
-
-/// A list is refused if its resource version isn't a number.
-pub(crate) async fn of_a_bad_version_is_refused(t: &Bench) {
-    t.list("resourceVersion=abc").await.bad_request("abc");
-}
-
-/// The parameter `resourceVersionMatch` of a list can be given only together with a resource version.
-pub(crate) async fn of_a_match_without_version_is_refused(t: &Bench) {
-    t.list("resourceVersionMatch=NotOlderThan")
-        .await
-        .invalid("resourceVersionMatch is forbidden unless resourceVersion is provided");
 }
 
 /// The API server can return only the metadata of an object or of the items in a list.

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, Patch, config_map, version};
+use crate::bench::{Bench, Patch, config_map};
 
 /// A JSON merge patch sets fields, removes those that are null, and replaces whole arrays.
 pub(crate) async fn merge(t: &Bench) {
@@ -40,26 +40,19 @@ pub(crate) async fn json(t: &Bench) {
     );
 }
 
-/// If a `test` operation of a JSON patch fails, the whole patch changes nothing.
+/// If a `test` operation of a JSON patch fails, or a path doesn't exist, the whole patch changes nothing.
 pub(crate) async fn json_test_guards(t: &Bench) {
     let made = t.make("a", 1).await;
-    let patch = json!([
-        { "op": "replace", "path": "/spec/size", "value": 2 },
-        { "op": "test", "path": "/spec/color", "value": "red" },
-    ]);
-    t.patch(&t.widget("a"), Patch::Json, &patch)
-        .await
-        .refused(422, "Invalid");
+    let resize = json!({ "op": "replace", "path": "/spec/size", "value": 2 });
+    for failing in [
+        json!({ "op": "test", "path": "/spec/color", "value": "red" }),
+        json!({ "op": "remove", "path": "/spec/note" }),
+    ] {
+        let patch = json!([resize, failing]);
+        let answer = t.patch(&t.widget("a"), Patch::Json, &patch).await;
+        answer.refused(422, "Invalid");
+    }
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
-}
-
-/// A JSON patch is refused if an operation names a path that doesn't exist in the object.
-pub(crate) async fn json_of_a_missing_path_is_refused(t: &Bench) {
-    t.make("a", 1).await;
-    let patch = json!([{ "op": "remove", "path": "/spec/note" }]);
-    t.patch(&t.widget("a"), Patch::Json, &patch)
-        .await
-        .refused(422, "Invalid");
 }
 
 /// A PATCH request is refused if its body is not a patch of the given type.
@@ -69,8 +62,8 @@ pub(crate) async fn of_a_wrong_form_is_refused(t: &Bench) {
         .await
         .refused(400, "BadRequest");
     for body in ["{", "[]", "3"] {
-        let headers = [("content-type", "application/merge-patch+json")];
-        t.send(Method::PATCH, &t.widget("a"), &headers, Some(body.into()))
+        let content_type = "application/merge-patch+json";
+        t.send_as(Method::PATCH, &t.widget("a"), content_type, body)
             .await
             .refused(400, "BadRequest");
     }
@@ -101,22 +94,6 @@ pub(crate) async fn merge_of_another_uid_is_refused(t: &Bench) {
              \"00000000-0000-0000-0000-000000000000\": field is immutable"]);
 }
 
-/// A patch that changes nothing keeps the object's resource version.
-pub(crate) async fn of_nothing_keeps_the_version(t: &Bench) {
-    let made = t.make("a", 1).await;
-    let same = json!({ "spec": { "size": 1 } });
-    let after = t.merge(&t.widget("a"), &same).await.ok();
-    assert_eq!(version(&after), version(&made));
-}
-
-/// Patching an object that doesn't exist is refused with 404.
-pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    t.merge(&t.widget("a"), &json!({}))
-        .await
-        .refused(404, "NotFound")
-        .about("widgets", "conformance.test", "a");
-}
-
 /// An object that results from a patch is validated like any other object.
 pub(crate) async fn is_validated(t: &Bench) {
     t.make("a", 1).await;
@@ -125,16 +102,6 @@ pub(crate) async fn is_validated(t: &Bench) {
         "FieldValueInvalid spec.size: Invalid value: 101: spec.size in body should be less \
              than or equal to 100",
     ]);
-}
-
-/// A dry run of a patch answers with the object that would result, but changes nothing.
-pub(crate) async fn dry_run_changes_nothing(t: &Bench) {
-    let made = t.make("a", 1).await;
-    let resize = json!({ "spec": { "size": 2 } });
-    let path = format!("{}?dryRun=All", t.widget("a"));
-    let would = t.merge(&path, &resize).await.ok();
-    assert_eq!(would["spec"]["size"], 2);
-    assert_eq!(t.get(&t.widget("a")).await.ok(), made);
 }
 
 /// A strategic merge patch is refused for custom resources, because it needs a type that says
@@ -156,7 +123,7 @@ pub(crate) async fn strategic_of_a_config_map(t: &Bench) {
     let mut body = config_map("a");
     body["data"] = json!({ "a": "1", "b": "2" });
     body["metadata"]["finalizers"] = json!(["conformance.test/one"]);
-    t.post(&t.core("configmaps"), &body).await.created();
+    t.create_core("configmaps", &body).await.created();
 
     let patch = json!({
         "data": { "a": null, "c": "3" },
@@ -165,18 +132,9 @@ pub(crate) async fn strategic_of_a_config_map(t: &Bench) {
     let after = t.patch(&path, Patch::Strategic, &patch).await.ok();
     assert_eq!(after["data"], json!({ "b": "2", "c": "3" }));
     assert_eq!(after["metadata"]["labels"], json!({ "x": "y" }));
-    let mut finalizers: Vec<&str> = after["metadata"]["finalizers"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(Value::as_str)
-        .collect();
-    finalizers.sort_unstable();
-    assert_eq!(
-        finalizers,
-        ["conformance.test/one", "conformance.test/two"],
-        "merged, not replaced"
-    );
+    let mut merged = after["metadata"]["finalizers"].as_array().unwrap().clone();
+    merged.sort_by_key(Value::to_string);
+    assert_eq!(merged, ["conformance.test/one", "conformance.test/two"]);
 
     let patch = json!({
         "metadata": { "$deleteFromPrimitiveList/finalizers": ["conformance.test/one"] },
@@ -197,23 +155,13 @@ pub(crate) async fn strategic_merges_owners_by_uid(t: &Bench) {
     let owner = |uid: &str, name: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": uid });
     let mut body = config_map("a");
     body["metadata"]["ownerReferences"] = json!([owner("u1", "first")]);
-    t.post(&t.core("configmaps"), &body).await.created();
+    t.create_core("configmaps", &body).await.created();
     let patch = json!({
         "metadata": { "ownerReferences": [owner("u2", "second"), { "uid": "u1", "name": "renamed" }] },
     });
     let after = t.patch(&path, Patch::Strategic, &patch).await.ok();
-    let mut owners: Vec<(&Value, &Value)> = after["metadata"]["ownerReferences"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|owner| (&owner["uid"], &owner["name"]))
-        .collect();
-    owners.sort_by_key(|(uid, _)| uid.to_string());
-    assert_eq!(
-        owners,
-        [
-            (&json!("u1"), &json!("renamed")),
-            (&json!("u2"), &json!("second"))
-        ]
-    );
+    let owners = after["metadata"]["ownerReferences"].as_array().unwrap();
+    assert_eq!(owners.len(), 2);
+    assert!(owners.contains(&owner("u1", "renamed")), "{owners:?}");
+    assert!(owners.contains(&owner("u2", "second")), "{owners:?}");
 }

@@ -1,7 +1,6 @@
 //! Tests unusual HTTP requests to an API server: unknown paths and methods, large bodies, other representations
 //! than JSON.
 
-use http::Method;
 use serde_json::json;
 
 use crate::bench::{Bench, config_map, small};
@@ -80,25 +79,18 @@ pub(crate) async fn yaml_is_a_representation(t: &Bench) {
     assert_eq!(read["spec"]["size"], 1);
 }
 
-/// The query parameter `pretty=true` doesn't change the content of an answer.
-pub(crate) async fn pretty_is_the_same(t: &Bench) {
-    let made = t.make("a", 1).await;
-    let path = format!("{}?pretty=true", t.widget("a"));
-    assert_eq!(t.get(&path).await.ok(), made);
-}
-
 /// Every answer of the API server has the content type JSON.
 pub(crate) async fn answers_say_their_type(t: &Bench) {
     t.make("a", 1).await;
     for path in [t.widget("a"), t.widget("missing"), t.widgets()] {
-        let answer = t.send(Method::GET, &path, &[], None).await;
+        let answer = t.get(&path).await;
         assert_eq!(answer.headers["content-type"], "application/json", "{path}");
     }
 }
 
-/// An unknown query parameter does not change the answer of the API server.
+/// Neither an unknown query parameter nor `pretty` changes the content of an answer.
 pub(crate) async fn an_unknown_parameter_is_ignored(t: &Bench) {
     let made = t.make("a", 1).await;
-    let path = format!("{}?unheard=of", t.widget("a"));
+    let path = format!("{}?unheard=of&pretty=true", t.widget("a"));
     assert_eq!(t.get(&path).await.ok(), made);
 }

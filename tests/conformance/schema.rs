@@ -34,11 +34,8 @@ pub(crate) async fn nulls(t: &Bench) {
 
 /// The API server removes fields that the schema of a custom resource doesn't know, and warns the client.
 pub(crate) async fn prunes_unknown_fields_with_a_warning(t: &Bench) {
-    let body = widget(
-        "a",
-        json!({ "size": 1, "bogus": 1, "parts": [{ "name": "p", "wrong": true }] }),
-    );
-    let answer = t.post(&t.widgets(), &body).await;
+    let spec = json!({ "size": 1, "bogus": 1, "parts": [{ "name": "p", "wrong": true }] });
+    let answer = t.create("a", spec).await;
     let mut warnings = answer.warnings();
     warnings.sort();
     assert_eq!(
@@ -68,10 +65,8 @@ pub(crate) async fn prunes_in_silence_when_asked(t: &Bench) {
 /// With `fieldValidation=Strict`, an object with unknown fields is refused, and the message names each of them.
 pub(crate) async fn strict_refuses_unknown_fields(t: &Bench) {
     let path = format!("{}?fieldValidation=Strict", t.widgets());
-    t.post(
-        &path,
-        &widget("a", json!({ "size": 1, "bogus": 1, "other": {} })),
-    )
+    let body = widget("a", json!({ "size": 1, "bogus": 1, "other": {} }));
+    t.post(&path, &body)
     .await
     .refused(400, "BadRequest")
     .saying(
@@ -101,8 +96,7 @@ pub(crate) async fn strict_refuses_duplicate_fields(t: &Bench) {
     let path = format!("{}?fieldValidation=Strict", t.widgets());
     let body = r#"{"apiVersion":"conformance.test/v1","kind":"Widget","metadata":{"name":"a"},
         "spec":{"size":1,"size":2}}"#;
-    let headers = [("content-type", "application/json")];
-    t.send(http::Method::POST, &path, &headers, Some(body.to_owned()))
+    t.send_as(http::Method::POST, &path, "application/json", body)
         .await
         .bad_request("duplicate field \"spec.size\"");
 }
@@ -152,15 +146,13 @@ pub(crate) async fn keeps_what_is_free_form(t: &Bench) {
 
 /// If an object has several invalid fields, the refusal names each as a cause, with the message that users see.
 pub(crate) async fn names_every_wrong_field(t: &Bench) {
+    let spec = json!({
+        "size": 101, "color": "pink", "note": "TOO LONG A NOTE",
+        "parts": [{}], "tags": { "a": "", "b": "", "c": "", "d": "", "e": "" },
+        "colors": ["a", "b", "c", "d"],
+    });
     let refusal = t
-        .create(
-            "a",
-            json!({
-                "size": 101, "color": "pink", "note": "TOO LONG A NOTE",
-                "parts": [{}], "tags": { "a": "", "b": "", "c": "", "d": "", "e": "" },
-                "colors": ["a", "b", "c", "d"],
-            }),
-        )
+        .create("a", spec)
         .await
         .refused(422, "Invalid")
         .about("Widget", "conformance.test", "a")
@@ -244,12 +236,10 @@ pub(crate) async fn list_types_refuse_duplicates(t: &Bench) {
     t.create("a", json!({ "size": 1, "colors": ["x", "x"] }))
         .await
         .invalid_for(&["FieldValueDuplicate spec.colors[1]: Duplicate value: \"x\""]);
-    t.create(
-        "a",
-        json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "p" }] }),
-    )
-    .await
-    .invalid_for(&["FieldValueDuplicate spec.parts[1]: Duplicate value: {\"name\":\"p\"}"]);
+    let spec = json!({ "size": 1, "parts": [{ "name": "p" }, { "name": "p" }] });
+    t.create("a", spec)
+        .await
+        .invalid_for(&["FieldValueDuplicate spec.parts[1]: Duplicate value: {\"name\":\"p\"}"]);
 }
 
 /// If an object breaks a CEL rule over several fields, the refusal has the rule's own message, and no value.
@@ -314,14 +304,17 @@ pub(crate) async fn cel_transition_rule_needs_both_values(t: &Bench) {
     }
 }
 
-/// The API server refuses invalid keys of labels and annotations, and invalid values of labels.
+/// The API server refuses invalid keys of labels and annotations, invalid values of labels, and finalizers
+/// without a qualified name.
 pub(crate) async fn metadata_is_validated(t: &Bench) {
-    t.create_with("a", "labels", json!({ "x": "not a value" }))
-        .await
-        .invalid("metadata.labels: Invalid value: \"not a value\"");
-    t.create_with("a", "annotations", json!({ "no key": "" }))
-        .await
-        .invalid("metadata.annotations: Invalid value: \"no key\"");
+    for (field, value) in [
+        ("labels", json!({ "x": "not valid" })),
+        ("annotations", json!({ "not valid": "" })),
+        ("finalizers", json!(["not valid"])),
+    ] {
+        let answer = t.create_with("a", field, value).await;
+        answer.invalid(&format!("metadata.{field}: Invalid value: \"not valid\""));
+    }
     t.create_with("a", "labels", json!({ "x": 3 }))
         .await
         .refused(400, "BadRequest");

@@ -8,7 +8,7 @@ use zen_fabric::testing::cluster::RealCluster;
 
 use crate::{
     bench::{Bench, config_map, text},
-    identities::{Identities, apply},
+    identities::{apply, install_with_roles},
     webhook::Fabric,
 };
 
@@ -44,7 +44,7 @@ async fn ready(t: &Bench, path: &str, reason: &str) -> String {
 async fn condition_grants_missing_right() {
     // The engine would write into the statuses of other tests' Ingestors.
     let cluster = RealCluster::start().await.unwrap();
-    let t = &Identities::new(&cluster).await.admin;
+    let t = &install_with_roles(&cluster).await;
     let fabric = Fabric::start(&cluster).await;
     t.post(&t.zen("ingestors"), &follower()).await.created();
 

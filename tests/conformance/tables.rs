@@ -6,20 +6,14 @@ use crate::bench::{Bench, text};
 
 const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json";
 
+/// Returns the name, type and priority of each column of a table.
 fn columns(table: &Value) -> Vec<String> {
-    table["columnDefinitions"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|column| {
-            format!(
-                "{} {} {}",
-                text(&column["name"]),
-                text(&column["type"]),
-                column["priority"]
-            )
-        })
-        .collect()
+    let describe = |column: &Value| {
+        let (name, type_) = (text(&column["name"]), text(&column["type"]));
+        format!("{name} {type_} {}", column["priority"])
+    };
+    let columns = table["columnDefinitions"].as_array().unwrap();
+    columns.iter().map(describe).collect()
 }
 
 /// The table of a custom resource, which `kubectl get` prints, shows the name and then the printer columns of the
@@ -66,12 +60,8 @@ pub(crate) async fn of_a_custom_resource(t: &Bench) {
 
 /// Returns whether a table cell has an age as kubectl writes it: `0s`, `12m`, `3d4h`.
 fn age_like(cell: &Value) -> bool {
-    let age = text(cell);
-    !age.is_empty()
-        && age
-            .chars()
-            .all(|c| c.is_ascii_digit() || "smhdy".contains(c))
-        && age.starts_with(|c: char| c.is_ascii_digit())
+    let age = regex::Regex::new("^[0-9][0-9smhdy]*$").unwrap();
+    age.is_match(&text(cell))
 }
 
 /// The table that `kubectl get` requests for a single object has one row.
@@ -128,37 +118,22 @@ pub(crate) async fn of_core_kinds(t: &Bench) {
     let leases = t.path("coordination.k8s.io", "leases");
     t.post(&leases, &lease).await.created();
     let namespace = format!("/api/v1/namespaces/{}", t.namespace);
-    for (path, expected, cells) in [
-        (
-            t.core("configmaps"),
-            vec!["Name string 0", "Data string 0", "Age string 0"],
-            vec![json!("a"), json!(1)],
-        ),
+    for (path, headings, cells) in [
+        (t.core("configmaps"), "Name Data Age", json!(["a", 1])),
         (
             t.core("secrets"),
-            vec![
-                "Name string 0",
-                "Type string 0",
-                "Data string 0",
-                "Age string 0",
-            ],
-            vec![json!("a"), json!("Opaque"), json!(1)],
+            "Name Type Data Age",
+            json!(["a", "Opaque", 1]),
         ),
-        (
-            leases,
-            vec!["Name string 0", "Holder string 0", "Age string 0"],
-            vec![json!("a"), json!("me")],
-        ),
-        (
-            namespace,
-            vec!["Name string 0", "Status string 0", "Age string 0"],
-            vec![json!(t.namespace), json!("Active")],
-        ),
+        (leases, "Name Holder Age", json!(["a", "me"])),
+        (namespace, "Name Status Age", json!([t.namespace, "Active"])),
     ] {
         let table = t.get_as(&path, TABLE).await.ok();
-        assert_eq!(columns(&table), expected, "{path}");
+        let expected = headings.split(' ').map(|name| format!("{name} string 0"));
+        assert_eq!(columns(&table), expected.collect::<Vec<_>>(), "{path}");
         let row = table["rows"][0]["cells"].as_array().unwrap();
-        assert_eq!(row[..cells.len()], cells, "{path}");
-        assert!(age_like(row.last().unwrap()), "{path}");
+        let (age, others) = row.split_last().unwrap();
+        assert_eq!(json!(others), cells, "{path}");
+        assert!(age_like(age), "{path}");
     }
 }

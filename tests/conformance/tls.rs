@@ -45,9 +45,9 @@ async fn bench() -> Bench {
 
     let handle = start(&folder, &Tasks::new()).await;
     let client = Client::try_from(config(&handle).await).unwrap();
-    Bench::new(client, Finisher::Server)
-        .await
-        .keeping((handle, folder))
+    let mut bench = Bench::new(client, Finisher::Server).await;
+    bench.kept = Some(Box::new((handle, folder)));
+    bench
 }
 
 crate::cases::every_case!(cfg(test));
@@ -60,12 +60,8 @@ async fn without_the_token_everything_is_unauthorized() {
     for token in [None, Some("wrong")] {
         let mut config = config(&handle).await;
         config.auth_info.token = token.map(|token| token.to_owned().into());
-        let t = Bench {
-            client: Client::try_from(config).unwrap(),
-            namespace: "default".to_owned(),
-            finisher: Finisher::Server,
-            kept: None,
-        };
+        let client = Client::try_from(config).unwrap();
+        let t = Bench::in_namespace(client, "default", Finisher::Server);
         for path in ["/api/v1/namespaces", "/apis", "/nothing/here"] {
             t.get(path)
                 .await

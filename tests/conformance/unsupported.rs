@@ -14,15 +14,14 @@ use crate::{
 #[tokio::test]
 async fn server_side_apply_is_415() {
     let t = bench().await;
-    let headers = [("content-type", "application/apply-patch+yaml")];
-    let body = small("a").to_string();
+    let content_type = "application/apply-patch+yaml";
     for path in [
         t.widget("a"),
         format!("{}/status", t.widget("a")),
         format!("{}/a", t.core("configmaps")),
     ] {
         let asked = format!("{path}?fieldManager=me&force=true");
-        t.send(Method::PATCH, &asked, &headers, Some(body.clone()))
+        t.send_as(Method::PATCH, &asked, content_type, small("a"))
             .await
             .refused(415, "UnsupportedMediaType")
             .saying(
@@ -39,16 +38,6 @@ async fn managed_fields_are_absent() {
     let t = bench().await;
     let made = t.make("a", 1).await;
     assert_eq!(made["metadata"].get("managedFields"), None);
-}
-
-/// The embedded API refuses requests for kinds that it doesn't have, such as Pods, as unknown.
-#[tokio::test]
-async fn pods_are_not_served() {
-    let t = bench().await;
-    t.get(&t.core("pods"))
-        .await
-        .refused(404, "NotFound")
-        .saying("the server could not find the requested resource");
 }
 
 /// The embedded API refuses a `CustomResourceDefinition` whose versions are converted by a webhook, because it
@@ -77,16 +66,12 @@ async fn dependents_stay() {
     let t = bench().await;
     for policy in ["Foreground", "Background", "Orphan"] {
         let owner = t.make("owner", 1).await;
-        t.create_with(
-            "dependent",
-            "ownerReferences",
-            json!([{
-                "apiVersion": "conformance.test/v1", "kind": "Widget",
-                "name": "owner", "uid": owner["metadata"]["uid"],
-            }]),
-        )
-        .await
-        .created();
+        let owners = json!([{
+            "apiVersion": "conformance.test/v1", "kind": "Widget",
+            "name": "owner", "uid": owner["metadata"]["uid"],
+        }]);
+        let dependent = t.create_with("dependent", "ownerReferences", owners).await;
+        dependent.created();
         t.delete_with(&t.widget("owner"), &json!({ "propagationPolicy": policy }))
             .await
             .ok();

@@ -24,10 +24,13 @@ pub(crate) async fn of_metadata_keeps_the_generation(t: &Bench) {
     assert!(version(&after) > version(&object));
 }
 
-/// Replacing an object by the same content keeps its resource version.
+/// A replacement or a patch that changes nothing keeps the object's resource version.
 pub(crate) async fn of_nothing_keeps_the_version(t: &Bench) {
     let object = t.make("a", 1).await;
     let after = t.put(&t.widget("a"), &object).await.ok();
+    assert_eq!(version(&after), version(&object));
+    let same = json!({ "spec": { "size": 1 } });
+    let after = t.merge(&t.widget("a"), &same).await.ok();
     assert_eq!(version(&after), version(&object));
 }
 
@@ -132,15 +135,14 @@ pub(crate) async fn of_the_deletion_time_is_refused(t: &Bench) {
     ]);
 }
 
-/// A dry run of a replacement answers with the object that would result, but changes nothing.
+/// A dry run of a replacement or a patch answers with the object that would result, but changes nothing.
 pub(crate) async fn dry_run_changes_nothing(t: &Bench) {
     let made = t.make("a", 1).await;
     let mut object = made.clone();
     object["spec"]["size"] = 2.into();
-    let would = t
-        .put(&format!("{}?dryRun=All", t.widget("a")), &object)
-        .await
-        .ok();
-    assert_eq!(would["spec"]["size"], 2);
+    let path = format!("{}?dryRun=All", t.widget("a"));
+    assert_eq!(t.put(&path, &object).await.ok()["spec"]["size"], 2);
+    let resize = json!({ "spec": { "size": 3 } });
+    assert_eq!(t.merge(&path, &resize).await.ok()["spec"]["size"], 3);
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
 }

@@ -1,5 +1,6 @@
 //! Applies another release's `CustomResourceDefinition` of Observations to an API server that holds some already.
 
+use http::Method;
 use serde_json::{Value, json};
 
 use crate::{
@@ -72,9 +73,10 @@ async fn is_written(t: &Bench, path: &str, made: &Value) {
         "spec": counted["spec"],
     });
     let apply = format!("{path}?fieldManager=somebody&force=true");
-    let headers = [("content-type", "application/apply-patch+yaml")];
-    let body = Some(applied.to_string());
-    let after = t.send(http::Method::PATCH, &apply, &headers, body).await;
+    let content_type = "application/apply-patch+yaml";
+    let after = t
+        .send_as(Method::PATCH, &apply, content_type, applied)
+        .await;
     assert_eq!(after.ok()["spec"], counted["spec"]);
     let other = json!({ "spec": { "severity": "low" } });
     let refused = t.merge(&path, &other).await;

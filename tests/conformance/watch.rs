@@ -30,9 +30,8 @@ pub(crate) async fn from_a_version_shows_every_change(t: &Bench) {
     let changed = t.put(&t.widget("a"), &object).await.ok();
     t.delete(&t.widget("a")).await.ok();
 
-    let mut watch = t
-        .watch(&t.widgets(), &format!("&resourceVersion={start}"))
-        .await;
+    let query = format!("&resourceVersion={start}");
+    let mut watch = t.watch(&t.widgets(), &query).await;
     let added = watch.next().await;
     assert_eq!((&added["type"], &added["object"]), (&json!("ADDED"), &made));
     let modified = watch.next().await;
@@ -126,14 +125,6 @@ pub(crate) async fn ends_in_time_with_a_bookmark(t: &Bench) {
     assert_eq!(object["metadata"].get("name"), None);
 }
 
-/// A watch that didn't ask for bookmarks gets none, and also ends at its timeout.
-pub(crate) async fn ends_in_time(t: &Bench) {
-    let made = t.make("a", 1).await;
-    let query = format!("&resourceVersion={}&timeoutSeconds=2", version(&made));
-    let mut watch = t.watch(&t.widgets(), &query).await;
-    assert_eq!(watch.next_or_end().await, None);
-}
-
 /// A watch from a resource version that the API server no longer remembers gets the error 410 as an event.
 pub(crate) async fn from_a_forgotten_version_is_expired(t: &Bench) {
     t.make("a", 1).await;
@@ -155,7 +146,7 @@ pub(crate) async fn from_a_bad_version_is_refused(t: &Bench) {
     assert!(answer.text.contains("abc"), "{answer}");
 }
 
-/// A watch from a resource version that doesn't exist yet shows no earlier changes, and no error.
+/// A watch from a resource version that doesn't exist yet shows no earlier changes and no error, and ends at its timeout.
 pub(crate) async fn from_a_version_still_to_come_shows_nothing_before_it(t: &Bench) {
     let to_come = list_version(t).await + 1_000_000;
     let query = format!("&resourceVersion={to_come}&timeoutSeconds=2");
@@ -181,18 +172,16 @@ pub(crate) async fn with_the_list_of_a_version_still_to_come_is_refused(t: &Benc
     assert_eq!(watch.next_or_end().await, None);
 }
 
-/// A watch over all namespaces shows the objects of each namespace.
+/// A watch and a list over all namespaces show the objects of each namespace.
 pub(crate) async fn spans_namespaces(t: &Bench) {
     let start = list_version(t).await;
     let other = unique("other");
     t.new_namespace(&other).await;
     let mark = unique("mark");
-    let mut watch = t
-        .watch(
-            "/apis/conformance.test/v1/widgets",
-            &format!("&resourceVersion={start}&labelSelector=mark%3D{mark}"),
-        )
-        .await;
+    let all = "/apis/conformance.test/v1/widgets";
+    let selector = format!("labelSelector=mark%3D{mark}");
+    let query = format!("&resourceVersion={start}&{selector}");
+    let mut watch = t.watch(all, &query).await;
     for namespace in [&t.namespace, &other] {
         let mut body = small("a");
         body["metadata"]["labels"] = json!({ "mark": mark });
@@ -201,6 +190,13 @@ pub(crate) async fn spans_namespaces(t: &Bench) {
         let event = watch.next().await;
         assert_eq!(text(&event["object"]["metadata"]["namespace"]), *namespace);
     }
+    let list = t.get(&format!("{all}?{selector}")).await.ok();
+    let items = list["items"].as_array().unwrap().iter();
+    let mut namespaces: Vec<_> = items
+        .map(|item| text(&item["metadata"]["namespace"]))
+        .collect();
+    namespaces.sort();
+    assert_eq!(namespaces, [t.namespace.clone(), other]);
 }
 
 /// A watch may begin with the existing objects that it selects, followed by a bookmark (`sendInitialEvents`).
@@ -254,21 +250,14 @@ pub(crate) async fn as_kube_does_it(t: &Bench) {
         watcher::Config::default().streaming_lists(),
     ] {
         let mut objects = Box::pin(watcher(api.clone(), config).applied_objects());
-        assert_eq!(next_name(&mut objects).await, "a");
+        let mut next_name = async || {
+            let next = tokio::time::timeout(PATIENCE, objects.next()).await;
+            let object = next.expect("the watch shows the object").unwrap();
+            object.unwrap().name_any()
+        };
+        assert_eq!(next_name().await, "a");
         t.make("b", 1).await;
-        assert_eq!(next_name(&mut objects).await, "b");
+        assert_eq!(next_name().await, "b");
         t.delete(&t.widget("b")).await.ok();
     }
-}
-
-async fn next_name<S>(objects: &mut S) -> String
-where
-    S: futures::Stream<Item = Result<DynamicObject, watcher::Error>> + Unpin,
-{
-    tokio::time::timeout(PATIENCE, objects.next())
-        .await
-        .expect("the watch shows the object")
-        .expect("the watch goes on")
-        .unwrap()
-        .name_any()
 }

@@ -29,7 +29,7 @@ use zen_fabric::{
 
 use crate::{
     bench::{Bench, PATIENCE, name_of, names},
-    identities::{Identities, open_secrets},
+    identities::{install_with_roles, open_secrets},
 };
 
 const BODY: &str = r#"{"repository":{"full_name":"org/repo"}}"#;
@@ -143,7 +143,7 @@ async fn observations(t: &Bench) -> usize {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
-    let t = &Identities::new(&cluster).await.admin;
+    let t = &install_with_roles(&cluster).await;
     create_ingestor(t).await;
     open_secrets(t).await;
     let count = "count/observations.zen.watcher.io";
@@ -181,7 +181,7 @@ async fn events_wait_for_quota() {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn works_with_shipped_roles() {
     let cluster = RealCluster::start().await.unwrap();
-    let t = &Identities::new(&cluster).await.admin;
+    let t = &install_with_roles(&cluster).await;
     create_ingestor(t).await;
     let fabric = Fabric::start(&cluster).await;
 

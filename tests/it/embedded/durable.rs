@@ -31,6 +31,11 @@ impl Running {
         Self { handle, tasks }
     }
 
+    /// Returns a client of the ConfigMaps that calls the server within the process.
+    fn api(&self) -> Api<ConfigMap> {
+        Api::default_namespaced(self.handle.client())
+    }
+
     async fn stop(self) {
         self.tasks.stop(PATIENCE).await.unwrap();
     }
@@ -44,16 +49,21 @@ fn options(data_dir: &Path) -> Options {
     }
 }
 
-async fn connect(kubeconfig: &str) -> Client {
-    Client::try_from(Kubeconfig::from_yaml(kubeconfig).unwrap()).unwrap()
+/// Returns a client of the ConfigMaps that calls the server over TLS.
+fn connect(kubeconfig: &str) -> Api<ConfigMap> {
+    let client = Client::try_from(Kubeconfig::from_yaml(kubeconfig).unwrap());
+    Api::default_namespaced(client.unwrap())
+}
+
+/// Creates a ConfigMap and returns its resource version.
+async fn create(api: &Api<ConfigMap>, name: &str) -> u64 {
+    let created = api.create_from(json!(config_map(name))).await;
+    created.resource_version().unwrap().parse().unwrap()
 }
 
 async fn names(api: &Api<ConfigMap>) -> Vec<String> {
-    api.items()
-        .await
-        .iter()
-        .map(ResourceExt::name_any)
-        .collect()
+    let objects = api.items().await;
+    objects.iter().map(ResourceExt::name_any).collect()
 }
 
 #[tokio::test]
@@ -62,12 +72,8 @@ async fn state_survives_restart() {
     let running = Running::start(folder.path()).await;
     let kubeconfig = running.handle.kubeconfig().unwrap();
     let address = running.handle.address().unwrap();
-    let api: Api<ConfigMap> = Api::default_namespaced(connect(&kubeconfig).await);
-    let first = api
-        .create(&PostParams::default(), &config_map("a"))
-        .await
-        .unwrap();
-    let version = first.resource_version().unwrap();
+    let api = connect(&kubeconfig);
+    let version = create(&api, "a").await;
     running.stop().await;
 
     let running = Running::start(folder.path()).await;
@@ -76,17 +82,12 @@ async fn state_survives_restart() {
         &address.to_string(),
         &running.handle.address().unwrap().to_string(),
     );
-    let api: Api<ConfigMap> = Api::default_namespaced(connect(&kubeconfig).await);
+    let api = connect(&kubeconfig);
     assert_eq!(names(&api).await, ["a"]);
-    let second = api
-        .create(&PostParams::default(), &config_map("b"))
-        .await
-        .unwrap();
-    let number = |text: &str| text.parse::<u64>().unwrap();
-    assert!(number(&second.resource_version().unwrap()) > number(&version));
+    assert!(create(&api, "b").await > version);
 
     let late = WatchParams::default().timeout(200);
-    let from = (number(&version) - 1).to_string();
+    let from = (version - 1).to_string();
     let mut watch = Box::pin(api.watch(&late, &from).await.unwrap());
     let event = watch.next().await.unwrap().unwrap();
     let WatchEvent::Error(status) = event else {
@@ -100,15 +101,14 @@ async fn state_survives_restart() {
 async fn concurrent_writes_survive_restart() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
-    let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
+    let api = running.api();
     let made: BTreeSet<String> = (0..400).map(|number| format!("m{number}")).collect();
     let create = async |name: &String| drop(api.create_from(json!(config_map(name))).await);
     let writers = futures::stream::iter(&made);
     writers.for_each_concurrent(64, create).await;
     running.stop().await;
     let running = Running::start(folder.path()).await;
-    let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
-    let found: BTreeSet<String> = names(&api).await.into_iter().collect();
+    let found: BTreeSet<String> = names(&running.api()).await.into_iter().collect();
     assert_eq!(found, made);
     running.stop().await;
 }
@@ -117,7 +117,7 @@ async fn concurrent_writes_survive_restart() {
 async fn stopped_server_answers_500() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
-    let api: Api<ConfigMap> = Api::default_namespaced(running.handle.client());
+    let api = running.api();
     running.stop().await;
     for _ in 0..2 {
         let (post, object) = (PostParams::default(), config_map("a"));
@@ -160,12 +160,9 @@ async fn used_data_directory_is_refused() {
 async fn stop_ends_watches() {
     let folder = tempdir().unwrap();
     let running = Running::start(folder.path()).await;
-    let client = connect(&running.handle.kubeconfig().unwrap()).await;
-    let api: Api<ConfigMap> = Api::default_namespaced(client);
+    let api = connect(&running.handle.kubeconfig().unwrap());
     let mut watch = Box::pin(api.watch(&WatchParams::default(), "0").await.unwrap());
-    api.create(&PostParams::default(), &config_map("a"))
-        .await
-        .unwrap();
+    create(&api, "a").await;
     let added = tokio::time::timeout(PATIENCE, watch.next()).await.unwrap();
     assert!(matches!(added, Some(Ok(WatchEvent::Added(_)))));
     running.stop().await;

@@ -5,13 +5,12 @@ use std::{
     collections::BTreeMap,
     panic::AssertUnwindSafe,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
-    Api, Client, ResourceExt as _,
+    Api, ResourceExt as _,
     api::{ListParams, PostParams},
 };
 use serde_json::json;
@@ -24,7 +23,7 @@ use zen_fabric::{
     },
 };
 
-use crate::common::until;
+use crate::common::{PATIENCE, until};
 
 /// Names of the objects in the test. For each name, one client writes the object repeatedly.
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
@@ -49,13 +48,12 @@ fn start(disk: &SimDisk, settings: LogSettings, tasks: &Tasks) -> Result<Handle,
     Server::on_disk(disk, settings, Arc::new(SystemClock), tasks)
 }
 
-fn api(client: &Client) -> Api<ConfigMap> {
-    Api::default_namespaced(client.clone())
+fn api(server: &Handle) -> Api<ConfigMap> {
+    Api::default_namespaced(server.client())
 }
 
 /// Writes increasing numbers to the object `name` until the simulated disk fails.
-async fn write(client: Client, name: &'static str, shown: Shown) {
-    let api = api(&client);
+async fn write(api: Api<ConfigMap>, name: &'static str, shown: Shown) {
     let Ok(there) = api.get_opt(name).await else {
         return;
     };
@@ -76,13 +74,10 @@ async fn write(client: Client, name: &'static str, shown: Shown) {
     }
 }
 
-async fn read(client: Client, shown: Shown) {
-    let api = api(&client);
+async fn read(api: Api<ConfigMap>, shown: Shown) {
     while let Ok(list) = api.list(&ListParams::default()).await {
-        for object in list.items.iter().filter(|one| one.data.is_some()) {
-            if object.data.as_ref().unwrap().contains_key("n") {
-                note_shown(&shown, object);
-            }
+        for object in &list.items {
+            note_shown(&shown, object);
         }
         tokio::task::yield_now().await;
     }
@@ -111,12 +106,11 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
         let tasks = Tasks::new();
         let started = start(&disk, settings, &tasks);
         if let Ok(server) = started {
-            let client = server.client();
-            let writes = NAMES.map(|name| write(client.clone(), name, shown.clone()));
+            let writes = NAMES.map(|name| write(api(&server), name, shown.clone()));
             let all = futures::future::join_all(writes);
-            tokio::join!(all, read(client.clone(), shown.clone()));
+            tokio::join!(all, read(api(&server), shown.clone()));
         }
-        tasks.stop(Duration::from_secs(30)).await.unwrap();
+        tasks.stop(PATIENCE).await.unwrap();
         disk.set_faults(Faults::default());
         // Otherwise only the process has ended, and the disk keeps what was written but not synced.
         if choices.chance(70) {
@@ -126,14 +120,14 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
     disk.crash();
     let tasks = Tasks::new();
     let server = start(&disk, settings, &tasks).expect("the log opens");
-    let api = api(&server.client());
+    let api = api(&server);
     let shown = shown.lock().unwrap().clone();
     for (name, n) in shown {
         let object = api.get_opt(&name).await.unwrap();
         let there = object.as_ref().map_or(0, number);
         assert!(there >= n, "{name} was shown with {n}, and is {there}");
     }
-    tasks.stop(Duration::from_secs(30)).await.unwrap();
+    tasks.stop(PATIENCE).await.unwrap();
 }
 
 #[tokio::test]
@@ -166,14 +160,9 @@ async fn full_disk_is_reported() {
     };
     let tasks = Tasks::new();
     let server = start(&disk, settings, &tasks).unwrap();
-    let api = api(&server.client());
+    let api = api(&server);
     let files = || disk.files().into_iter().map(|(name, _)| name);
-    let size = || {
-        disk.files()
-            .into_iter()
-            .map(|(_, size)| size)
-            .sum::<usize>()
-    };
+    let size = || -> usize { disk.files().iter().map(|(_, size)| size).sum() };
     // The new file of a compaction can't be created.
     disk.set_faults(Faults {
         create: 100,
@@ -199,14 +188,14 @@ async fn full_disk_is_reported() {
     server.broken().cancelled().await;
     assert!(server.failure().is_some());
     // After the disk is repaired and the API started again, it has everything that was answered.
-    tasks.stop(Duration::from_secs(30)).await.unwrap();
+    tasks.stop(PATIENCE).await.unwrap();
     disk.set_faults(Faults::default());
     disk.crash();
     let tasks = Tasks::new();
     let server = start(&disk, settings, &tasks).unwrap();
-    let api = self::api(&server.client());
+    let api = self::api(&server);
     assert!(number(&api.get("a").await.unwrap()) >= 79);
-    tasks.stop(Duration::from_secs(30)).await.unwrap();
+    tasks.stop(PATIENCE).await.unwrap();
 }
 
 #[tokio::test]
