@@ -178,14 +178,11 @@ impl RealCluster {
 
         let mut users = vec![User::admin(), User::core(), User::gateway(), User::nobody()];
         users.extend(options.users.iter().cloned());
-        credentials::write(&dir, &users)?;
 
         let etcd_url = format!("http://127.0.0.1:{}", free_port()?);
         let port = free_port()?;
         let url = format!("https://127.0.0.1:{port}");
-        for user in &users {
-            credentials::write_kubeconfig(&dir, &url, user)?;
-        }
+        credentials::write(&dir, &url, &users)?;
         let etcd = Process::new(
             etcd_path,
             etcd_args(&dir, &etcd_url, options.etcd_sync),
@@ -326,10 +323,8 @@ pub async fn finalize_namespace(client: &Client, name: &str) -> Result<(), Error
     let request = http::Request::put(format!("/api/v1/namespaces/{name}/finalize"))
         .header(http::header::CONTENT_TYPE, "application/json")
         .body(body.to_string().into_bytes())
-        .map_err(|error| Error::Io {
-            attempt: attempt(),
-            source: std::io::Error::other(error),
-        })?;
+        .map_err(std::io::Error::other)
+        .map_err(Error::io(attempt()))?;
     client
         .request::<Value>(request)
         .await
@@ -397,8 +392,5 @@ fn free_port() -> Result<u16, Error> {
             Err(error) => last = error,
         }
     }
-    Err(Error::Io {
-        attempt: "find a free port for the test bed".into(),
-        source: last,
-    })
+    Err(Error::io("find a free port for the test bed")(last))
 }

@@ -1,9 +1,13 @@
 //! Reads the samples of this project for tests: the Ingestors of `examples/`, one event of each tool, and GitHub's
-//! example payloads.
+//! example payloads. Every function panics if its file can't be read, because then the test can't run.
 
-#![expect(clippy::panic, reason = "what tests share fails as tests do")]
+#![expect(
+    clippy::panic,
+    clippy::missing_panics_doc,
+    reason = "what tests share fails as tests do"
+)]
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -78,24 +82,14 @@ impl Event {
     }
 }
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
-
 /// Returns the text of a file; a relative path begins at the root of the repository.
-///
-/// # Panics
-/// When it can't be read: then the test can't run.
 #[must_use]
 pub fn text(path: &str) -> String {
-    let path = root().join(path);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("read {}: {error}", path.display()))
 }
 
 /// Returns the Kubernetes objects in the file `examples/<name>.yaml`, as JSON.
-///
-/// # Panics
-/// See [`text`].
 #[must_use]
 pub fn objects(name: &str) -> Vec<Value> {
     let text = text(&format!("examples/{name}.yaml"));
@@ -104,9 +98,6 @@ pub fn objects(name: &str) -> Vec<Value> {
 }
 
 /// Returns the Ingestor in the file `examples/<name>.yaml` as JSON, as users would apply it.
-///
-/// # Panics
-/// See [`text`].
 #[must_use]
 pub fn manifest(name: &str) -> Value {
     let mut objects = objects(name).into_iter();
@@ -115,9 +106,6 @@ pub fn manifest(name: &str) -> Value {
 }
 
 /// Returns the Ingestor in the file `examples/<name>.yaml`.
-///
-/// # Panics
-/// See [`text`].
 #[must_use]
 pub fn ingestor(name: &str) -> Ingestor {
     serde_json::from_value(manifest(name))
@@ -126,9 +114,6 @@ pub fn ingestor(name: &str) -> Ingestor {
 
 /// Returns the test events for the Ingestor in `examples/<name>.yaml`, as the webhook's sender (such as GitHub)
 /// sends them.
-///
-/// # Panics
-/// See [`text`].
 #[must_use]
 pub fn events(name: &str) -> Vec<Event> {
     let path = format!("tests/data/events/{name}.json");
@@ -143,9 +128,6 @@ pub fn events(name: &str) -> Vec<Event> {
 
 /// Returns the first test event for the Ingestor in `examples/<name>.yaml`, as the webhook's sender (such as
 /// GitHub) sends it.
-///
-/// # Panics
-/// See [`text`].
 #[must_use]
 pub fn event(name: &str) -> Event {
     events(name).swap_remove(0)
@@ -153,9 +135,6 @@ pub fn event(name: &str) -> Event {
 
 /// Returns all webhook payloads that GitHub publishes as examples, in the order in which their npm package has
 /// them.
-///
-/// # Panics
-/// See [`text`], or they were not fetched.
 #[must_use]
 pub fn github_payloads() -> Vec<GithubPayload> {
     #[derive(Deserialize)]

@@ -1,11 +1,6 @@
 //! Creates the keys, tokens and kubeconfigs for the API server of a test's cluster.
 
-use std::{
-    fs,
-    io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use aws_lc_rs::{
     encoding::{AsDer as _, PublicKeyX509Der},
@@ -29,36 +24,23 @@ pub(super) const SERVICE_ACCOUNT_PUBLIC_KEY: &str = "service-account.pub.pem";
 /// Name of the file with each user's token.
 pub(super) const TOKENS: &str = "tokens.csv";
 
-/// Writes the service account key and a random token for each of `users`.
-pub(super) fn write(dir: &Path, users: &[User]) -> Result<(), Error> {
+/// Writes the service account key, and for each of `users` a random token and a kubeconfig for the server at `url`.
+pub(super) fn write(dir: &Path, url: &str, users: &[User]) -> Result<(), Error> {
     let (private, public) = service_account_keys()?;
     write_private(&dir.join(SERVICE_ACCOUNT_KEY), &private)?;
     write_private(&dir.join(SERVICE_ACCOUNT_PUBLIC_KEY), &public)?;
-    let mut tokens = String::new();
+    let mut lines = Vec::new();
     for user in users {
-        let token = uuid::Uuid::new_v4();
-        let groups = user.groups().join(",");
-        let name = user.name();
-        tokens.extend([
-            &token.to_string(),
-            ",",
-            name,
-            ",",
-            name,
-            ",\"",
-            &groups,
-            "\"\n",
-        ]);
-        write_private(&token_path(dir, user), &token.to_string())?;
+        let token = uuid::Uuid::new_v4().to_string();
+        let (name, groups) = (user.name(), user.groups().join(","));
+        lines.push(format!("{token},{name},{name},\"{groups}\"\n"));
+        write_kubeconfig(dir, url, user, &token)?;
     }
-    write_private(&dir.join(TOKENS), &tokens)
+    write_private(&dir.join(TOKENS), &lines.concat())
 }
 
-/// Writes the kubeconfig by which `user` logs in at `url`. It names the certificate's file, which
-/// the server writes when it starts.
-pub(super) fn write_kubeconfig(dir: &Path, url: &str, user: &User) -> Result<(), Error> {
-    let path = token_path(dir, user);
-    let token = fs::read_to_string(&path).map_err(Error::io(format!("read {}", path.display())))?;
+/// Writes the kubeconfig of `user`. It names the certificate's file, which the server writes when it starts.
+fn write_kubeconfig(dir: &Path, url: &str, user: &User, token: &str) -> Result<(), Error> {
     // JSON is YAML.
     let kubeconfig = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "testbed",
@@ -71,7 +53,6 @@ pub(super) fn write_kubeconfig(dir: &Path, url: &str, user: &User) -> Result<(),
     write_private(&kubeconfig_path(dir, user), &kubeconfig.to_string())
 }
 
-/// Returns the path of the kubeconfig of `user`.
 pub(super) fn kubeconfig_path(dir: &Path, user: &User) -> PathBuf {
     dir.join(format!("{}.kubeconfig", user.file_name()))
 }
@@ -91,10 +72,6 @@ pub(super) fn config(path: &Path) -> Result<Config, Error> {
     .map_err(wrong)?;
     config.default_retry = false;
     Ok(config)
-}
-
-fn token_path(dir: &Path, user: &User) -> PathBuf {
-    dir.join(format!("{}.token", user.file_name()))
 }
 
 /// Creates a key pair for service accounts. Returns the private and the public half, as PEM.
@@ -127,12 +104,6 @@ fn pem(label: &str, der: &[u8]) -> String {
 }
 
 fn write_private(path: &Path, text: &str) -> Result<(), Error> {
-    fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(path)
-        .and_then(|mut file| file.write_all(text.as_bytes()))
+    base::disk::write_private(path, text.as_bytes())
         .map_err(Error::io(format!("write {}", path.display())))
 }

@@ -9,8 +9,7 @@ use std::{
     io::Write as _,
     os::unix::process::CommandExt as _,
     path::Path,
-    process::{Child, ChildStdin, Command, Stdio},
-    sync::{Mutex, PoisonError},
+    process::{Child, Command, Stdio},
 };
 
 use super::Error;
@@ -38,14 +37,13 @@ rm -rf -- "$1"
 /// A shell that ends a test's programs when the test's process is gone, and the pipe to this shell.
 #[derive(Debug)]
 pub(super) struct Janitor {
-    shell: Mutex<Child>,
-    pipe: Mutex<Option<ChildStdin>>,
+    shell: Child,
 }
 
 impl Janitor {
     /// Starts the shell that removes the folder `dir` and ends the programs when the test's process is gone.
     pub(super) fn start(dir: &Path) -> Result<Self, Error> {
-        let mut shell = Command::new("/bin/sh")
+        let shell = Command::new("/bin/sh")
             .arg("-c")
             .arg(SCRIPT)
             .arg("zen-fabric-test-janitor")
@@ -58,11 +56,7 @@ impl Janitor {
             .process_group(0)
             .spawn()
             .map_err(Error::io("start /bin/sh to clean up after the test bed"))?;
-        let pipe = shell.stdin.take();
-        Ok(Self {
-            shell: Mutex::new(shell),
-            pipe: Mutex::new(pipe),
-        })
+        Ok(Self { shell })
     }
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` runs. The shell ends the
@@ -78,30 +72,18 @@ impl Janitor {
     }
 
     fn send_line(&self, verb: &str, pid: u32) -> Result<(), Error> {
-        self.pipe
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_mut()
-            .map_or(Ok(()), |pipe| writeln!(pipe, "{verb} {pid}"))
+        // One write for the whole line, so that the lines of several threads don't mix.
+        let line = format!("{verb} {pid}\n");
+        let pipe = self.shell.stdin.as_ref();
+        pipe.map_or(Ok(()), |mut pipe| pipe.write_all(line.as_bytes()))
             .map_err(Error::io("tell the test bed's janitor about a process"))
     }
 }
 
 impl Drop for Janitor {
     fn drop(&mut self) {
-        drop(
-            self.pipe
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
-        // Nothing can be done about a shell that can't be waited for; it works all the same.
-        drop(
-            self.shell
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .wait(),
-        );
+        // Waiting closes the pipe first. A shell that can't be waited for works all the same.
+        drop(self.shell.wait());
     }
 }
 

@@ -55,11 +55,8 @@ impl Process {
 
     /// Returns the program's file name.
     pub fn name(&self) -> String {
-        self.program
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned()
+        let name = self.program.file_name().unwrap_or_default();
+        name.to_string_lossy().into_owned()
     }
 
     /// Starts the program, unless it runs already. Doesn't wait until the program serves requests:
@@ -160,10 +157,9 @@ impl Process {
             _ => None,
         };
         let Some(pid) = running else {
-            return Err(Error::Io {
-                attempt: attempt(),
-                source: std::io::Error::other("it does not run"),
-            });
+            return Err(Error::io(attempt())(std::io::Error::other(
+                "it does not run",
+            )));
         };
         kill_process(pid, signal).map_err(|errno| Error::io(attempt())(errno.into()))
     }
