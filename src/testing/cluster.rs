@@ -158,7 +158,7 @@ impl RealCluster {
     pub async fn start_with(options: Options) -> Result<Self, Error> {
         let mut attempt = 1;
         loop {
-            match Self::attempt(&options).await {
+            match Self::try_start(&options).await {
                 Err(Error::Ended { log, .. })
                     if attempt < PORT_ATTEMPTS && log.contains("address already in use") =>
                 {
@@ -169,7 +169,7 @@ impl RealCluster {
         }
     }
 
-    async fn attempt(options: &Options) -> Result<Self, Error> {
+    async fn try_start(options: &Options) -> Result<Self, Error> {
         let etcd_path = tools::find(Tool::Etcd)?;
         let apiserver_path = tools::find(Tool::KubeApiserver)?;
         let dir = std::env::temp_dir().join(format!("zen-fabric-cluster-{}", uuid::Uuid::new_v4()));
@@ -337,7 +337,7 @@ pub async fn finalize_namespace(client: &Client, name: &str) -> Result<(), Error
 
 fn etcd_args(dir: &Path, url: &str, sync: EtcdSync) -> Vec<OsString> {
     let mut args: Vec<OsString> = vec![
-        flag("--data-dir=", &dir.join("etcd")),
+        path_flag("--data-dir=", &dir.join("etcd")),
         format!("--listen-client-urls={url}").into(),
         format!("--advertise-client-urls={url}").into(),
         // One member talks to no peer; any free port will do.
@@ -357,11 +357,11 @@ fn apiserver_args(dir: &Path, etcd_url: &str, port: u16, options: &Options) -> V
         format!("--etcd-servers={etcd_url}").into(),
         format!("--secure-port={port}").into(),
         "--bind-address=127.0.0.1".into(),
-        flag("--cert-dir=", &dir.join("certs")),
-        flag("--service-account-key-file=", &public),
-        flag("--service-account-signing-key-file=", &private),
+        path_flag("--cert-dir=", &dir.join("certs")),
+        path_flag("--service-account-key-file=", &public),
+        path_flag("--service-account-signing-key-file=", &private),
         "--service-account-issuer=https://kubernetes.default.svc".into(),
-        flag("--token-auth-file=", &dir.join(credentials::TOKENS)),
+        path_flag("--token-auth-file=", &dir.join(credentials::TOKENS)),
         "--authorization-mode=RBAC".into(),
         "--service-cluster-ip-range=10.0.0.0/24".into(),
         // No endpoint of the server's own: nothing in the cluster looks for it.
@@ -375,7 +375,7 @@ fn apiserver_args(dir: &Path, etcd_url: &str, port: u16, options: &Options) -> V
     args
 }
 
-fn flag(name: &str, path: &Path) -> OsString {
+fn path_flag(name: &str, path: &Path) -> OsString {
     let mut flag = OsString::from(name);
     flag.push(path);
     flag
@@ -384,13 +384,13 @@ fn flag(name: &str, path: &Path) -> OsString {
 /// Returns a port below the range from which systems hand out ports for outgoing connections (32768 on Linux), so
 /// that it is still free when a stopped program is started again.
 fn free_port() -> Result<u16, Error> {
-    let mut last = std::io::Error::other("no port tried");
+    let mut last_error = std::io::Error::other("no port tried");
     for _ in 0..64 {
         let port = rand::random_range(15_000..32_000);
         match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
             Ok(_listener) => return Ok(port),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(Error::io("find a free port for the test bed")(last))
+    Err(Error::io("find a free port for the test bed")(last_error))
 }

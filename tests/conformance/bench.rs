@@ -21,14 +21,14 @@ pub(crate) const GADGET: &str = include_str!("data/gadget.yaml");
 pub(crate) struct Bench {
     pub(crate) client: Client,
     pub(crate) namespace: String,
-    pub(crate) finisher: Finisher,
+    pub(crate) cleaner: NamespaceCleaner,
     /// Values that must live as long as the test case, such as the API server.
-    pub(crate) kept: Option<Box<dyn std::any::Any + Send + Sync>>,
+    pub(crate) keep_alive: Option<Box<dyn std::any::Any + Send + Sync>>,
 }
 
 /// Component that deletes the objects in a deleted namespace.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Finisher {
+pub(crate) enum NamespaceCleaner {
     /// The API server under test deletes the objects in a deleted namespace, as the controllers of a cluster would.
     Server,
     /// The test itself deletes the objects in a deleted namespace, because no controller runs beside the real API
@@ -47,8 +47,8 @@ pub(crate) enum Patch {
 impl Bench {
     /// Creates the namespace of the test case. Also creates the tests' own `CustomResourceDefinition`s if they
     /// don't exist yet.
-    pub(crate) async fn new(client: Client, finisher: Finisher) -> Self {
-        let bench = Self::in_namespace(client, &unique("case"), finisher);
+    pub(crate) async fn new(client: Client, cleaner: NamespaceCleaner) -> Self {
+        let bench = Self::in_namespace(client, &unique("case"), cleaner);
         bench.install(&from_yaml(WIDGET)).await;
         bench.install(&from_yaml(GADGET)).await;
         bench.new_namespace(&bench.namespace).await;
@@ -56,12 +56,12 @@ impl Bench {
     }
 
     /// Uses a namespace that exists already, and sends no request.
-    pub(crate) fn in_namespace(client: Client, namespace: &str, finisher: Finisher) -> Self {
+    pub(crate) fn in_namespace(client: Client, namespace: &str, cleaner: NamespaceCleaner) -> Self {
         Self {
             client,
             namespace: namespace.to_owned(),
-            finisher,
-            kept: None,
+            cleaner,
+            keep_alive: None,
         }
     }
 
@@ -82,14 +82,14 @@ impl Bench {
         let path = format!("{DEFINITIONS}/{definition}");
         let holds = async || is_condition_true(&self.get(&path).await.ok(), "Established");
         self.until("the definition is established", holds).await;
-        let found = self.get(&path).await.ok();
-        for version in found["spec"]["versions"].as_array().unwrap() {
+        let stored = self.get(&path).await.ok();
+        for version in stored["spec"]["versions"].as_array().unwrap() {
             if version["served"] == true {
                 let list = format!(
                     "/apis/{}/{}/{}",
-                    text(&found["spec"]["group"]),
+                    text(&stored["spec"]["group"]),
                     text(&version["name"]),
-                    text(&found["spec"]["names"]["plural"]),
+                    text(&stored["spec"]["names"]["plural"]),
                 );
                 // A real server reports the definition as established a moment before
                 // it serves the kind.
@@ -110,12 +110,12 @@ impl Bench {
             }
             let (listed, described) = (listed.json(), described.json());
             let published = |plural: &&str| {
-                let of_all = format!("/apis/{group_version}/{plural}");
+                let list_path = format!("/apis/{group_version}/{plural}");
                 let resources = listed["resources"].as_array().unwrap();
                 resources
                     .iter()
                     .any(|resource| resource["name"] == **plural)
-                    && !described["paths"][&of_all].is_null()
+                    && !described["paths"][&list_path].is_null()
             };
             plurals.iter().all(published).then_some(())
         })
@@ -158,7 +158,7 @@ impl Bench {
 
     /// Asks the API server to create a widget with another field in its metadata.
     pub(crate) async fn create_with(&self, name: &str, field: &str, value: Value) -> Answer {
-        let mut body = small(name);
+        let mut body = small_widget(name);
         body["metadata"][field] = value;
         self.post(&self.widgets(), &body).await
     }
@@ -259,7 +259,7 @@ impl Bench {
         headers: &[(&str, &str)],
         body: String,
     ) -> Answer {
-        let asked = format!("{method} {path} {body}");
+        let request_text = format!("{method} {path} {body}");
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -273,12 +273,12 @@ impl Bench {
                 code: head.status.as_u16(),
                 headers: head.headers,
                 text: String::from_utf8_lossy(&bytes).into_owned(),
-                asked: asked.chars().take(600).collect(),
+                request: request_text.chars().take(600).collect(),
             }
         };
         tokio::time::timeout(PATIENCE, exchange)
             .await
-            .unwrap_or_else(|_| panic!("no answer within {PATIENCE:?} to {asked}"))
+            .unwrap_or_else(|_| panic!("no answer within {PATIENCE:?} to {request_text}"))
     }
 
     /// Watches the objects under an API path; `query` is appended to `watch=true`.
@@ -324,7 +324,7 @@ impl Bench {
     pub(crate) async fn delete_namespace(&self, name: &str) {
         let path = format!("/api/v1/namespaces/{name}");
         self.delete(&path).await.accepted();
-        if self.finisher == Finisher::Test {
+        if self.cleaner == NamespaceCleaner::Test {
             self.delete(&widgets_in(name)).await.accepted();
             finalize_namespace(&self.client, name).await.unwrap();
         }
@@ -346,13 +346,13 @@ pub(crate) struct Answer {
     pub(crate) code: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) text: String,
-    asked: String,
+    request: String,
 }
 
 impl std::fmt::Display for Answer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let text: String = self.text.chars().take(4000).collect();
-        write!(f, "{}\n→ {} {text}", self.asked, self.code)
+        write!(f, "{}\n→ {} {text}", self.request, self.code)
     }
 }
 
@@ -387,9 +387,9 @@ impl Answer {
     /// Asserts that the API server refused the request with this status code and reason.
     #[track_caller]
     pub(crate) fn refused(self, code: u16, reason: &str) -> Refusal {
-        let asked = self.to_string();
-        assert_eq!(self.code, code, "{asked}");
-        Refusal::new(self.json(), code, reason, asked)
+        let request_text = self.to_string();
+        assert_eq!(self.code, code, "{request_text}");
+        Refusal::new(self.json(), code, reason, request_text)
     }
 
     /// Asserts that the API server refused the request as `Invalid`, with this text in its message.
@@ -429,18 +429,21 @@ impl Answer {
 /// The `Status` object with which the API server refused a request.
 pub(crate) struct Refusal {
     status: Value,
-    asked: String,
+    request: String,
 }
 
 impl Refusal {
     #[track_caller]
-    pub(crate) fn new(status: Value, code: u16, reason: &str, asked: String) -> Self {
-        assert_eq!(status["kind"], "Status", "{asked}");
-        assert_eq!(status["apiVersion"], "v1", "{asked}");
-        assert_eq!(status["status"], "Failure", "{asked}");
-        assert_eq!(status["code"], code, "{asked}");
-        assert_eq!(text(&status["reason"]), reason, "{asked}");
-        Self { status, asked }
+    pub(crate) fn new(status: Value, code: u16, reason: &str, request_text: String) -> Self {
+        assert_eq!(status["kind"], "Status", "{request_text}");
+        assert_eq!(status["apiVersion"], "v1", "{request_text}");
+        assert_eq!(status["status"], "Failure", "{request_text}");
+        assert_eq!(status["code"], code, "{request_text}");
+        assert_eq!(text(&status["reason"]), reason, "{request_text}");
+        Self {
+            status,
+            request: request_text,
+        }
     }
 
     pub(crate) fn message(&self) -> String {
@@ -449,14 +452,17 @@ impl Refusal {
 
     #[track_caller]
     pub(crate) fn saying(self, message: &str) -> Self {
-        assert_eq!(self.message(), message, "{}", self.asked);
+        assert_eq!(self.message(), message, "{}", self.request);
         self
     }
 
     #[track_caller]
     pub(crate) fn mentioning(self, part: &str) -> Self {
-        let (message, asked) = (self.message(), &self.asked);
-        assert!(message.contains(part), "{part:?} is missing: {asked}");
+        let (message, request_text) = (self.message(), &self.request);
+        assert!(
+            message.contains(part),
+            "{part:?} is missing: {request_text}"
+        );
         self
     }
 
@@ -464,8 +470,8 @@ impl Refusal {
     #[track_caller]
     pub(crate) fn about(self, kind: &str, group: &str, name: &str) -> Self {
         let details = &self.status["details"];
-        let found = ["kind", "group", "name"].map(|field| text(&details[field]));
-        assert_eq!(found, [kind, group, name], "{}", self.asked);
+        let actual = ["kind", "group", "name"].map(|field| text(&details[field]));
+        assert_eq!(actual, [kind, group, name], "{}", self.request);
         self
     }
 
@@ -475,13 +481,13 @@ impl Refusal {
     pub(crate) fn caused_by(self, expected: &[&str]) -> Self {
         let line = |cause: &Value| {
             let [reason, field, message] =
-                ["reason", "field", "message"].map(|it| text(&cause[it]));
+                ["reason", "field", "message"].map(|name| text(&cause[name]));
             format!("{reason} {field}: {message}")
         };
         let causes = self.status["details"]["causes"].as_array();
-        let found: BTreeSet<String> = causes.into_iter().flatten().map(line).collect();
+        let actual: BTreeSet<String> = causes.into_iter().flatten().map(line).collect();
         let expected: BTreeSet<String> = expected.iter().map(ToString::to_string).collect();
-        assert_eq!(found, expected, "{}", self.asked);
+        assert_eq!(actual, expected, "{}", self.request);
         self
     }
 }
@@ -524,7 +530,7 @@ pub(crate) fn widget(name: &str, spec: Value) -> Value {
 }
 
 /// Returns the smallest valid widget.
-pub(crate) fn small(name: &str) -> Value {
+pub(crate) fn small_widget(name: &str) -> Value {
     widget(name, json!({ "size": 1 }))
 }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use serde_json::json;
 
-use crate::bench::{Bench, name_of, names, small, text, version};
+use crate::bench::{Bench, name_of, names, small_widget, text, version};
 
 /// If many clients create an object of the same name at once, one succeeds, and the others get AlreadyExists.
 pub(crate) async fn one_name_is_created_once(t: &Bench) {
-    let body = small("a");
+    let body = small_widget("a");
     let path = t.widgets();
     let answers = join_all((0..16).map(|_| t.post(&path, &body))).await;
     let (made, others): (Vec<_>, Vec<_>) = answers.into_iter().partition(|a| a.code == 201);
@@ -66,7 +66,7 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
         t.watch(&t.widgets(), &query).await,
     ];
     let path = t.widgets();
-    let bodies: Vec<_> = (0..20).map(|n| small(&format!("w{n}"))).collect();
+    let bodies: Vec<_> = (0..20).map(|n| small_widget(&format!("w{n}"))).collect();
     let answers = join_all(bodies.iter().map(|body| t.post(&path, body))).await;
     let mut made: Vec<(u64, String)> = answers
         .into_iter()
@@ -94,7 +94,7 @@ pub(crate) async fn watchers_see_one_order(t: &Bench) {
 /// are created.
 pub(crate) async fn list_and_watch_leave_no_gap(t: &Bench) {
     let path = t.widgets();
-    let bodies: Vec<_> = (0..20).map(|n| small(&format!("w{n}"))).collect();
+    let bodies: Vec<_> = (0..20).map(|n| small_widget(&format!("w{n}"))).collect();
     let writes = join_all(bodies.iter().map(|body| t.post(&path, body)));
     let follow = async {
         let list = t.get(&path).await.ok();

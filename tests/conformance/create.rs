@@ -4,12 +4,12 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::bench::{
-    Bench, UNCHECKED, config_map, name_of, small, text, unique, version, widget, widgets_in,
+    Bench, UNCHECKED, config_map, name_of, small_widget, text, unique, version, widget, widgets_in,
 };
 
 /// The API server sets the fields that identify a new object, such as its UID, whatever the client has sent.
 pub(crate) async fn fills_in_metadata(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["metadata"]["uid"] = "00000000-0000-0000-0000-000000000000".into();
     body["metadata"]["creationTimestamp"] = "2001-01-01T00:00:00Z".into();
     body["metadata"]["generation"] = 7.into();
@@ -91,7 +91,7 @@ pub(crate) async fn generates_a_name(t: &Bench) {
 /// If an object is created in a namespace that doesn't exist, the 404 names the namespace and not the object.
 pub(crate) async fn in_an_absent_namespace_names_the_namespace(t: &Bench) {
     for (path, object) in [
-        (&*widgets_in("nowhere"), small("a")),
+        (&*widgets_in("nowhere"), small_widget("a")),
         ("/api/v1/namespaces/nowhere/configmaps", config_map("a")),
     ] {
         t.post(path, &object)
@@ -114,7 +114,7 @@ pub(crate) async fn in_another_namespace_than_the_paths_is_refused(t: &Bench) {
 
 /// A new object's kind in the body must be that of the request's path.
 pub(crate) async fn of_another_kind_is_refused(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["kind"] = "Gadget".into();
     t.post(&t.widgets(), &body)
         .await
@@ -136,7 +136,7 @@ pub(crate) async fn of_no_json_is_refused(t: &Bench) {
 
 /// A request whose content type the API server can't read is refused with 415.
 pub(crate) async fn of_an_unknown_content_type_is_refused(t: &Bench) {
-    t.send_as(Method::POST, &t.widgets(), "text/plain", small("a"))
+    t.send_as(Method::POST, &t.widgets(), "text/plain", small_widget("a"))
         .await
         .refused(415, "UnsupportedMediaType")
         .mentioning(
@@ -158,7 +158,7 @@ pub(crate) async fn of_yaml_is_taken(t: &Bench) {
 /// A dry run of a creation answers as a real creation would, also with a refusal, but creates nothing.
 pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
     let path = format!("{}?dryRun=All", t.widgets());
-    let would = t.post(&path, &small("a")).await.created();
+    let would = t.post(&path, &small_widget("a")).await.created();
     assert_eq!(would["spec"]["color"], "blue", "defaults are filled in");
     assert_eq!(text(&would["metadata"]["uid"]).len(), 36);
     assert_eq!(would["metadata"]["resourceVersion"], Value::Null);
@@ -166,7 +166,7 @@ pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
     let too_large = widget("b", json!({ "size": 101 }));
     t.post(&path, &too_large).await.refused(422, "Invalid");
     t.make("a", 1).await;
-    let again = t.post(&path, &small("a")).await;
+    let again = t.post(&path, &small_widget("a")).await;
     again.refused(409, "AlreadyExists");
 }
 
@@ -174,7 +174,7 @@ pub(crate) async fn dry_run_leaves_nothing(t: &Bench) {
 /// for real.
 pub(crate) async fn dry_run_of_another_word_is_refused(t: &Bench) {
     let path = format!("{}?dryRun=Some", t.widgets());
-    t.post(&path, &small("a")).await.invalid_for(&[
+    t.post(&path, &small_widget("a")).await.invalid_for(&[
         "FieldValueNotSupported dryRun: Unsupported value: [\"Some\"]: supported values: \"All\"",
     ]);
     t.get(&t.widget("a")).await.refused(404, "NotFound");

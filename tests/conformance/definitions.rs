@@ -29,7 +29,7 @@ impl Things {
     }
 
     /// Returns the API path of the definition.
-    fn own_path(&self) -> String {
+    fn definition_path(&self) -> String {
         format!("{DEFINITIONS}/{}", self.name())
     }
 
@@ -50,7 +50,7 @@ impl Things {
     }
 }
 
-fn spec_of(properties: Value) -> Value {
+fn schema_with_spec(properties: Value) -> Value {
     json!({
         "type": "object",
         "properties": { "spec": { "type": "object", "properties": properties } },
@@ -60,45 +60,45 @@ fn spec_of(properties: Value) -> Value {
 /// The API server fills in the defaults of a `CustomResourceDefinition`, and reports in its status when it serves
 /// the kind.
 pub(crate) async fn comes_into_force(t: &Bench) {
-    let things = Things::new(&spec_of(json!({ "a": { "type": "string" } })));
+    let things = Things::new(&schema_with_spec(json!({ "a": { "type": "string" } })));
     let made = t.post(DEFINITIONS, &things.definition).await.created();
     assert_eq!(made["spec"]["names"]["singular"], "thing", "by default");
     assert_eq!(made["spec"]["names"]["listKind"], "ThingList", "by default");
     assert_eq!(made["spec"]["conversion"]["strategy"], "None", "by default");
     t.wait_established(&things.name()).await;
-    let found = t.get(&things.own_path()).await.ok();
+    let found = t.get(&things.definition_path()).await.ok();
     assert!(is_condition_true(&found, "NamesAccepted"));
     assert_eq!(found["status"]["storedVersions"], json!(["v1"]));
     assert_eq!(found["status"]["acceptedNames"]["kind"], "Thing");
     things.create(t, "a", json!({ "a": "x" })).await.created();
-    t.delete(&things.own_path()).await.accepted();
+    t.delete(&things.definition_path()).await.accepted();
 }
 
 /// Deleting a `CustomResourceDefinition` also removes its kind and all objects of it.
 pub(crate) async fn goes_with_its_objects(t: &Bench) {
-    let things = Things::new(&spec_of(json!({ "a": { "type": "string" } })));
+    let things = Things::new(&schema_with_spec(json!({ "a": { "type": "string" } })));
     t.install(&things.definition).await;
     things.create(t, "a", json!({})).await.created();
-    t.delete(&things.own_path()).await.accepted();
+    t.delete(&things.definition_path()).await.accepted();
     t.until_code(&things.path(t), 404).await;
-    t.until_code(&things.own_path(), 404).await;
+    t.until_code(&things.definition_path(), 404).await;
     t.install(&things.definition).await;
     let left = names(&t.get(&things.path(t)).await.ok());
     assert_eq!(left, [""; 0], "made anew it has no objects");
-    t.delete(&things.own_path()).await.accepted();
+    t.delete(&things.definition_path()).await.accepted();
 }
 
 /// After a change of a `CustomResourceDefinition`'s schema, new writes must match it, and its defaults also appear
 /// in stored objects when they are read.
 pub(crate) async fn changes_what_holds(t: &Bench) {
-    let things = Things::new(&spec_of(json!({ "a": { "type": "string" } })));
+    let things = Things::new(&schema_with_spec(json!({ "a": { "type": "string" } })));
     t.install(&things.definition).await;
     things
         .create(t, "a", json!({ "a": "long" }))
         .await
         .created();
-    let path = things.own_path();
-    let schema = spec_of(json!({
+    let path = things.definition_path();
+    let schema = schema_with_spec(json!({
         "a": { "type": "string", "maxLength": 2 }, "b": { "type": "integer", "default": 5 },
     }));
     let patch = json!([{
@@ -121,7 +121,7 @@ pub(crate) async fn changes_what_holds(t: &Bench) {
 /// compile and give a bool. The refusal has the path of the mistake.
 pub(crate) async fn of_a_bad_schema_is_refused(t: &Bench) {
     let create = async |schema: Value| t.post(DEFINITIONS, &Things::new(&schema).definition).await;
-    let mut schema = spec_of(json!({ "a": { "type": "string" } }));
+    let mut schema = schema_with_spec(json!({ "a": { "type": "string" } }));
     schema["properties"]["spec"]["x-kubernetes-validations"] =
         json!([{ "rule": "self.nothing == 1" }]);
     create(schema)
@@ -142,7 +142,9 @@ pub(crate) async fn of_a_bad_schema_is_refused(t: &Bench) {
             "properties[a].default: ",
         ),
     ] {
-        create(spec_of(json!({ "a": field }))).await.invalid(why);
+        create(schema_with_spec(json!({ "a": field })))
+            .await
+            .invalid(why);
     }
     let untyped = json!({ "type": "object", "properties": { "spec": { "properties": {} } } });
     create(untyped)
@@ -153,7 +155,7 @@ pub(crate) async fn of_a_bad_schema_is_refused(t: &Bench) {
 /// A `CustomResourceDefinition` must be named `plural.group` and have one storage version. In a group of Kubernetes
 /// itself it needs an approval annotation.
 pub(crate) async fn of_bad_names_or_versions_is_refused(t: &Bench) {
-    let valid = Things::new(&spec_of(json!({}))).definition;
+    let valid = Things::new(&schema_with_spec(json!({}))).definition;
     let mut misnamed = valid.clone();
     misnamed["metadata"]["name"] = "other.things.test".into();
     t.post(DEFINITIONS, &misnamed).await

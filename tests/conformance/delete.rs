@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::bench::{Bench, config_map, names, text, unique, version};
 
 /// Creates the widget `a` with a finalizer.
-pub(crate) async fn make_held(t: &Bench) {
+pub(crate) async fn make_with_finalizer(t: &Bench) {
     let finalizers = json!(["conformance.test/one"]);
     t.create_with("a", "finalizers", finalizers).await.created();
 }
@@ -84,21 +84,24 @@ pub(crate) async fn waits_for_finalizers(t: &Bench) {
     let finalizers = json!(["conformance.test/one", "conformance.test/two"]);
     t.create_with("a", "finalizers", finalizers).await.created();
 
-    let mut going = t.delete(&t.widget("a")).await.ok();
-    assert_eq!(going["kind"], "Widget", "the object itself is the answer");
-    assert!(going["metadata"]["deletionTimestamp"].is_string());
-    assert_eq!(going["metadata"]["deletionGracePeriodSeconds"], 0);
-    assert_eq!(going["metadata"]["generation"], 2);
-    assert_eq!(t.get(&t.widget("a")).await.ok(), going);
-    assert_eq!(t.delete(&t.widget("a")).await.ok(), going);
+    let mut terminating = t.delete(&t.widget("a")).await.ok();
+    assert_eq!(
+        terminating["kind"], "Widget",
+        "the object itself is the answer"
+    );
+    assert!(terminating["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!(terminating["metadata"]["deletionGracePeriodSeconds"], 0);
+    assert_eq!(terminating["metadata"]["generation"], 2);
+    assert_eq!(t.get(&t.widget("a")).await.ok(), terminating);
+    assert_eq!(t.delete(&t.widget("a")).await.ok(), terminating);
     let namesake = t.create("a", json!({ "size": 1 })).await;
     namesake.refused(409, "AlreadyExists");
 
-    going["metadata"]["finalizers"] = json!(["conformance.test/two"]);
-    let mut last = t.put(&t.widget("a"), &going).await.ok();
+    terminating["metadata"]["finalizers"] = json!(["conformance.test/two"]);
+    let mut last = t.put(&t.widget("a"), &terminating).await.ok();
     assert_eq!(
         last["metadata"]["deletionTimestamp"],
-        going["metadata"]["deletionTimestamp"]
+        terminating["metadata"]["deletionTimestamp"]
     );
     last["metadata"]["finalizers"] = json!([]);
     t.put(&t.widget("a"), &last).await.ok();
@@ -107,13 +110,13 @@ pub(crate) async fn waits_for_finalizers(t: &Bench) {
 
 /// An object that is being deleted can't get a new finalizer, but may change otherwise.
 pub(crate) async fn forbids_new_finalizers(t: &Bench) {
-    make_held(t).await;
-    let mut going = t.delete(&t.widget("a")).await.ok();
+    make_with_finalizer(t).await;
+    let mut terminating = t.delete(&t.widget("a")).await.ok();
 
-    going["spec"]["size"] = 2.into();
-    let mut going = t.put(&t.widget("a"), &going).await.ok();
-    going["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/new"]);
-    t.put(&t.widget("a"), &going).await.invalid_for(&[
+    terminating["spec"]["size"] = 2.into();
+    let mut terminating = t.put(&t.widget("a"), &terminating).await.ok();
+    terminating["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/new"]);
+    t.put(&t.widget("a"), &terminating).await.invalid_for(&[
         "FieldValueForbidden metadata.finalizers: Forbidden: no new finalizers can be added \
              if the object is being deleted, found new finalizers \
              []string{\"conformance.test/new\"}",

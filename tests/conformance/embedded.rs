@@ -7,11 +7,11 @@ use zen_fabric::{
     ops::{tasks::Tasks, time::SystemClock},
 };
 
-use crate::bench::{Bench, Finisher};
+use crate::bench::{Bench, NamespaceCleaner};
 
 pub(crate) async fn bench() -> Bench {
     let server = Server::in_memory(Arc::new(SystemClock), &Tasks::new());
-    Bench::new(server.client(), Finisher::Server).await
+    Bench::new(server.client(), NamespaceCleaner::Server).await
 }
 
 crate::cases::every_case!(cfg(test));

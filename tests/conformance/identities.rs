@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::{
-    bench::{Bench, Finisher, text},
+    bench::{Bench, NamespaceCleaner, text},
     kinds::install,
 };
 
@@ -16,7 +16,11 @@ const SECRETS: &str = include_str!("../../deploy/rbac/secrets.yaml");
 /// Installs the kinds and the roles, and creates a namespace with the Secret `hook`. Returns the client of an
 /// administrator in that namespace.
 pub(crate) async fn install_with_roles(cluster: &RealCluster) -> Bench {
-    let admin = Bench::new(cluster.client(&User::admin()).unwrap(), Finisher::Test).await;
+    let admin = Bench::new(
+        cluster.client(&User::admin()).unwrap(),
+        NamespaceCleaner::Test,
+    )
+    .await;
     install(&admin).await;
     admin.new_namespace("zen-system").await;
     for file in [CORE, GATEWAY] {
@@ -37,7 +41,7 @@ pub(crate) async fn install_with_roles(cluster: &RealCluster) -> Bench {
 
 /// Returns a test environment for another Kubernetes client in the administrator's test namespace.
 pub(crate) fn bench_of(admin: &Bench, client: kube::Client) -> Bench {
-    Bench::in_namespace(client, &admin.namespace, Finisher::Test)
+    Bench::in_namespace(client, &admin.namespace, NamespaceCleaner::Test)
 }
 
 /// Creates every object of a YAML file, all in `namespace` if one is given.
@@ -60,6 +64,6 @@ pub(crate) async fn apply(admin: &Bench, file: &str, namespace: Option<&str>) {
 }
 
 /// Lets the gateway read the Secrets in the test's namespace.
-pub(crate) async fn open_secrets(admin: &Bench) {
+pub(crate) async fn grant_secrets(admin: &Bench) {
     apply(admin, SECRETS, Some(&admin.namespace)).await;
 }

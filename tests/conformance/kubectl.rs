@@ -16,7 +16,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    bench::{Bench, Finisher, PATIENCE, WIDGET, unique},
+    bench::{Bench, NamespaceCleaner, PATIENCE, WIDGET, unique},
     real::{cluster, minor_version},
 };
 
@@ -62,7 +62,7 @@ impl Kubectl {
         let bench = crate::real::bench().await;
         let kubeconfig = cluster().await.kubeconfig(&User::admin());
         let folder = tempfile::tempdir().unwrap();
-        Self::with(kubeconfig, namespace, folder, None, bench).await
+        Self::new(kubeconfig, namespace, folder, None, bench).await
     }
 
     async fn on_embedded(namespace: &str) -> Self {
@@ -70,11 +70,11 @@ impl Kubectl {
         let handle = crate::tls::start(&folder, &Tasks::new()).await;
         let kubeconfig = folder.path().join("kubeconfig");
         handle.write_kubeconfig(&kubeconfig).unwrap();
-        let bench = Bench::new(handle.client(), Finisher::Server).await;
-        Self::with(kubeconfig, namespace, folder, Some(handle), bench).await
+        let bench = Bench::new(handle.client(), NamespaceCleaner::Server).await;
+        Self::new(kubeconfig, namespace, folder, Some(handle), bench).await
     }
 
-    async fn with(
+    async fn new(
         kubeconfig: PathBuf,
         namespace: &str,
         folder: TempDir,
@@ -104,7 +104,7 @@ impl Kubectl {
             .arg(self.folder.path().join("cache"))
             .arg("--namespace")
             .arg(&self.namespace)
-            .args(words(&line.replace("NAMESPACE", &self.namespace)))
+            .args(split_words(&line.replace("NAMESPACE", &self.namespace)))
             // Don't use the configuration or the terminal of whoever runs the test.
             .env("HOME", self.folder.path())
             .env_remove("KUBECONFIG")
@@ -146,7 +146,7 @@ impl Kubectl {
 }
 
 /// Splits a kubectl command line at spaces; a pair of single quotes keeps words together.
-fn words(line: &str) -> Vec<String> {
+fn split_words(line: &str) -> Vec<String> {
     line.split('\'')
         .enumerate()
         .flat_map(|(n, part)| {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, names, small, unique, widgets_in};
+use crate::bench::{Bench, names, small_widget, unique, widgets_in};
 
 /// A new namespace is in the phase Active, has a finalizer, and can be selected by its name.
 pub(crate) async fn is_born_active(t: &Bench) {
@@ -34,10 +34,10 @@ pub(crate) async fn goes_with_its_contents(t: &Bench) {
     let name = unique("going");
     t.new_namespace(&name).await;
     let path = widgets_in(&name);
-    t.post(&path, &small("a")).await.created();
+    t.post(&path, &small_widget("a")).await.created();
     t.delete_namespace(&name).await;
     assert_eq!(names(&t.get(&path).await.ok()), Vec::<String>::new());
-    t.post(&path, &small("b"))
+    t.post(&path, &small_widget("b"))
         .await
         .refused(404, "NotFound")
         .about("namespaces", "", &name);
@@ -49,7 +49,7 @@ pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
     let name = unique("going");
     t.new_namespace(&name).await;
     let path = widgets_in(&name);
-    let mut body = small("held");
+    let mut body = small_widget("held");
     body["metadata"]["finalizers"] = json!(["conformance.test/hold"]);
     t.post(&path, &body).await.created();
     t.delete(&format!("/api/v1/namespaces/{name}"))
@@ -61,7 +61,7 @@ pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
         (found["status"]["phase"] == "Terminating").then_some(())
     })
     .await;
-    t.post(&path, &small("b"))
+    t.post(&path, &small_widget("b"))
         .await
         .refused(403, "Forbidden")
         .saying(&format!(

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, small};
+use crate::bench::{Bench, config_map, small_widget};
 
 /// A request for a kind that nobody defined is refused with 404, without naming an object.
 pub(crate) async fn an_unknown_kind_is_not_found(t: &Bench) {
@@ -35,7 +35,7 @@ pub(crate) async fn an_unknown_verb_is_not_allowed(t: &Bench) {
 
 /// A request with a body over 3 MiB is refused, and the client can go on with other requests.
 pub(crate) async fn a_body_that_is_too_large_is_refused(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["spec"]["free"] = json!({ "x": "y".repeat(3 * 1024 * 1024) });
     t.post(&t.widgets(), &body)
         .await

@@ -4,7 +4,7 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 use zen_fabric::testing::cluster::{RealCluster, User};
 
-use crate::bench::{Bench, Finisher};
+use crate::bench::{Bench, NamespaceCleaner};
 
 /// Returns a real API server, which runs until this process ends. If it can't be started, only the first test case
 /// tries, and every case reports why.
@@ -31,7 +31,7 @@ pub(crate) async fn minor_version() -> u32 {
 
 pub(crate) async fn bench() -> Bench {
     let client = cluster().await.client(&User::admin()).unwrap();
-    Bench::new(client, Finisher::Test).await
+    Bench::new(client, NamespaceCleaner::Test).await
 }
 
 crate::cases::every_case!(ignore = "needs kube-apiserver: make test-all");

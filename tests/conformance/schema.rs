@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, UNCHECKED, config_map, small, widget};
+use crate::bench::{Bench, UNCHECKED, config_map, small_widget, widget};
 
 /// The API server fills in the default values of a custom resource's schema, also within list items, but not where
 /// the parent object is absent.
@@ -79,12 +79,12 @@ pub(crate) async fn strict_refuses_unknown_fields(t: &Bench) {
 /// With `fieldValidation=Strict`, the API server also finds unknown fields beside `spec` and in the metadata.
 pub(crate) async fn strict_looks_everywhere(t: &Bench) {
     let path = format!("{}?fieldValidation=Strict", t.widgets());
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["extra"] = 1.into();
     t.post(&path, &body)
         .await
         .bad_request("unknown field \"extra\"");
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["metadata"]["nickname"] = "b".into();
     t.post(&path, &body)
         .await
@@ -118,7 +118,7 @@ pub(crate) async fn strict_holds_for_updates_and_patches(t: &Bench) {
 /// A value of `fieldValidation` other than `Ignore`, `Warn` and `Strict` is refused.
 pub(crate) async fn unknown_field_validation_is_refused(t: &Bench) {
     let path = format!("{}?fieldValidation=Maybe", t.widgets());
-    t.post(&path, &small("a"))
+    t.post(&path, &small_widget("a"))
         .await
         .invalid("fieldValidation: Unsupported value: \"Maybe\"");
 }

@@ -29,11 +29,11 @@ fn follower() -> Value {
 }
 
 /// Waits until the condition `Ready` of the Ingestor at `path` has this reason, and returns its message.
-async fn ready(t: &Bench, path: &str, reason: &str) -> String {
+async fn wait_for_ready_reason(t: &Bench, path: &str, reason: &str) -> String {
     t.eventually("the condition says so", async || {
         let ingestor = t.get(path).await.ok();
         let conditions = ingestor["status"]["conditions"].as_array()?;
-        let ready = conditions.iter().find(|one| one["type"] == "Ready")?;
+        let ready = conditions.iter().find(|item| item["type"] == "Ready")?;
         (ready["reason"] == reason).then(|| text(&ready["message"]))
     })
     .await
@@ -49,10 +49,10 @@ async fn condition_grants_missing_right() {
     t.post(&t.zen("ingestors"), &follower()).await.created();
 
     let path = format!("{}/follower", t.zen("ingestors"));
-    let grant = ready(t, &path, "Forbidden").await;
+    let grant = wait_for_ready_reason(t, &path, "Forbidden").await;
     assert!(grant.starts_with(&format!("# {}/zen-source may not list", t.namespace)));
     apply(t, &grant, None).await;
-    ready(t, &path, "AsExpected").await;
+    wait_for_ready_reason(t, &path, "AsExpected").await;
     t.eventually("the source has begun", async || {
         let ingestor = t.get(&path).await.ok();
         ingestor["status"]["source"]["version"].as_str().map(drop)
@@ -72,10 +72,10 @@ async fn condition_grants_missing_right() {
     t.eventually("both are observed, and nothing else", async || {
         let all = t.get(&t.zen("observations")).await.ok();
         let all = all["items"].as_array()?.iter();
-        let ours = all.filter(|one| one["spec"]["source"] == "follower");
-        let ids = ours.map(|one| {
-            assert_eq!(one["spec"]["details"]["kind"], "ConfigMap");
-            text(&one["metadata"]["annotations"]["zen.io/event-id"])
+        let ours = all.filter(|item| item["spec"]["source"] == "follower");
+        let ids = ours.map(|item| {
+            assert_eq!(item["spec"]["details"]["kind"], "ConfigMap");
+            text(&item["metadata"]["annotations"]["zen.io/event-id"])
         });
         (ids.collect::<BTreeSet<_>>() == expected).then_some(())
     })

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, Patch, UNCHECKED, small, unique, version};
+use crate::bench::{Bench, Patch, UNCHECKED, small_widget, unique, version};
 
 /// The API server ignores the status in the body when an object is created.
 pub(crate) async fn is_not_created_with_the_object(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["status"] = json!({ "phase": "Done" });
     let made = t.post(&t.widgets(), &body).await.created();
     assert_eq!(made.get("status"), None);

@@ -13,7 +13,7 @@ use zen_fabric::{
     ops::{tasks::Tasks, time::SystemClock},
 };
 
-use crate::bench::{Bench, Finisher, PATIENCE};
+use crate::bench::{Bench, NamespaceCleaner, PATIENCE};
 
 pub(crate) async fn start(folder: &TempDir, tasks: &Tasks) -> Handle {
     let options = Options {
@@ -39,14 +39,14 @@ async fn bench() -> Bench {
     let folder = tempfile::tempdir().unwrap();
     let before = Tasks::new();
     let handle = start(&folder, &before).await;
-    Bench::new(handle.client(), Finisher::Server).await;
+    Bench::new(handle.client(), NamespaceCleaner::Server).await;
     drop(handle);
     before.stop(PATIENCE).await.unwrap();
 
     let handle = start(&folder, &Tasks::new()).await;
     let client = Client::try_from(config(&handle).await).unwrap();
-    let mut bench = Bench::new(client, Finisher::Server).await;
-    bench.kept = Some(Box::new((handle, folder)));
+    let mut bench = Bench::new(client, NamespaceCleaner::Server).await;
+    bench.keep_alive = Some(Box::new((handle, folder)));
     bench
 }
 
@@ -61,7 +61,7 @@ async fn without_the_token_everything_is_unauthorized() {
         let mut config = config(&handle).await;
         config.auth_info.token = token.map(|token| token.to_owned().into());
         let client = Client::try_from(config).unwrap();
-        let t = Bench::in_namespace(client, "default", Finisher::Server);
+        let t = Bench::in_namespace(client, "default", NamespaceCleaner::Server);
         for path in ["/api/v1/namespaces", "/apis", "/nothing/here"] {
             t.get(path)
                 .await

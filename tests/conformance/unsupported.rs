@@ -5,7 +5,7 @@ use http::Method;
 use serde_json::json;
 
 use crate::{
-    bench::{DEFINITIONS, GADGET, from_yaml, small},
+    bench::{DEFINITIONS, GADGET, from_yaml, small_widget},
     embedded::bench,
 };
 
@@ -21,7 +21,7 @@ async fn server_side_apply_is_415() {
         format!("{}/a", t.core("configmaps")),
     ] {
         let asked = format!("{path}?fieldManager=me&force=true");
-        t.send_as(Method::PATCH, &asked, content_type, small("a"))
+        t.send_as(Method::PATCH, &asked, content_type, small_widget("a"))
             .await
             .refused(415, "UnsupportedMediaType")
             .saying(

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, small, version, widget};
+use crate::bench::{Bench, config_map, small_widget, version, widget};
 
 /// Replacing an object raises its resource version, and its generation if the spec has changed.
 pub(crate) async fn raises_version_and_generation(t: &Bench) {
@@ -92,7 +92,7 @@ pub(crate) async fn of_another_uid_conflicts(t: &Bench) {
 
 /// Replacing an object that doesn't exist is refused with 404.
 pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["metadata"]["resourceVersion"] = "1".into();
     t.put(&t.widget("a"), &body)
         .await

@@ -28,7 +28,7 @@ fn definition(is_atomic: bool) -> Value {
 }
 
 /// Returns the number of fields of `spec` for which the API server remembers who wrote them.
-fn remembered(object: &Value) -> usize {
+fn managed_spec_fields(object: &Value) -> usize {
     let managers = object["metadata"]["managedFields"].as_array().unwrap();
     let fields = managers
         .iter()
@@ -49,7 +49,7 @@ async fn replace(t: &Bench, path: &str, is_atomic: bool) {
     let spec = json!({ "spec": definition(is_atomic)["spec"] });
     t.merge(&name, &spec).await.ok();
     t.eventually("the definition is in force", async || {
-        let is_there = remembered(&create(t, path).await) == 0;
+        let is_there = managed_spec_fields(&create(t, path).await) == 0;
         (is_there == is_atomic).then_some(())
     })
     .await;
@@ -57,7 +57,7 @@ async fn replace(t: &Bench, path: &str, is_atomic: bool) {
 
 /// Writes an Observation in each way that users and cores do: its status, its count, and both by `kubectl apply
 /// --server-side`.
-async fn is_written(t: &Bench, path: &str, made: &Value) {
+async fn assert_writable(t: &Bench, path: &str, made: &Value) {
     let name = name_of(made);
     let path = format!("{path}/{name}");
     let processed = json!({ "status": { "processed": true } });
@@ -90,15 +90,15 @@ async fn observations_outlive_an_upgrade_and_a_rollback() {
     t.install(&definition(false)).await;
     let path = format!("/apis/{GROUP}/v1/namespaces/{}/observations", t.namespace);
     let old = create(&t, &path).await;
-    assert!(remembered(&old) > 5, "{old}");
+    assert!(managed_spec_fields(&old) > 5, "{old}");
     replace(&t, &path, true).await;
     let new = create(&t, &path).await;
-    is_written(&t, &path, &old).await;
-    is_written(&t, &path, &new).await;
+    assert_writable(&t, &path, &old).await;
+    assert_writable(&t, &path, &new).await;
     replace(&t, &path, false).await;
     for object in [&old, &new] {
         let name = name_of(object);
         let now = t.get(&format!("{path}/{name}")).await.ok();
-        is_written(&t, &path, &now).await;
+        assert_writable(&t, &path, &now).await;
     }
 }

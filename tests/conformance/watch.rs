@@ -8,7 +8,9 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, PATIENCE, Refusal, Watch, small, text, unique, version, widgets_in};
+use crate::bench::{
+    Bench, PATIENCE, Refusal, Watch, small_widget, text, unique, version, widgets_in,
+};
 
 async fn list_version(t: &Bench) -> u64 {
     version(&t.get(&t.widgets()).await.ok())
@@ -97,7 +99,7 @@ pub(crate) async fn of_one_name(t: &Bench) {
 /// removed.
 pub(crate) async fn shows_deletion_by_finalizer(t: &Bench) {
     let mut watch = watch_from_now(t, "").await;
-    crate::delete::make_held(t).await;
+    crate::delete::make_with_finalizer(t).await;
     t.delete(&t.widget("a")).await.ok();
     let none = json!({ "metadata": { "finalizers": null } });
     t.merge(&t.widget("a"), &none).await.ok();
@@ -146,7 +148,8 @@ pub(crate) async fn from_a_bad_version_is_refused(t: &Bench) {
     assert!(answer.text.contains("abc"), "{answer}");
 }
 
-/// A watch from a resource version that doesn't exist yet shows no earlier changes and no error, and ends at its timeout.
+/// A watch from a resource version that doesn't exist yet shows no earlier changes and no error. It ends at its
+/// timeout.
 pub(crate) async fn from_a_version_still_to_come_shows_nothing_before_it(t: &Bench) {
     let to_come = list_version(t).await + 1_000_000;
     let query = format!("&resourceVersion={to_come}&timeoutSeconds=2");
@@ -183,7 +186,7 @@ pub(crate) async fn spans_namespaces(t: &Bench) {
     let query = format!("&resourceVersion={start}&{selector}");
     let mut watch = t.watch(all, &query).await;
     for namespace in [&t.namespace, &other] {
-        let mut body = small("a");
+        let mut body = small_widget("a");
         body["metadata"]["labels"] = json!({ "mark": mark });
         let path = widgets_in(namespace);
         t.post(&path, &body).await.created();

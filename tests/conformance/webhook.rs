@@ -29,7 +29,7 @@ use zen_fabric::{
 
 use crate::{
     bench::{Bench, PATIENCE, name_of, names},
-    identities::{install_with_roles, open_secrets},
+    identities::{grant_secrets, install_with_roles},
 };
 
 const BODY: &str = r#"{"repository":{"full_name":"org/repo"}}"#;
@@ -145,7 +145,7 @@ async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
     let t = &install_with_roles(&cluster).await;
     create_ingestor(t).await;
-    open_secrets(t).await;
+    grant_secrets(t).await;
     let count = "count/observations.zen.watcher.io";
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": { "name": "few" },
@@ -195,7 +195,7 @@ async fn works_with_shipped_roles() {
     t.until("the condition names the missing right", holds)
         .await;
 
-    open_secrets(t).await;
+    grant_secrets(t).await;
     t.until("the event is accepted", async || {
         fabric.send(&t.namespace, "d-1").await == StatusCode::ACCEPTED
     })

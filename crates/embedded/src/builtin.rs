@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::{
     definition,
     jsonpath::JsonPath,
-    kind::{BuiltIn, Column, Kind, Source, Traits},
+    kind::{BuiltIn, Column, ColumnSource, Kind, Traits},
     schema::Schema,
     value::ValueExt as _,
 };
@@ -52,8 +52,8 @@ pub(super) fn kinds() -> Vec<Kind> {
 pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
     BUILT_IN_KINDS
         .iter()
-        .find(|entry| entry.built_in == built_in)
-        .map_or(Value::Null, |entry| (entry.raw_schema)())
+        .find(|kind| kind.built_in == built_in)
+        .map_or(Value::Null, |kind| (kind.raw_schema)())
 }
 
 impl BuiltInKind {
@@ -103,7 +103,7 @@ impl BuiltInKind {
             status: has_status,
             storage_version: "v1".to_owned(),
             shelf: resource.into(),
-            schema: Schema::generated(&(self.raw_schema)()),
+            schema: Schema::parse_generated(&(self.raw_schema)()),
             traits: Traits::BuiltIn(self.built_in),
             columns: columns(self.built_in),
             selectable: Vec::new(),
@@ -148,15 +148,15 @@ pub(super) fn name_column() -> Column {
     Column {
         format: "name".to_owned(),
         description: "Name must be unique within a namespace.".to_owned(),
-        ..column("Name", "string", Source::Name)
+        ..column("Name", "string", ColumnSource::Name)
     }
 }
 
 pub(super) fn age_column() -> Column {
-    column("Age", "string", Source::Age)
+    column("Age", "string", ColumnSource::Age)
 }
 
-fn column(name: &str, type_: &str, source: Source) -> Column {
+fn column(name: &str, type_: &str, source: ColumnSource) -> Column {
     Column {
         name: name.to_owned(),
         type_: type_.to_owned(),
@@ -168,17 +168,24 @@ fn column(name: &str, type_: &str, source: Source) -> Column {
 }
 
 fn path_column(name: &str, path: &str) -> Column {
-    column(name, "string", Source::Path(JsonPath::fields(path)))
+    column(
+        name,
+        "string",
+        ColumnSource::Path(JsonPath::from_fields(path)),
+    )
 }
 
-fn wide(mut column: Column) -> Column {
+fn wide_only(mut column: Column) -> Column {
     column.priority = 1;
     column
 }
 
 fn count_column(name: &str, paths: &[&str]) -> Column {
-    let paths = paths.iter().map(|path| JsonPath::fields(path)).collect();
-    column(name, "string", Source::Count(paths))
+    let paths = paths
+        .iter()
+        .map(|path| JsonPath::from_fields(path))
+        .collect();
+    column(name, "string", ColumnSource::Count(paths))
 }
 
 fn created_column() -> Column {
@@ -187,19 +194,20 @@ fn created_column() -> Column {
 
 /// Returns the columns of `kubectl get crd`.
 fn definition_columns() -> Vec<Column> {
-    let computed = |name: &str, type_: &str, value| column(name, type_, Source::Computed(value));
+    let computed =
+        |name: &str, type_: &str, value| column(name, type_, ColumnSource::Computed(value));
     vec![
         name_column(),
         path_column("Scope", ".spec.scope"),
         computed("Versions", "string", served_versions),
         created_column(),
-        wide(path_column("Group", ".spec.group")),
-        wide(path_column("Kind", ".spec.names.kind")),
-        wide(computed("ShortNames", "string", |definition| {
+        wide_only(path_column("Group", ".spec.group")),
+        wide_only(path_column("Kind", ".spec.names.kind")),
+        wide_only(computed("ShortNames", "string", |definition| {
             let names = definition.field("spec").field("names");
             names.texts("shortNames").join(",").into()
         })),
-        wide(computed("Established", "boolean", |definition| {
+        wide_only(computed("Established", "boolean", |definition| {
             definition::is_established(definition).into()
         })),
     ]
@@ -221,15 +229,22 @@ fn served_versions(definition: &Value) -> Value {
 
 /// Returns a column that shows the reference to another object at `path` as `kind/name`.
 fn reference_column(name: &str, path: &str) -> Column {
-    column(name, "string", Source::Reference(JsonPath::fields(path)))
+    column(
+        name,
+        "string",
+        ColumnSource::Reference(JsonPath::from_fields(path)),
+    )
 }
 
 /// Returns the columns of `kubectl get events`, for both kinds of Event. The field paths are those of the core
 /// group, in whose form Events are stored.
 fn event_columns() -> Vec<Column> {
     let since = |name: &str, paths: &[&str]| {
-        let paths = paths.iter().map(|path| JsonPath::fields(path)).collect();
-        column(name, "string", Source::Since(paths))
+        let paths = paths
+            .iter()
+            .map(|path| JsonPath::from_fields(path))
+            .collect();
+        column(name, "string", ColumnSource::Since(paths))
     };
     let last_seen = [
         ".series.lastObservedTime",
@@ -242,10 +257,10 @@ fn event_columns() -> Vec<Column> {
         path_column("Type", ".type"),
         path_column("Reason", ".reason"),
         reference_column("Object", ".involvedObject"),
-        wide(path_column("Source", ".source.component")),
+        wide_only(path_column("Source", ".source.component")),
         path_column("Message", ".message"),
-        wide(since("First Seen", &[".firstTimestamp", ".eventTime"])),
-        wide(path_column("Count", ".count")),
-        wide(name_column()),
+        wide_only(since("First Seen", &[".firstTimestamp", ".eventTime"])),
+        wide_only(path_column("Count", ".count")),
+        wide_only(name_column()),
     ]
 }

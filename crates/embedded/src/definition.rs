@@ -6,11 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Value, json};
 
-pub(super) use self::status::{conflicting_name, is_established, terminating, write_status};
+pub(super) use self::status::{conflicting_name, is_established, set_terminating, write_status};
 use super::{
     builtin, discovery,
     jsonpath::JsonPath,
-    kind::{Column, Kind, Source, Traits},
+    kind::{Column, ColumnSource, Kind, Traits},
     names,
     refusal::FieldError,
     schema::Schema,
@@ -18,7 +18,7 @@ use super::{
 };
 
 /// Finalizer that keeps a deleted CRD until all of its custom objects are gone.
-pub(super) const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
+pub(super) const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
 /// Adds the defaults that a CRD may leave out: the conversion strategy and some of the names.
 pub(super) fn fill_defaults(definition: &mut Value) {
@@ -44,7 +44,7 @@ pub(super) fn fill_defaults(definition: &mut Value) {
 /// Returns the warnings for a CRD: formats in its schemas that API servers don't check.
 pub(super) fn warnings(definition: &Value) -> Vec<String> {
     /// Formats that API servers check in a CRD's schemas (their `supportedFormats`), by their normalized names.
-    const KNOWN: [&str; 26] = [
+    const KNOWN_FORMATS: [&str; 26] = [
         "bsonobjectid",
         "byte",
         "cidr",
@@ -79,7 +79,7 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
             Value::Object(fields) => {
                 let format = node.text("format");
                 let normalized = format.replace('-', "");
-                if !normalized.is_empty() && !KNOWN.contains(&normalized.as_str()) {
+                if !normalized.is_empty() && !KNOWN_FORMATS.contains(&normalized.as_str()) {
                     unknown.insert(format);
                 }
                 for (name, child) in fields {
@@ -100,7 +100,7 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
 }
 
 /// Returns the name under which the store keeps all objects of the resource that a CRD defines: `plural.group`.
-pub(super) fn shelf(definition: &Value) -> Option<Arc<str>> {
+pub(super) fn resource_name(definition: &Value) -> Option<Arc<str>> {
     let spec = definition.get("spec")?;
     let plural = spec.get("names")?.get("plural")?.as_str()?;
     let group = spec.get("group")?.as_str()?;
@@ -111,12 +111,12 @@ pub(super) fn shelf(definition: &Value) -> Option<Arc<str>> {
 ///
 /// # Errors
 /// The CRD is invalid. Each error has the path of a wrong field.
-pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<FieldError>> {
+pub(super) fn defined_kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<FieldError>> {
     let mut errors = check_names(definition);
     let spec = definition.field("spec");
     let versions = spec.items("versions");
     let storage_versions = storage_versions(spec);
-    let [storage] = storage_versions.as_slice() else {
+    let [storage_version] = storage_versions.as_slice() else {
         errors.push(FieldError::invalid(
             "spec.versions",
             &json!(versions.len()),
@@ -131,9 +131,9 @@ pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<Fie
         errors.push(FieldError::not_supported(path, strategy, &allowed));
     }
     let mut kinds = Vec::new();
-    for (at, version) in versions.iter().enumerate() {
-        let path = format!("spec.versions[{at}]");
-        match version_kind(spec, version, storage, &path, epoch) {
+    for (index, version) in versions.iter().enumerate() {
+        let path = format!("spec.versions[{index}]");
+        match version_kind(spec, version, storage_version, &path, epoch) {
             Ok(kind) if version.is_true("served") => kinds.push(kind),
             Ok(_) => {}
             Err(version_errors) => errors.extend(version_errors),
@@ -142,9 +142,9 @@ pub(super) fn kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>, Vec<Fie
     // Versions that share a schema report the same faults, so keep each fault once.
     let mut seen = Vec::new();
     errors.retain(|error| {
-        let new = !seen.contains(error);
+        let is_new = !seen.contains(error);
         seen.push(error.clone());
-        new
+        is_new
     });
     if errors.is_empty() {
         Ok(kinds)
@@ -183,10 +183,10 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
         let why = "must be spec.names.plural+\".\"+spec.group";
         errors.push(FieldError::invalid_text("metadata.name", name, why));
     }
-    if let Some(why) = names::dns_label(plural) {
+    if let Some(why) = names::dns_label_error(plural) {
         errors.push(FieldError::invalid_text("spec.names.plural", plural, why));
     }
-    if !group.contains('.') || names::dns_subdomain(group).is_some() {
+    if !group.contains('.') || names::dns_subdomain_error(group).is_some() {
         let why = "should be a domain with at least one dot";
         errors.push(FieldError::invalid_text("spec.group", group, why));
     }
@@ -202,13 +202,13 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
 /// Refuses a CRD in an API group of Kubernetes itself if the approval annotation is missing. Such a group may have
 /// been chosen by mistake.
 fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
-    let protected = ["k8s.io", "kubernetes.io"]
+    let is_protected = ["k8s.io", "kubernetes.io"]
         .iter()
         .any(|domain| group == *domain || group.ends_with(&format!(".{domain}")));
-    let approved = definition
+    let is_approved = definition
         .pointer("/metadata/annotations/api-approved.kubernetes.io")
         .is_some();
-    (protected && !approved).then(|| {
+    (is_protected && !is_approved).then(|| {
         FieldError::required(
             "metadata.annotations[api-approved.kubernetes.io]",
             "protected groups must have approval annotation \"api-approved.kubernetes.io\", see https://github.com/kubernetes/enhancements/pull/1111",
@@ -220,7 +220,7 @@ fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
 fn version_kind(
     spec: &Value,
     version: &Value,
-    storage: &str,
+    storage_version: &str,
     path: &str,
     epoch: u64,
 ) -> Result<Kind, Vec<FieldError>> {
@@ -238,7 +238,7 @@ fn version_kind(
         categories: names.texts("categories"),
         namespaced: spec.text("scope") == "Namespaced",
         status: version.pointer("/subresources/status").is_some(),
-        storage_version: storage.to_owned(),
+        storage_version: storage_version.to_owned(),
         traits: Traits::Custom,
         columns: columns(version, path)?,
         selectable: selectable_fields(version, &schema, path)?,
@@ -255,8 +255,8 @@ fn successor_version<'v>(spec: &'v Value, name: &str) -> Option<&'v str> {
         .iter()
         .filter(|version| version.is_true("served") && !version.is_true("deprecated"))
         .map(|version| version.text("name"))
-        .filter(|newer| discovery::priority(newer) > discovery::priority(name))
-        .max_by_key(|newer| discovery::priority(newer))
+        .filter(|newer| discovery::version_priority(newer) > discovery::version_priority(name))
+        .max_by_key(|newer| discovery::version_priority(newer))
 }
 
 fn deprecation_warning(spec: &Value, version: &Value) -> Option<String> {
@@ -312,7 +312,7 @@ fn columns(version: &Value, path: &str) -> Result<Vec<Column>, Vec<FieldError>> 
             format: column.text("format").to_owned(),
             description: column.text("description").to_owned(),
             priority: column.field("priority").as_i64().unwrap_or(0),
-            source: Source::Path(source),
+            source: ColumnSource::Path(source),
         });
     }
     Ok(columns)

@@ -27,32 +27,35 @@ pub(super) fn version() -> Value {
     })
 }
 
-pub(super) fn document(registry: &Registry, which: &Discovery) -> Result<Value, Refusal> {
-    match which {
+pub(super) fn document(registry: &Registry, request: &Discovery) -> Result<Value, Refusal> {
+    match request {
         Discovery::Core => Ok(json!({
             "kind": "APIVersions",
             "versions": ["v1"],
             "serverAddressByClientCIDRs": [],
         })),
         Discovery::Groups => {
-            let describe = |(name, versions): (&str, Vec<&str>)| group(name, &versions);
-            let groups: Vec<Value> = groups(registry).into_iter().map(describe).collect();
+            let describe = |(name, versions): (&str, Vec<&str>)| group_document(name, &versions);
+            let groups: Vec<Value> = versions_by_group(registry)
+                .into_iter()
+                .map(describe)
+                .collect();
             Ok(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
         Discovery::Group(name) => {
-            let versions = groups(registry).remove(name.as_str());
-            let mut document = group(name, &versions.ok_or_else(Refusal::no_page)?);
+            let versions = versions_by_group(registry).remove(name.as_str());
+            let mut document = group_document(name, &versions.ok_or_else(Refusal::no_page)?);
             document.set("kind", "APIGroup");
             document.set("apiVersion", "v1");
             Ok(document)
         }
-        Discovery::Version(group, version) => resources(registry, group, version),
-        Discovery::Aggregated { core } => Ok(aggregated(registry, *core)),
+        Discovery::Version(group, version) => resource_list(registry, group, version),
+        Discovery::Aggregated { core } => Ok(aggregated_document(registry, *core)),
     }
 }
 
 /// Returns the versions of each named group, the preferred one first.
-fn groups(registry: &Registry) -> BTreeMap<&str, Vec<&str>> {
+fn versions_by_group(registry: &Registry) -> BTreeMap<&str, Vec<&str>> {
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for kind in registry.iter().filter(|kind| !kind.group.is_empty()) {
         let versions = groups.entry(&kind.group).or_default();
@@ -61,14 +64,14 @@ fn groups(registry: &Registry) -> BTreeMap<&str, Vec<&str>> {
         }
     }
     for versions in groups.values_mut() {
-        versions.sort_by_key(|version| Reverse(priority(version)));
+        versions.sort_by_key(|version| Reverse(version_priority(version)));
     }
     groups
 }
 
 /// Ranks a version as `k8s.io/apimachinery/pkg/version` does: stable before beta before alpha, the
 /// higher number first, everything else last.
-pub(super) fn priority(version: &str) -> (u8, u64, u64) {
+pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
     let parse = || -> Option<(u8, u64, u64)> {
         let numbers = version.strip_prefix('v')?;
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -83,7 +86,7 @@ pub(super) fn priority(version: &str) -> (u8, u64, u64) {
     parse().unwrap_or((0, 0, 0))
 }
 
-fn group(name: &str, versions: &[&str]) -> Value {
+fn group_document(name: &str, versions: &[&str]) -> Value {
     let versions: Vec<Value> = versions
         .iter()
         .map(|version| json!({"groupVersion": format!("{name}/{version}"), "version": version}))
@@ -107,7 +110,7 @@ fn add_aliases(entry: &mut Value, kind: &Kind) {
     }
 }
 
-fn resources(registry: &Registry, group: &str, version: &str) -> Result<Value, Refusal> {
+fn resource_list(registry: &Registry, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut resources = Vec::new();
     for kind in registry.kinds_in(group, version) {
         let mut resource = json!({
@@ -145,11 +148,11 @@ fn resources(registry: &Registry, group: &str, version: &str) -> Result<Value, R
     }))
 }
 
-fn aggregated(registry: &Registry, core: bool) -> Value {
+fn aggregated_document(registry: &Registry, core: bool) -> Value {
     let groups = if core {
         BTreeMap::from([("", vec!["v1"])])
     } else {
-        groups(registry)
+        versions_by_group(registry)
     };
     let mut items = Vec::new();
     for (group, versions) in groups {

@@ -75,17 +75,17 @@ pub enum Fault {
 }
 
 #[derive(Debug)]
-struct Planned {
+struct Plan {
     on: On,
     fault: Fault,
-    left: usize,
+    remaining: usize,
 }
 
 /// Makes chosen API requests fail, for tests. Clones share the list of planned failures.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    planned: Arc<Mutex<Vec<Planned>>>,
-    active: Arc<AtomicUsize>,
+    plans: Arc<Mutex<Vec<Plan>>>,
+    plan_count: Arc<AtomicUsize>,
 }
 
 impl On {
@@ -127,43 +127,43 @@ impl Faults {
         if count == 0 {
             return;
         }
-        let mut planned = self.planned.lock();
-        planned.push(Planned {
+        let mut plans = self.plans.lock();
+        plans.push(Plan {
             on,
             fault,
-            left: count,
+            remaining: count,
         });
-        self.active.store(planned.len(), Ordering::Release);
+        self.plan_count.store(plans.len(), Ordering::Release);
     }
 
     /// Cancels all planned failures of API requests.
     pub fn clear(&self) {
-        let mut planned = self.planned.lock();
-        planned.clear();
-        self.active.store(0, Ordering::Release);
+        let mut plans = self.plans.lock();
+        plans.clear();
+        self.plan_count.store(0, Ordering::Release);
     }
 
     /// Returns how many of the planned failures haven't happened yet.
     #[must_use]
     pub fn pending(&self) -> usize {
-        let planned = self.planned.lock();
-        planned.iter().map(|one| one.left).sum()
+        let plans = self.plans.lock();
+        plans.iter().map(|plan| plan.remaining).sum()
     }
 
     /// Returns the oldest planned fault that matches a request, and counts it as used.
     pub(super) fn take(&self, verb: Verb, resource: &str, name: &str) -> Option<Fault> {
-        if self.active.load(Ordering::Acquire) == 0 {
+        if self.plan_count.load(Ordering::Acquire) == 0 {
             return None;
         }
-        let mut planned = self.planned.lock();
-        let met = planned
+        let mut plans = self.plans.lock();
+        let matched = plans
             .iter_mut()
-            .find(|one| one.on.matches(verb, resource, name))?;
-        met.left = met.left.saturating_sub(1);
-        let fault = met.fault;
-        planned.retain(|one| one.left > 0);
-        self.active.store(planned.len(), Ordering::Release);
-        drop(planned);
+            .find(|plan| plan.on.matches(verb, resource, name))?;
+        matched.remaining = matched.remaining.saturating_sub(1);
+        let fault = matched.fault;
+        plans.retain(|plan| plan.remaining > 0);
+        self.plan_count.store(plans.len(), Ordering::Release);
+        drop(plans);
         Some(fault)
     }
 }

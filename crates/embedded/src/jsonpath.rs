@@ -15,7 +15,7 @@ enum Step {
     All,
     Filter {
         path: JsonPath,
-        equal: bool,
+        is_equal: bool,
         value: Value,
     },
 }
@@ -36,14 +36,14 @@ impl JsonPath {
 
     /// Builds a path of plain fields from text such as `.spec.a`, which must be well-formed.
     #[must_use]
-    pub(super) fn fields(text: &str) -> Self {
+    pub(super) fn from_fields(text: &str) -> Self {
         let names = text.split('.').filter(|name| !name.is_empty());
         Self(names.map(|name| Step::Field(name.to_owned())).collect())
     }
 
     /// Returns all values in `root` at this `JSONPath`.
     #[must_use]
-    pub(super) fn find<'v>(&self, root: &'v Value) -> Vec<&'v Value> {
+    pub(super) fn find_all<'v>(&self, root: &'v Value) -> Vec<&'v Value> {
         self.0.iter().fold(vec![root], |values, step| {
             values
                 .into_iter()
@@ -55,7 +55,7 @@ impl JsonPath {
     /// Returns the first value in `root` at this `JSONPath`.
     #[must_use]
     pub(super) fn first<'v>(&self, root: &'v Value) -> Option<&'v Value> {
-        self.find(root).into_iter().next()
+        self.find_all(root).into_iter().next()
     }
 }
 
@@ -77,8 +77,12 @@ impl Step {
                 Value::Object(map) => map.values().collect(),
                 Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
             },
-            Self::Filter { path, equal, value } => {
-                let holds = |actual: &Value| (actual == value) == *equal;
+            Self::Filter {
+                path,
+                is_equal,
+                value,
+            } => {
+                let holds = |actual: &Value| (actual == value) == *is_equal;
                 let passes = |item: &&Value| path.first(item).is_some_and(holds);
                 items.iter().filter(passes).collect()
             }
@@ -151,16 +155,16 @@ fn parse_bracketed(inside: &str) -> Result<Step, &'static str> {
     if let Some(name) = unquote(inside) {
         return Ok(Step::Field(name));
     }
-    if let Ok(at) = inside.parse() {
-        return Ok(Step::Index(at));
+    if let Ok(index) = inside.parse() {
+        return Ok(Step::Index(index));
     }
     let condition = inside
         .strip_prefix("?(")
         .and_then(|inside| inside.strip_suffix(')'))
         .ok_or("neither index nor filter in brackets")?;
-    let equal = condition.contains("==");
+    let is_equal = condition.contains("==");
     let (left, right) = condition
-        .split_once(if equal { "==" } else { "!=" })
+        .split_once(if is_equal { "==" } else { "!=" })
         .ok_or("a filter without == or !=")?;
     let path = left
         .trim()
@@ -173,7 +177,7 @@ fn parse_bracketed(inside: &str) -> Result<Step, &'static str> {
         .ok_or("a filter that compares with neither text nor number")?;
     Ok(Step::Filter {
         path: JsonPath(parse_steps(path)?),
-        equal,
+        is_equal,
         value,
     })
 }
@@ -211,7 +215,7 @@ mod tests {
             ),
             (".spec.missing.deeper", json!([])),
         ] {
-            let values = JsonPath::parse(path).unwrap().find(&object);
+            let values = JsonPath::parse(path).unwrap().find_all(&object);
             assert_eq!(json!(values), expected, "{path}");
         }
     }

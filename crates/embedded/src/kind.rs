@@ -98,12 +98,12 @@ pub(super) struct Column {
     pub description: String,
     /// 0 if the column is always shown, 1 if only with `-o wide`.
     pub priority: i64,
-    pub source: Source,
+    pub source: ColumnSource,
 }
 
 /// Source of the value of a column in `kubectl get`.
 #[derive(Clone, Debug)]
-pub(super) enum Source {
+pub(super) enum ColumnSource {
     Name,
     /// The time since the object was created.
     Age,

@@ -119,7 +119,7 @@ pub struct Server;
 pub struct Handle {
     api: Arc<Api>,
     /// The server's address, certificate and token; `None`: it doesn't listen, and only this process can call it.
-    reach: Option<Arc<server::Endpoint>>,
+    endpoint: Option<Arc<server::Endpoint>>,
 }
 
 impl Server {
@@ -131,16 +131,16 @@ impl Server {
         let api = match &options.data_dir {
             Some(folder) => {
                 let mut store = Store::new(Limits::default());
-                let opened = log::Opened::open(folder, &mut store)?;
-                resume(store, opened, options.clock, tasks)?
+                let opened = log::LogFile::open(folder, &mut store)?;
+                start_with_log(store, opened, options.clock, tasks)?
             }
             None => Self::in_memory(options.clock, tasks).api,
         };
         let identity = tls::Identity::load_or_make(options.data_dir.as_deref())?;
-        let reach = server::start(options.bind, identity, &api, tasks).await?;
+        let endpoint = server::start(options.bind, identity, &api, tasks).await?;
         Ok(Handle {
             api,
-            reach: Some(Arc::new(reach)),
+            endpoint: Some(Arc::new(endpoint)),
         })
     }
 
@@ -175,10 +175,10 @@ impl Server {
         tasks: &Tasks,
     ) -> Result<Handle, Error> {
         let mut store = Store::new(Limits::default());
-        let opened = log::Opened::on(disk, Path::new("disk"), settings, &mut store)?;
+        let log_file = log::LogFile::open_on(disk, Path::new("disk"), settings, &mut store)?;
         Ok(Handle {
-            api: resume(store, opened, clock, tasks)?,
-            reach: None,
+            api: start_with_log(store, log_file, clock, tasks)?,
+            endpoint: None,
         })
     }
 }
@@ -198,14 +198,14 @@ fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Ha
     store.opened(&request_time(&*clock), store.revision());
     Handle {
         api: Api::new(store, clock, entropy, None, tasks.token()),
-        reach: None,
+        endpoint: None,
     }
 }
 
 /// Starts an API server with an object store that was read from disk.
-fn resume(
+fn start_with_log(
     mut store: Store,
-    (mut opened, revision): (log::Opened, u64),
+    (mut log_file, revision): (log::LogFile, u64),
     clock: Arc<dyn Clock>,
     tasks: &Tasks,
 ) -> Result<Arc<Api>, Error> {
@@ -213,11 +213,11 @@ fn resume(
     store.prepare(&request_time(&*clock));
     let changes = store.take_changes();
     if !changes.is_empty() {
-        opened.write(&changes)?;
+        log_file.write(&changes)?;
     }
     let log = Some(Arc::default());
     let api = Api::new(store, clock, Box::new(rand::random), log, tasks.token());
-    api.run_log(opened, tasks).map_err(Error::Thread)?;
+    api.run_log(log_file, tasks).map_err(Error::Thread)?;
     Ok(api)
 }
 
@@ -231,13 +231,13 @@ impl Handle {
     /// Returns the address that the API server listens on; `None`: it listens on none.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
-        self.reach.as_ref().map(|reach| reach.address)
+        self.endpoint.as_ref().map(|endpoint| endpoint.address)
     }
 
     /// Returns a kubeconfig with the certificate and the token; `None`: the API server listens on no address.
     #[must_use]
     pub fn kubeconfig(&self) -> Option<String> {
-        self.reach.as_ref().map(|reach| reach.kubeconfig())
+        self.endpoint.as_ref().map(|endpoint| endpoint.kubeconfig())
     }
 
     /// Writes the kubeconfig with mode 0600. It is written to a file beside `path` first, which

@@ -28,12 +28,12 @@ pub use self::error::Error;
 use self::record::{MARK_LENGTH, encode, header, mark, replay};
 use super::{
     service::Api,
-    store::{ObjectChange, Ring, Store},
+    store::{ObjectChange, Store, Wakeup},
 };
 use base::disk::{Disk, DiskFile, RealDisk};
 
-const NAME: &str = "objects.log";
-const NEXT: &str = "objects.next";
+const FILE_NAME: &str = "objects.log";
+const NEXT_FILE_NAME: &str = "objects.next";
 const STOPPING: &str = "the server is stopping";
 
 /// Size in bytes below which the log is never compacted, because it can be read in a few milliseconds.
@@ -60,9 +60,9 @@ struct Pending {
     /// Encoded changes, behind room for a [`mark`]. Beyond [`MAX_PENDING`] bytes, requests are answered 429.
     buffer: Vec<u8>,
     revision: u64,
-    rings: Vec<Ring>,
-    closed: bool,
-    failed: Option<Arc<str>>,
+    wakeups: Vec<Wakeup>,
+    is_closed: bool,
+    failure: Option<Arc<str>>,
 }
 
 /// Settings of the object log, the file in which the embedded API keeps its objects.
@@ -99,7 +99,7 @@ impl Default for Settings {
 
 /// The open file of the object log.
 #[derive(Debug)]
-pub(super) struct Opened {
+pub(super) struct LogFile {
     disk: Arc<dyn Disk>,
     /// Folder of the file, for errors and log messages.
     folder: PathBuf,
@@ -108,62 +108,62 @@ pub(super) struct Opened {
     settings: Settings,
 }
 
-impl Opened {
+impl LogFile {
     /// Opens the object log in `folder` and puts its objects into the store. Also returns the `resourceVersion` of
     /// the last change in it.
     pub(super) fn open(folder: &Path, store: &mut Store) -> Result<(Self, u64), Error> {
         let disk = Arc::new(RealDisk::open(folder)?);
-        Self::on(disk, folder, Settings::default(), store)
+        Self::open_on(disk, folder, Settings::default(), store)
     }
 
-    /// Opens the object log as [`Opened::open`] does, but on any disk, such as a simulated one.
-    pub(super) fn on(
+    /// Opens the object log as [`LogFile::open`] does, but on any disk, such as a simulated one.
+    pub(super) fn open_on(
         disk: Arc<dyn Disk>,
         folder: &Path,
         settings: Settings,
         store: &mut Store,
     ) -> Result<(Self, u64), Error> {
-        let path = folder.join(NAME);
-        let failed = |attempt| {
+        let path = folder.join(FILE_NAME);
+        let disk_error = |attempt| {
             let path = &path;
             move |source| Error::disk(attempt, path, source)
         };
-        let names = disk.list().map_err(failed("list the folder of"))?;
-        if names.iter().any(|name| name == NEXT) {
+        let names = disk.list().map_err(disk_error("list the folder of"))?;
+        if names.iter().any(|name| name == NEXT_FILE_NAME) {
             // A crash came before this new file could take the old one's place.
-            disk.remove(NEXT)
-                .map_err(failed("remove what was to follow"))?;
+            disk.remove(NEXT_FILE_NAME)
+                .map_err(disk_error("remove what was to follow"))?;
         }
-        let file = if names.iter().any(|name| name == NAME) {
-            disk.open(NAME)
+        let file = if names.iter().any(|name| name == FILE_NAME) {
+            disk.open(FILE_NAME)
         } else {
-            disk.create(NAME, 0)
+            disk.create(FILE_NAME, 0)
         };
-        let file = file.map_err(failed("open"))?;
-        let bytes = read(file.as_ref()).map_err(failed("read"))?;
+        let file = file.map_err(disk_error("open"))?;
+        let bytes = read_all(file.as_ref()).map_err(disk_error("read"))?;
         // If all bytes are zero, the file was created, but its header never reached the disk.
-        let (revision, whole) = if bytes.iter().all(|byte| *byte == 0) {
+        let (revision, intact_len) = if bytes.iter().all(|byte| *byte == 0) {
             (0, 0)
         } else {
             replay(&bytes, &path, store)?
         };
         let header = header(store.revision());
-        let whole = if whole == 0 {
+        let intact = if intact_len == 0 {
             &header
         } else {
-            bytes.get(..whole).unwrap_or_default()
+            bytes.get(..intact_len).unwrap_or_default()
         };
-        let size = length(whole);
+        let size = byte_count(intact);
         // The last writes may not be on disk: if a sync failed, the system takes the pages for
         // clean, and the next sync writes nothing. So write them again.
-        let again = whole.len().saturating_sub(2 * MAX_PENDING);
-        let unsure = whole.get(again..).unwrap_or_default();
-        file.write_at(size - length(unsure), unsure)
-            .map_err(failed("write"))?;
+        let rewrite_from = intact.len().saturating_sub(2 * MAX_PENDING);
+        let maybe_unsynced = intact.get(rewrite_from..).unwrap_or_default();
+        file.write_at(size - byte_count(maybe_unsynced), maybe_unsynced)
+            .map_err(disk_error("write"))?;
         file.truncate(size)
-            .map_err(failed("cut the torn tail of"))?;
-        file.sync().map_err(failed("sync"))?;
-        disk.sync_dir().map_err(failed("sync the folder of"))?;
+            .map_err(disk_error("cut the torn tail of"))?;
+        file.sync().map_err(disk_error("sync"))?;
+        disk.sync_dir().map_err(disk_error("sync the folder of"))?;
         let opened = Self {
             disk,
             folder: folder.to_owned(),
@@ -181,7 +181,7 @@ impl Opened {
             encode(&mut buffer, change);
         }
         self.append(&mut buffer)
-            .map_err(|source| Error::disk("write", &self.folder.join(NAME), source))
+            .map_err(|source| Error::disk("write", &self.folder.join(FILE_NAME), source))
     }
 
     /// Writes a batch of encoded changes to the end of the file and syncs it to disk. The first bytes of `buffer`
@@ -192,17 +192,17 @@ impl Opened {
         }
         self.file.write_at(self.size, buffer)?;
         #[cfg(feature = "testing")]
-        if self.is(Mistake::NoSync) {
-            self.size += length(buffer);
+        if self.has_mistake(Mistake::NoSync) {
+            self.size += byte_count(buffer);
             return Ok(());
         }
         self.file.sync()?;
-        self.size += length(buffer);
+        self.size += byte_count(buffer);
         Ok(())
     }
 
     #[cfg(feature = "testing")]
-    fn is(&self, mistake: Mistake) -> bool {
+    fn has_mistake(&self, mistake: Mistake) -> bool {
         self.settings.mistake == Some(mistake)
     }
 
@@ -213,16 +213,18 @@ impl Opened {
     /// The directory can't be synced, so it is unknown which of the two files a
     /// power cut would leave.
     fn rewrite(&mut self, revision: u64, objects: &[ObjectChange]) -> io::Result<bool> {
-        let made = self
-            .snapshot(revision, objects)
-            .and_then(|made| self.disk.rename(NEXT, NAME).map(|()| made));
-        let (file, size) = match made {
-            Ok(made) => made,
+        let replace = || -> io::Result<_> {
+            let new_file = self.write_snapshot(revision, objects)?;
+            self.disk.rename(NEXT_FILE_NAME, FILE_NAME)?;
+            Ok(new_file)
+        };
+        let (file, size) = match replace() {
+            Ok(new_file) => new_file,
             Err(error) => {
                 tracing::warn!(%error, folder = %self.folder.display(), "the object log can't be compacted; it is tried again");
                 // Remove the unfinished file, because it takes room. If that fails, the
                 // next start does it.
-                drop(self.disk.remove(NEXT));
+                drop(self.disk.remove(NEXT_FILE_NAME));
                 return Ok(false);
             }
         };
@@ -232,29 +234,29 @@ impl Opened {
     }
 
     /// Writes a new log file with a snapshot of all objects, and returns it with its length.
-    fn snapshot(
+    fn write_snapshot(
         &self,
         revision: u64,
         objects: &[ObjectChange],
     ) -> io::Result<(Arc<dyn DiskFile>, u64)> {
-        let file = self.disk.create(NEXT, 0)?;
+        let file = self.disk.create(NEXT_FILE_NAME, 0)?;
         let mut size = 0;
         let mut buffer = header(revision);
         for change in objects {
             encode(&mut buffer, change);
             if buffer.len() >= 1024 * 1024 {
                 file.write_at(size, &buffer)?;
-                size += length(&buffer);
+                size += byte_count(&buffer);
                 buffer.clear();
             }
         }
         // The file takes the old one's place only once it is durable, so this mark may say so now.
-        let end = mark(size + length(&buffer));
+        let end = mark(size + byte_count(&buffer));
         buffer.extend_from_slice(&end);
         file.write_at(size, &buffer)?;
-        size += length(&buffer);
+        size += byte_count(&buffer);
         #[cfg(feature = "testing")]
-        if self.is(Mistake::RenameEarly) {
+        if self.has_mistake(Mistake::RenameEarly) {
             return Ok((file, size));
         }
         file.sync()?;
@@ -262,24 +264,24 @@ impl Opened {
     }
 }
 
-fn read(file: &dyn DiskFile) -> io::Result<Bytes> {
+fn read_all(file: &dyn DiskFile) -> io::Result<Bytes> {
     let mut bytes = vec![0; usize::try_from(file.len()?).unwrap_or(usize::MAX)];
-    let read = file.read_at(0, &mut bytes)?;
-    bytes.truncate(read);
+    let read_len = file.read_at(0, &mut bytes)?;
+    bytes.truncate(read_len);
     Ok(bytes.into())
 }
 
-fn length(bytes: &[u8]) -> u64 {
+fn byte_count(bytes: &[u8]) -> u64 {
     u64::try_from(bytes.len()).unwrap_or(u64::MAX)
 }
 
 impl Log {
     /// Starts the thread that writes queued changes to the object log.
-    pub(super) fn start(self: &Arc<Self>, opened: Opened, api: &Arc<Api>) -> io::Result<()> {
+    pub(super) fn start(self: &Arc<Self>, file: LogFile, api: &Arc<Api>) -> io::Result<()> {
         let (log, api) = (Arc::clone(self), Arc::downgrade(api));
         let thread = std::thread::Builder::new()
             .name("embedded-log".to_owned())
-            .spawn(move || log.write_until_closed(opened, &api))?;
+            .spawn(move || log.write_until_closed(file, &api))?;
         *self.thread.lock() = Some(thread);
         Ok(())
     }
@@ -287,10 +289,10 @@ impl Log {
     /// Queues changes for the thread that writes the object log. Clients see a change only after it is synced.
     pub(super) fn append(&self, changes: &[ObjectChange]) -> Result<(), Arc<str>> {
         let mut pending = self.pending.lock();
-        if let Some(why) = &pending.failed {
+        if let Some(why) = &pending.failure {
             return Err(Arc::clone(why));
         }
-        if pending.closed {
+        if pending.is_closed {
             return Err(STOPPING.into());
         }
         if !changes.is_empty() && pending.buffer.is_empty() {
@@ -299,7 +301,7 @@ impl Log {
         for change in changes {
             encode(&mut pending.buffer, change);
             pending.revision = change.revision;
-            pending.rings.extend(change.rings());
+            pending.wakeups.extend(change.wakeups());
         }
         drop(pending);
         if !changes.is_empty() {
@@ -315,12 +317,12 @@ impl Log {
 
     /// Returns why the object log can't be written, or `None` while it can.
     pub(super) fn failure(&self) -> Option<Arc<str>> {
-        self.pending.lock().failed.clone()
+        self.pending.lock().failure.clone()
     }
 
     /// Writes the queued changes to the object log, and ends the thread that writes it.
     pub(super) fn close(&self) {
-        self.pending.lock().closed = true;
+        self.pending.lock().is_closed = true;
         self.wake.notify_one();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread
@@ -330,43 +332,43 @@ impl Log {
         }
         // Those who wait for a version that will never be written must be told.
         let mut pending = self.pending.lock();
-        pending.failed.get_or_insert_with(|| STOPPING.into());
+        pending.failure.get_or_insert_with(|| STOPPING.into());
     }
 
     /// Writes each batch of queued changes to disk, shows it to clients, and compacts the file when it has grown.
-    fn write_until_closed(&self, mut opened: Opened, api: &Weak<Api>) {
-        let least = opened.settings.compact_from;
-        let next = |live: u64| least.max(live.saturating_mul(COMPACT_FACTOR));
-        let mut compact_at = next(opened.size);
-        while let Some((mut buffer, revision, rings)) = self.take() {
+    fn write_until_closed(&self, mut file: LogFile, api: &Weak<Api>) {
+        let min_size = file.settings.compact_from;
+        let compaction_size = |live: u64| min_size.max(live.saturating_mul(COMPACT_FACTOR));
+        let mut compact_at = compaction_size(file.size);
+        while let Some((mut buffer, revision, wakeups)) = self.take_batch() {
             #[cfg(feature = "testing")]
-            if opened.is(Mistake::ShowEarly)
+            if file.has_mistake(Mistake::ShowEarly)
                 && let Some(api) = api.upgrade()
             {
-                api.publish(revision, &rings);
+                api.publish(revision, &wakeups);
             }
-            let done = opened.append(&mut buffer).and_then(|()| {
+            let result = file.append(&mut buffer).and_then(|()| {
                 if let Some(api) = api.upgrade() {
-                    api.publish(revision, &rings);
+                    api.publish(revision, &wakeups);
                 }
-                if opened.size > compact_at {
-                    let done = self.compact(&mut opened, api)?;
+                if file.size > compact_at {
+                    let is_compacted = self.compact(&mut file, api)?;
                     // After a failure wait until the file has grown, rather than trying
                     // again with every write.
-                    compact_at = if done {
-                        next(opened.size)
+                    compact_at = if is_compacted {
+                        compaction_size(file.size)
                     } else {
-                        opened.size.saturating_add(least)
+                        file.size.saturating_add(min_size)
                     };
                 }
                 Ok(())
             });
-            if let Err(error) = done {
-                tracing::error!(%error, folder = %opened.folder.display(), "the object log failed");
-                self.pending.lock().failed = Some(error.to_string().into());
+            if let Err(error) = result {
+                tracing::error!(%error, folder = %file.folder.display(), "the object log failed");
+                self.pending.lock().failure = Some(error.to_string().into());
                 self.broken.cancel();
                 if let Some(api) = api.upgrade() {
-                    api.fail();
+                    api.wake_after_failure();
                 }
                 return;
             }
@@ -375,17 +377,17 @@ impl Log {
 
     /// Waits for changes of objects to write to disk, and takes them out of the queue. Returns `None` when the
     /// queue is empty and the server stops.
-    fn take(&self) -> Option<(Vec<u8>, u64, Vec<Ring>)> {
+    fn take_batch(&self) -> Option<(Vec<u8>, u64, Vec<Wakeup>)> {
         let mut pending = self.pending.lock();
         loop {
             if !pending.buffer.is_empty() {
                 let buffer = std::mem::take(&mut pending.buffer);
-                let mut rings = std::mem::take(&mut pending.rings);
-                rings.sort();
-                rings.dedup();
-                return Some((buffer, pending.revision, rings));
+                let mut wakeups = std::mem::take(&mut pending.wakeups);
+                wakeups.sort();
+                wakeups.dedup();
+                return Some((buffer, pending.revision, wakeups));
             }
-            if pending.closed {
+            if pending.is_closed {
                 return None;
             }
             self.wake.wait(&mut pending);
@@ -393,23 +395,23 @@ impl Log {
     }
 
     /// Replaces the log's file by a snapshot of the store. Returns false if that failed and the old file stays.
-    fn compact(&self, opened: &mut Opened, api: &Weak<Api>) -> io::Result<bool> {
+    fn compact(&self, file: &mut LogFile, api: &Weak<Api>) -> io::Result<bool> {
         let Some(api) = api.upgrade() else {
             return Ok(true);
         };
-        let (revision, objects, (mut queued, rings)) = api.snapshot(|| {
+        let (revision, objects, (mut queued, wakeups)) = api.snapshot(|| {
             // The store is locked here, so nothing is being added, and what is queued
             // is in the snapshot.
             let mut pending = self.pending.lock();
             let queued = std::mem::take(&mut pending.buffer);
-            (queued, std::mem::take(&mut pending.rings))
+            (queued, std::mem::take(&mut pending.wakeups))
         });
-        let done = opened.rewrite(revision, &objects)?;
-        if !done && !queued.is_empty() {
-            opened.append(&mut queued)?;
+        let is_compacted = file.rewrite(revision, &objects)?;
+        if !is_compacted && !queued.is_empty() {
+            file.append(&mut queued)?;
         }
-        api.publish(revision, &rings);
-        Ok(done)
+        api.publish(revision, &wakeups);
+        Ok(is_compacted)
     }
 }
 

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The fields of `metav1.ObjectMeta`.
-const KNOWN: [&str; 15] = [
+const KNOWN_FIELDS: [&str; 15] = [
     "annotations",
     "creationTimestamp",
     "deletionGracePeriodSeconds",
@@ -29,7 +29,7 @@ const KNOWN: [&str; 15] = [
 ];
 
 /// Names of the fields in `metadata` that only the server sets.
-pub(super) const SYSTEM: [&str; 5] = [
+pub(super) const SERVER_FIELDS: [&str; 5] = [
     "uid",
     "creationTimestamp",
     "deletionTimestamp",
@@ -80,11 +80,11 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
     };
     let mut unknown = Vec::new();
     metadata.retain(|name, _| {
-        let known = KNOWN.contains(&name.as_str());
-        if !known {
+        let is_known = KNOWN_FIELDS.contains(&name.as_str());
+        if !is_known {
             unknown.push(format!("metadata.{name}"));
         }
-        known
+        is_known
     });
     // `managedFields` serves server-side apply alone, which this API doesn't have.
     metadata.remove("managedFields");
@@ -97,7 +97,7 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
         Value::Bool(_) | Value::Number(_) => true,
     });
     for (name, value) in metadata.iter() {
-        let fine = match name.as_str() {
+        let has_right_type = match name.as_str() {
             "labels" | "annotations" => value
                 .as_object()
                 .is_some_and(|map| map.values().all(Value::is_string)),
@@ -110,7 +110,7 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
             "generation" | "deletionGracePeriodSeconds" => value.is_i64(),
             _ => value.is_string(),
         };
-        if !fine {
+        if !has_right_type {
             let why = format!("json: cannot unmarshal metadata.{name}: wrong type");
             return Err(Refusal::undecodable(kind, &why));
         }
@@ -128,7 +128,7 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
     } else if let Some(why) = check_name(kind, name) {
         errors.push(FieldError::invalid_text("metadata.name", name, why));
     }
-    check_maps(object.field("metadata"), &mut errors);
+    check_labels_and_annotations(object.field("metadata"), &mut errors);
     check_owners(object.field("metadata"), &mut errors);
     check_finalizers(object, old, &mut errors);
     errors
@@ -140,7 +140,7 @@ fn check_finalizers(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldE
     let frozen = old.filter(|old| is_terminating(old)).map(finalizers);
     let mut added = Vec::new();
     for finalizer in finalizers(object) {
-        for why in names::qualified_name(&finalizer) {
+        for why in names::qualified_name_errors(&finalizer) {
             errors.push(FieldError::invalid_text(path, &finalizer, why));
         }
         if frozen.as_ref().is_some_and(|old| !old.contains(&finalizer)) {
@@ -158,30 +158,30 @@ fn check_finalizers(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldE
 
 fn check_name(kind: &Kind, name: &str) -> Option<String> {
     match kind.traits {
-        Traits::BuiltIn(BuiltIn::Namespace) => names::dns_label(name),
+        Traits::BuiltIn(BuiltIn::Namespace) => names::dns_label_error(name),
         Traits::BuiltIn(
             BuiltIn::Role
             | BuiltIn::RoleBinding
             | BuiltIn::ClusterRole
             | BuiltIn::ClusterRoleBinding,
-        ) => names::path_segment(name),
-        Traits::BuiltIn(_) | Traits::Custom => names::dns_subdomain(name),
+        ) => names::path_segment_error(name),
+        Traits::BuiltIn(_) | Traits::Custom => names::dns_subdomain_error(name),
     }
 }
 
-fn check_maps(metadata: &Value, errors: &mut Vec<FieldError>) {
+fn check_labels_and_annotations(metadata: &Value, errors: &mut Vec<FieldError>) {
     for (key, value) in metadata.entries("labels") {
-        for why in names::qualified_name(key) {
+        for why in names::qualified_name_errors(key) {
             errors.push(FieldError::invalid_text("metadata.labels", key, why));
         }
         let value = value.as_str().unwrap_or_default();
-        if let Some(why) = names::label_value(value) {
+        if let Some(why) = names::label_value_error(value) {
             errors.push(FieldError::invalid_text("metadata.labels", value, why));
         }
     }
     let mut size = 0;
     for (key, value) in metadata.entries("annotations") {
-        for why in names::qualified_name(&key.to_lowercase()) {
+        for why in names::qualified_name_errors(&key.to_lowercase()) {
             errors.push(FieldError::invalid_text("metadata.annotations", key, why));
         }
         size += key.len() + value.as_str().unwrap_or_default().len();

@@ -18,7 +18,7 @@ use super::{
 };
 
 /// The name of the schema of every object's metadata, to which all other schemas refer.
-const META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
 /// Description of the field `apiVersion`, which all objects have, as a real API server gives it.
 const API_VERSION: &str = "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources";
@@ -30,14 +30,14 @@ const METADATA: &str = "Standard object's metadata. More info: https://git.k8s.i
 ///
 /// `kubectl apply` of a `List` insists on this form, to check each object itself before it sends
 /// any. It leaves a kind that it doesn't find here to the server, which checks all of them.
-const TWO_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1.37.0\x42\x00";
+const V2_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1.37.0\x42\x00";
 
-pub(super) fn document(store: &Store, which: &OpenApi) -> Result<Bytes, Refusal> {
-    let document = match which {
-        OpenApi::Index => index(store),
-        OpenApi::Three(group, version) => v3_document(store, group, version)?,
-        OpenApi::Two => v2_document(store),
-        OpenApi::TwoInProtobuf => return Ok(Bytes::from_static(TWO_IN_PROTOBUF)),
+pub(super) fn document(store: &Store, request: &OpenApi) -> Result<Bytes, Refusal> {
+    let document = match request {
+        OpenApi::V3Index => index(store),
+        OpenApi::V3(group, version) => v3_document(store, group, version)?,
+        OpenApi::V2 => v2_document(store),
+        OpenApi::V2InProtobuf => return Ok(Bytes::from_static(V2_IN_PROTOBUF)),
     };
     Ok(Bytes::from(document.to_string()))
 }
@@ -55,12 +55,12 @@ fn index(store: &Store) -> Value {
 fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut schemas = Map::new();
     let mut paths = Map::new();
-    schemas.insert(META.to_owned(), meta_schema());
+    schemas.insert(OBJECT_META.to_owned(), meta_schema());
     for kind in store.registry().kinds_in(group, version) {
         let name = schema_name(kind);
         let metadata = json!({
             "description": METADATA,
-            "allOf": [{"$ref": format!("#/components/schemas/{META}")}],
+            "allOf": [{"$ref": format!("#/components/schemas/{OBJECT_META}")}],
             "default": {},
         });
         let reference = json!({"$ref": format!("#/components/schemas/{name}")});
@@ -83,11 +83,11 @@ fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refus
 fn v2_document(store: &Store) -> Value {
     let mut definitions = Map::new();
     let mut paths = Map::new();
-    definitions.insert(META.to_owned(), meta_schema());
+    definitions.insert(OBJECT_META.to_owned(), meta_schema());
     for kind in store.registry().iter() {
         let name = schema_name(kind);
         // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use a plain reference.
-        let metadata = json!({"$ref": format!("#/definitions/{META}")});
+        let metadata = json!({"$ref": format!("#/definitions/{OBJECT_META}")});
         let reference = json!({"$ref": format!("#/definitions/{name}")});
         let response = json!({"description": "OK", "schema": reference});
         add_paths(&mut paths, kind, &response);
@@ -188,12 +188,12 @@ fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, response: &Value) {
             "x-kubernetes-group-version-kind": kind.group_version_kind(),
         })
     };
-    let write = ["dryRun", "fieldManager", "fieldValidation"];
+    let write_options = ["dryRun", "fieldManager", "fieldValidation"];
     paths.insert(
         format!("{collection}/{{name}}"),
         json!({
             "get": operation("get", &[]),
-            "put": operation("put", &write),
+            "put": operation("put", &write_options),
             "patch": operation("patch", &["dryRun", "fieldManager", "fieldValidation", "force"]),
             "delete": operation("delete", &["dryRun"]),
         }),
@@ -206,7 +206,7 @@ fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, response: &Value) {
         collection,
         json!({
             "get": operation("list", &[]),
-            "post": operation("post", &write),
+            "post": operation("post", &write_options),
             "delete": operation("deletecollection", &["dryRun"]),
         }),
     );

@@ -29,7 +29,7 @@ impl Patch {
     /// The media type is unknown or that of server-side apply (415), or the body is no patch (400).
     pub fn read(media_type: &str, body: &[u8]) -> Result<Self, Refusal> {
         let media_type = media_type.split(';').next().unwrap_or_default().trim();
-        let object = || -> Result<Value, Refusal> {
+        let parse_object = || -> Result<Value, Refusal> {
             let value: Value = serde_json::from_slice(body)
                 .map_err(|error| Refusal::bad_request(format!("error decoding patch: {error}")))?;
             if value.is_object() {
@@ -44,8 +44,8 @@ impl Patch {
             "application/json-patch+json" => serde_json::from_slice(body)
                 .map(Self::Json)
                 .map_err(|error| Refusal::bad_request(format!("error decoding patch: {error}"))),
-            "application/merge-patch+json" => object().map(Self::Merge),
-            "application/strategic-merge-patch+json" => object().map(Self::Strategic),
+            "application/merge-patch+json" => parse_object().map(Self::Merge),
+            "application/strategic-merge-patch+json" => parse_object().map(Self::Strategic),
             "application/apply-patch+yaml" | "application/apply-patch+cbor" => {
                 Err(Refusal::unsupported_media(
                     "server-side apply is not served by the embedded API: apply without --server-side, or send application/merge-patch+json",
@@ -89,28 +89,30 @@ impl Patch {
 }
 
 /// Method by which a strategic merge patch merges a list.
-enum Lists {
+enum ListStrategy {
     Replace,
-    Values,
-    By(&'static str),
+    MergeValues,
+    MergeByKey(&'static str),
 }
 
 /// Returns how a strategic merge patch merges the list at `path`, as the `patchStrategy` and `patchMergeKey` tags
 /// of the Go types say.
-fn strategy(built_in: BuiltIn, path: &str) -> Lists {
+fn list_strategy(built_in: BuiltIn, path: &str) -> ListStrategy {
     match (built_in, path) {
-        (_, "metadata.ownerReferences") => Lists::By("uid"),
-        (_, "metadata.finalizers") => Lists::Values,
-        (BuiltIn::ServiceAccount, "secrets" | "imagePullSecrets") => Lists::By("name"),
-        (BuiltIn::Namespace, "status.conditions") => Lists::By("type"),
-        _ => Lists::Replace,
+        (_, "metadata.ownerReferences") => ListStrategy::MergeByKey("uid"),
+        (_, "metadata.finalizers") => ListStrategy::MergeValues,
+        (BuiltIn::ServiceAccount, "secrets" | "imagePullSecrets") => {
+            ListStrategy::MergeByKey("name")
+        }
+        (BuiltIn::Namespace, "status.conditions") => ListStrategy::MergeByKey("type"),
+        _ => ListStrategy::Replace,
     }
 }
 
-/// Applies a strategic merge patch to `target`, which is the value at the path `at` in an object.
+/// Applies a strategic merge patch to `target`, which is the value at `path` in an object.
 fn merge(
     built_in: BuiltIn,
-    at: &str,
+    path: &str,
     target: &mut Value,
     patch: &Value,
     depth: usize,
@@ -124,9 +126,9 @@ fn merge(
     }
     match patch.get("$patch").and_then(Value::as_str) {
         Some("replace") => {
-            let mut whole = patch.clone();
-            whole.remove("$patch");
-            *target = Value::Object(whole);
+            let mut replacement = patch.clone();
+            replacement.remove("$patch");
+            *target = Value::Object(replacement);
             return Ok(());
         }
         Some("delete") => {
@@ -142,48 +144,48 @@ fn merge(
     let Some(map) = target.as_object_mut() else {
         return Ok(());
     };
-    if let Some(keep) = patch.get("$retainKeys").and_then(Value::as_array) {
-        map.retain(|name, _| keep.iter().any(|kept| kept == name));
+    if let Some(retained_keys) = patch.get("$retainKeys").and_then(Value::as_array) {
+        map.retain(|name, _| retained_keys.iter().any(|key| key == name));
     }
     for (name, change) in patch {
-        merge_field(built_in, at, map, name, change, depth)?;
+        merge_field(built_in, path, map, name, change, depth)?;
     }
     Ok(())
 }
 
-/// Applies one field of a strategic merge patch to `map`, which is the value at the path `at` in an object.
+/// Applies one field of a strategic merge patch to `map`, which is the value at `path` in an object.
 fn merge_field(
     built_in: BuiltIn,
-    at: &str,
+    path: &str,
     map: &mut Map<String, Value>,
     name: &str,
     change: &Value,
     depth: usize,
 ) -> Result<(), String> {
-    if let Some(list) = name.strip_prefix("$deleteFromPrimitiveList/") {
-        if let (Some(found), Some(gone)) = (
-            map.get_mut(list).and_then(Value::as_array_mut),
+    if let Some(list_name) = name.strip_prefix("$deleteFromPrimitiveList/") {
+        if let (Some(list), Some(deleted)) = (
+            map.get_mut(list_name).and_then(Value::as_array_mut),
             change.as_array(),
         ) {
-            found.retain(|item| !gone.contains(item));
+            list.retain(|item| !deleted.contains(item));
         }
         return Ok(());
     }
     if name.starts_with('$') {
         return Ok(());
     }
-    let below = join_path(at, name);
+    let field_path = join_path(path, name);
     match change {
         Value::Null => {
             map.remove(name);
         }
         Value::Array(items) => {
             let target = map.entry(name).or_insert_with(|| json!([]));
-            merge_list(built_in, &below, target, items, depth)?;
+            merge_list(built_in, &field_path, target, items, depth)?;
         }
         Value::Object(_) => {
             let target = map.entry(name).or_insert_with(|| json!({}));
-            merge(built_in, &below, target, change, depth.saturating_add(1))?;
+            merge(built_in, &field_path, target, change, depth + 1)?;
         }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             map.insert(name.to_owned(), change.clone());
@@ -204,31 +206,31 @@ fn merge_list(
         *target = Value::Array(items.to_vec());
         return Ok(());
     };
-    match strategy(built_in, path) {
-        Lists::Replace => *list = items.to_vec(),
-        Lists::Values => {
+    match list_strategy(built_in, path) {
+        ListStrategy::Replace => *list = items.to_vec(),
+        ListStrategy::MergeValues => {
             for item in items {
                 if !list.contains(item) {
                     list.push(item.clone());
                 }
             }
         }
-        Lists::By(key) => {
+        ListStrategy::MergeByKey(key) => {
             let is_replace = |item: &Value| item.text("$patch") == "replace";
             if items.iter().any(is_replace) {
                 list.clear();
             }
             for item in items.iter().filter(|item| !is_replace(item)) {
-                let wanted = item.get(key).ok_or_else(|| {
+                let key_value = item.get(key).ok_or_else(|| {
                     format!("map: {item} does not contain declared merge key: {key}")
                 })?;
-                let index = list.iter().position(|old| old.get(key) == Some(wanted));
+                let index = list.iter().position(|old| old.get(key) == Some(key_value));
                 if item.text("$patch") == "delete" {
                     if let Some(index) = index {
                         list.remove(index);
                     }
                 } else if let Some(old) = index.and_then(|index| list.get_mut(index)) {
-                    merge(built_in, path, old, item, depth.saturating_add(1))?;
+                    merge(built_in, path, old, item, depth + 1)?;
                 } else {
                     list.push(item.clone());
                 }

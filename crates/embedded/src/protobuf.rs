@@ -14,10 +14,10 @@ const MAGIC: &[u8] = b"k8s\0";
 /// Maximum depth of nested protobuf messages: the deepest message below has five levels.
 const MAX_DEPTH: usize = 16;
 
-type Fields = &'static [(u64, &'static str, Form)];
+type Fields = &'static [(u64, &'static str, Encoding)];
 
 #[derive(Clone, Copy)]
-enum Form {
+enum Encoding {
     Text,
     Number,
     Flag,
@@ -30,130 +30,144 @@ enum Form {
 }
 
 const OWNER: Fields = &[
-    (1, "kind", Form::Text),
-    (3, "name", Form::Text),
-    (4, "uid", Form::Text),
-    (5, "apiVersion", Form::Text),
-    (6, "controller", Form::Flag),
-    (7, "blockOwnerDeletion", Form::Flag),
+    (1, "kind", Encoding::Text),
+    (3, "name", Encoding::Text),
+    (4, "uid", Encoding::Text),
+    (5, "apiVersion", Encoding::Text),
+    (6, "controller", Encoding::Flag),
+    (7, "blockOwnerDeletion", Encoding::Flag),
 ];
 const METADATA: Fields = &[
-    (1, "name", Form::Text),
-    (2, "generateName", Form::Text),
-    (3, "namespace", Form::Text),
-    (5, "uid", Form::Text),
-    (6, "resourceVersion", Form::Text),
-    (7, "generation", Form::Number),
-    (8, "creationTimestamp", Form::Time),
-    (9, "deletionTimestamp", Form::Time),
-    (10, "deletionGracePeriodSeconds", Form::Number),
-    (11, "labels", Form::TextMap),
-    (12, "annotations", Form::TextMap),
-    (13, "ownerReferences", Form::Messages(OWNER)),
-    (14, "finalizers", Form::Texts),
+    (1, "name", Encoding::Text),
+    (2, "generateName", Encoding::Text),
+    (3, "namespace", Encoding::Text),
+    (5, "uid", Encoding::Text),
+    (6, "resourceVersion", Encoding::Text),
+    (7, "generation", Encoding::Number),
+    (8, "creationTimestamp", Encoding::Time),
+    (9, "deletionTimestamp", Encoding::Time),
+    (10, "deletionGracePeriodSeconds", Encoding::Number),
+    (11, "labels", Encoding::TextMap),
+    (12, "annotations", Encoding::TextMap),
+    (13, "ownerReferences", Encoding::Messages(OWNER)),
+    (14, "finalizers", Encoding::Texts),
 ];
 const REFERENCE: Fields = &[
-    (1, "kind", Form::Text),
-    (2, "namespace", Form::Text),
-    (3, "name", Form::Text),
-    (4, "uid", Form::Text),
-    (5, "apiVersion", Form::Text),
-    (6, "resourceVersion", Form::Text),
-    (7, "fieldPath", Form::Text),
+    (1, "kind", Encoding::Text),
+    (2, "namespace", Encoding::Text),
+    (3, "name", Encoding::Text),
+    (4, "uid", Encoding::Text),
+    (5, "apiVersion", Encoding::Text),
+    (6, "resourceVersion", Encoding::Text),
+    (7, "fieldPath", Encoding::Text),
 ];
 const RULES: Fields = &[
-    (1, "verbs", Form::Texts),
-    (2, "apiGroups", Form::Texts),
-    (3, "resources", Form::Texts),
-    (4, "resourceNames", Form::Texts),
-    (5, "nonResourceURLs", Form::Texts),
+    (1, "verbs", Encoding::Texts),
+    (2, "apiGroups", Encoding::Texts),
+    (3, "resources", Encoding::Texts),
+    (4, "resourceNames", Encoding::Texts),
+    (5, "nonResourceURLs", Encoding::Texts),
 ];
 const ROLE: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "rules", Form::Messages(RULES)),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "rules", Encoding::Messages(RULES)),
 ];
 const SUBJECT: Fields = &[
-    (1, "kind", Form::Text),
-    (2, "apiGroup", Form::Text),
-    (3, "name", Form::Text),
-    (4, "namespace", Form::Text),
+    (1, "kind", Encoding::Text),
+    (2, "apiGroup", Encoding::Text),
+    (3, "name", Encoding::Text),
+    (4, "namespace", Encoding::Text),
 ];
 const ROLE_REF: Fields = &[
-    (1, "apiGroup", Form::Text),
-    (2, "kind", Form::Text),
-    (3, "name", Form::Text),
+    (1, "apiGroup", Encoding::Text),
+    (2, "kind", Encoding::Text),
+    (3, "name", Encoding::Text),
 ];
 const BINDING: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "subjects", Form::Messages(SUBJECT)),
-    (3, "roleRef", Form::Message(ROLE_REF)),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "subjects", Encoding::Messages(SUBJECT)),
+    (3, "roleRef", Encoding::Message(ROLE_REF)),
 ];
-const EVENT_SOURCE: Fields = &[(1, "component", Form::Text), (2, "host", Form::Text)];
+const EVENT_SOURCE: Fields = &[
+    (1, "component", Encoding::Text),
+    (2, "host", Encoding::Text),
+];
 const EVENT_SERIES: Fields = &[
-    (1, "count", Form::Number),
-    (2, "lastObservedTime", Form::Time),
+    (1, "count", Encoding::Number),
+    (2, "lastObservedTime", Encoding::Time),
 ];
 const EVENT: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "involvedObject", Form::Message(REFERENCE)),
-    (3, "reason", Form::Text),
-    (4, "message", Form::Text),
-    (5, "source", Form::Message(EVENT_SOURCE)),
-    (6, "firstTimestamp", Form::Time),
-    (7, "lastTimestamp", Form::Time),
-    (8, "count", Form::Number),
-    (9, "type", Form::Text),
-    (10, "eventTime", Form::Time),
-    (11, "series", Form::Message(EVENT_SERIES)),
-    (12, "action", Form::Text),
-    (13, "related", Form::Message(REFERENCE)),
-    (14, "reportingComponent", Form::Text),
-    (15, "reportingInstance", Form::Text),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "involvedObject", Encoding::Message(REFERENCE)),
+    (3, "reason", Encoding::Text),
+    (4, "message", Encoding::Text),
+    (5, "source", Encoding::Message(EVENT_SOURCE)),
+    (6, "firstTimestamp", Encoding::Time),
+    (7, "lastTimestamp", Encoding::Time),
+    (8, "count", Encoding::Number),
+    (9, "type", Encoding::Text),
+    (10, "eventTime", Encoding::Time),
+    (11, "series", Encoding::Message(EVENT_SERIES)),
+    (12, "action", Encoding::Text),
+    (13, "related", Encoding::Message(REFERENCE)),
+    (14, "reportingComponent", Encoding::Text),
+    (15, "reportingInstance", Encoding::Text),
 ];
 const NAMESPACE: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "spec", Form::Message(&[(1, "finalizers", Form::Texts)])),
-    (3, "status", Form::Message(&[(1, "phase", Form::Text)])),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (
+        2,
+        "spec",
+        Encoding::Message(&[(1, "finalizers", Encoding::Texts)]),
+    ),
+    (
+        3,
+        "status",
+        Encoding::Message(&[(1, "phase", Encoding::Text)]),
+    ),
 ];
 const CONFIG_MAP: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "data", Form::TextMap),
-    (3, "binaryData", Form::BytesMap),
-    (4, "immutable", Form::Flag),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "data", Encoding::TextMap),
+    (3, "binaryData", Encoding::BytesMap),
+    (4, "immutable", Encoding::Flag),
 ];
 const SECRET: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "data", Form::BytesMap),
-    (3, "type", Form::Text),
-    (4, "stringData", Form::TextMap),
-    (5, "immutable", Form::Flag),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "data", Encoding::BytesMap),
+    (3, "type", Encoding::Text),
+    (4, "stringData", Encoding::TextMap),
+    (5, "immutable", Encoding::Flag),
 ];
-const LOCAL_REFERENCE: Fields = &[(1, "name", Form::Text)];
+const LOCAL_REFERENCE: Fields = &[(1, "name", Encoding::Text)];
 const SERVICE_ACCOUNT: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "secrets", Form::Messages(REFERENCE)),
-    (3, "imagePullSecrets", Form::Messages(LOCAL_REFERENCE)),
-    (4, "automountServiceAccountToken", Form::Flag),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "secrets", Encoding::Messages(REFERENCE)),
+    (3, "imagePullSecrets", Encoding::Messages(LOCAL_REFERENCE)),
+    (4, "automountServiceAccountToken", Encoding::Flag),
 ];
 const LEASE_SPEC: Fields = &[
-    (1, "holderIdentity", Form::Text),
-    (2, "leaseDurationSeconds", Form::Number),
-    (3, "acquireTime", Form::Time),
-    (4, "renewTime", Form::Time),
-    (5, "leaseTransitions", Form::Number),
-    (6, "strategy", Form::Text),
-    (7, "preferredHolder", Form::Text),
+    (1, "holderIdentity", Encoding::Text),
+    (2, "leaseDurationSeconds", Encoding::Number),
+    (3, "acquireTime", Encoding::Time),
+    (4, "renewTime", Encoding::Time),
+    (5, "leaseTransitions", Encoding::Number),
+    (6, "strategy", Encoding::Text),
+    (7, "preferredHolder", Encoding::Text),
 ];
 const LEASE: Fields = &[
-    (1, "metadata", Form::Message(METADATA)),
-    (2, "spec", Form::Message(LEASE_SPEC)),
+    (1, "metadata", Encoding::Message(METADATA)),
+    (2, "spec", Encoding::Message(LEASE_SPEC)),
 ];
-const PRECONDITIONS: Fields = &[(1, "uid", Form::Text), (2, "resourceVersion", Form::Text)];
+const PRECONDITIONS: Fields = &[
+    (1, "uid", Encoding::Text),
+    (2, "resourceVersion", Encoding::Text),
+];
 const DELETE_OPTIONS: Fields = &[
-    (1, "gracePeriodSeconds", Form::Number),
-    (2, "preconditions", Form::Message(PRECONDITIONS)),
-    (4, "propagationPolicy", Form::Text),
-    (5, "dryRun", Form::Texts),
+    (1, "gracePeriodSeconds", Encoding::Number),
+    (2, "preconditions", Encoding::Message(PRECONDITIONS)),
+    (4, "propagationPolicy", Encoding::Text),
+    (5, "dryRun", Encoding::Texts),
 ];
 
 /// Returns the protobuf fields of a kind, or `None` if it can't be read from protobuf.
@@ -178,40 +192,41 @@ pub(super) fn decode(body: &[u8]) -> Option<Value> {
     let mut rest = body.strip_prefix(MAGIC)?;
     let (mut api_version, mut kind, mut raw) = (String::new(), String::new(), &[][..]);
     while !rest.is_empty() {
-        match field(&mut rest)? {
-            (1, Wire::Bytes(mut meta)) => {
+        match take_field(&mut rest)? {
+            (1, WireValue::Bytes(mut meta)) => {
                 while !meta.is_empty() {
-                    match field(&mut meta)? {
-                        (1, Wire::Bytes(text)) => api_version = utf8(text)?,
-                        (2, Wire::Bytes(text)) => kind = utf8(text)?,
+                    match take_field(&mut meta)? {
+                        (1, WireValue::Bytes(text)) => api_version = utf8(text)?,
+                        (2, WireValue::Bytes(text)) => kind = utf8(text)?,
                         _ => {}
                     }
                 }
             }
-            (2, Wire::Bytes(bytes)) if raw.is_empty() => raw = bytes,
+            (2, WireValue::Bytes(bytes)) if raw.is_empty() => raw = bytes,
             _ => {}
         }
     }
-    let mut object = message(fields_of(&api_version, &kind)?, raw, 0)?;
+    let mut object = decode_message(fields_of(&api_version, &kind)?, raw, 0)?;
     object.insert("apiVersion".to_owned(), json!(api_version));
     object.insert("kind".to_owned(), json!(kind));
     Some(Value::Object(object))
 }
 
-enum Wire<'b> {
+enum WireValue<'b> {
     Number(u64),
     Bytes(&'b [u8]),
 }
 
-fn message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<String, Value>> {
+/// Converts a protobuf message to a JSON object. Fields that `fields` doesn't list are skipped.
+fn decode_message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<String, Value>> {
     if depth > MAX_DEPTH {
         return None;
     }
     let mut map = Map::new();
     while !rest.is_empty() {
-        let (number, wire) = field(&mut rest)?;
-        if let Some((_, name, form)) = fields.iter().find(|(known, _, _)| *known == number) {
-            add(&mut map, name, *form, &wire, depth)?;
+        let (number, wire) = take_field(&mut rest)?;
+        if let Some((_, name, encoding)) = fields.iter().find(|(known, _, _)| *known == number) {
+            add_field(&mut map, name, *encoding, &wire, depth)?;
         }
     }
     Some(map)
@@ -219,47 +234,53 @@ fn message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<String, 
 
 /// Adds a field of a protobuf message to its JSON object. Empty texts and messages are left out, because Go writes
 /// them for absent fields.
-fn add(
+fn add_field(
     map: &mut Map<String, Value>,
     name: &str,
-    form: Form,
-    wire: &Wire<'_>,
+    encoding: Encoding,
+    wire: &WireValue<'_>,
     depth: usize,
 ) -> Option<()> {
-    let below = depth.saturating_add(1);
-    let value = match (form, wire) {
-        (Form::Number, Wire::Number(number)) => json!(number.cast_signed()),
-        (Form::Flag, Wire::Number(number)) => json!(*number != 0),
-        (Form::Text, Wire::Bytes(text)) if !text.is_empty() => json!(utf8(text)?),
-        (Form::Time, Wire::Bytes(bytes)) if !bytes.is_empty() => json!(time(bytes)?),
-        (Form::Message(fields), Wire::Bytes(bytes)) => {
-            let inner = message(fields, bytes, below)?;
+    let child_depth = depth.saturating_add(1);
+    let value = match (encoding, wire) {
+        (Encoding::Number, WireValue::Number(number)) => json!(number.cast_signed()),
+        (Encoding::Flag, WireValue::Number(number)) => json!(*number != 0),
+        (Encoding::Text, WireValue::Bytes(text)) if !text.is_empty() => json!(utf8(text)?),
+        (Encoding::Time, WireValue::Bytes(bytes)) if !bytes.is_empty() => {
+            json!(decode_time(bytes)?)
+        }
+        (Encoding::Message(fields), WireValue::Bytes(bytes)) => {
+            let inner = decode_message(fields, bytes, child_depth)?;
             if inner.is_empty() {
                 return Some(());
             }
             Value::Object(inner)
         }
-        (Form::Texts, Wire::Bytes(text)) => return push(map, name, json!(utf8(text)?)),
-        (Form::Messages(fields), Wire::Bytes(bytes)) => {
-            let inner = message(fields, bytes, below)?;
-            return push(map, name, Value::Object(inner));
+        (Encoding::Texts, WireValue::Bytes(text)) => {
+            return push_item(map, name, json!(utf8(text)?));
         }
-        (Form::TextMap, Wire::Bytes(bytes)) => {
-            let (key, value) = entry(bytes)?;
-            return put(map, name, key, json!(utf8(value)?));
+        (Encoding::Messages(fields), WireValue::Bytes(bytes)) => {
+            let inner = decode_message(fields, bytes, child_depth)?;
+            return push_item(map, name, Value::Object(inner));
         }
-        (Form::BytesMap, Wire::Bytes(bytes)) => {
-            let (key, value) = entry(bytes)?;
-            return put(map, name, key, json!(STANDARD.encode(value)));
+        (Encoding::TextMap, WireValue::Bytes(bytes)) => {
+            let (key, value) = decode_map_entry(bytes)?;
+            return put_entry(map, name, key, json!(utf8(value)?));
         }
-        (Form::Text | Form::Time, Wire::Bytes(_)) => return Some(()),
-        (_, Wire::Number(_)) | (Form::Number | Form::Flag, Wire::Bytes(_)) => return None,
+        (Encoding::BytesMap, WireValue::Bytes(bytes)) => {
+            let (key, value) = decode_map_entry(bytes)?;
+            return put_entry(map, name, key, json!(STANDARD.encode(value)));
+        }
+        (Encoding::Text | Encoding::Time, WireValue::Bytes(_)) => return Some(()),
+        (_, WireValue::Number(_)) | (Encoding::Number | Encoding::Flag, WireValue::Bytes(_)) => {
+            return None;
+        }
     };
     map.insert(name.to_owned(), value);
     Some(())
 }
 
-fn push(map: &mut Map<String, Value>, name: &str, value: Value) -> Option<()> {
+fn push_item(map: &mut Map<String, Value>, name: &str, value: Value) -> Option<()> {
     map.entry(name)
         .or_insert_with(|| json!([]))
         .as_array_mut()?
@@ -267,7 +288,7 @@ fn push(map: &mut Map<String, Value>, name: &str, value: Value) -> Option<()> {
     Some(())
 }
 
-fn put(map: &mut Map<String, Value>, name: &str, key: String, value: Value) -> Option<()> {
+fn put_entry(map: &mut Map<String, Value>, name: &str, key: String, value: Value) -> Option<()> {
     map.entry(name)
         .or_insert_with(|| json!({}))
         .as_object_mut()?
@@ -275,12 +296,12 @@ fn put(map: &mut Map<String, Value>, name: &str, key: String, value: Value) -> O
     Some(())
 }
 
-fn entry(mut rest: &[u8]) -> Option<(String, &[u8])> {
+fn decode_map_entry(mut rest: &[u8]) -> Option<(String, &[u8])> {
     let (mut key, mut value) = (String::new(), &[][..]);
     while !rest.is_empty() {
-        match field(&mut rest)? {
-            (1, Wire::Bytes(text)) => key = utf8(text)?,
-            (2, Wire::Bytes(bytes)) => value = bytes,
+        match take_field(&mut rest)? {
+            (1, WireValue::Bytes(text)) => key = utf8(text)?,
+            (2, WireValue::Bytes(bytes)) => value = bytes,
             _ => {}
         }
     }
@@ -288,12 +309,12 @@ fn entry(mut rest: &[u8]) -> Option<(String, &[u8])> {
 }
 
 /// Formats seconds and nanoseconds since the epoch as RFC 3339.
-fn time(mut rest: &[u8]) -> Option<String> {
+fn decode_time(mut rest: &[u8]) -> Option<String> {
     let (mut seconds, mut nanos) = (0, 0);
     while !rest.is_empty() {
-        match field(&mut rest)? {
-            (1, Wire::Number(number)) => seconds = number.cast_signed(),
-            (2, Wire::Number(number)) => nanos = i32::try_from(number).ok()?,
+        match take_field(&mut rest)? {
+            (1, WireValue::Number(number)) => seconds = number.cast_signed(),
+            (2, WireValue::Number(number)) => nanos = i32::try_from(number).ok()?,
             _ => {}
         }
     }
@@ -305,26 +326,27 @@ fn time(mut rest: &[u8]) -> Option<String> {
     })
 }
 
-fn field<'b>(rest: &mut &'b [u8]) -> Option<(u64, Wire<'b>)> {
-    let tag = varint(rest)?;
+/// Reads the next field of a protobuf message, and returns its number and value. `None`: the message is broken.
+fn take_field<'b>(rest: &mut &'b [u8]) -> Option<(u64, WireValue<'b>)> {
+    let tag = take_varint(rest)?;
     let wire = match tag & 7 {
-        0 => Wire::Number(varint(rest)?),
-        1 => Wire::Bytes(bytes(rest, 8)?),
+        0 => WireValue::Number(take_varint(rest)?),
+        1 => WireValue::Bytes(take_bytes(rest, 8)?),
         2 => {
-            let length = usize::try_from(varint(rest)?).ok()?;
-            Wire::Bytes(bytes(rest, length)?)
+            let length = usize::try_from(take_varint(rest)?).ok()?;
+            WireValue::Bytes(take_bytes(rest, length)?)
         }
-        5 => Wire::Bytes(bytes(rest, 4)?),
+        5 => WireValue::Bytes(take_bytes(rest, 4)?),
         _ => return None,
     };
     Some((tag >> 3, wire))
 }
 
-fn varint(rest: &mut &[u8]) -> Option<u64> {
+fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
-        let (byte, behind) = rest.split_first()?;
-        *rest = behind;
+        let (byte, tail) = rest.split_first()?;
+        *rest = tail;
         value |= u64::from(byte & 0x7f).checked_shl(shift)?;
         if byte & 0x80 == 0 {
             return Some(value);
@@ -333,9 +355,9 @@ fn varint(rest: &mut &[u8]) -> Option<u64> {
     None
 }
 
-fn bytes<'b>(rest: &mut &'b [u8], length: usize) -> Option<&'b [u8]> {
-    let (taken, behind) = rest.split_at_checked(length)?;
-    *rest = behind;
+fn take_bytes<'b>(rest: &mut &'b [u8], length: usize) -> Option<&'b [u8]> {
+    let (taken, tail) = rest.split_at_checked(length)?;
+    *rest = tail;
     Some(taken)
 }
 

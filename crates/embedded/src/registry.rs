@@ -71,7 +71,7 @@ impl Registry {
     /// Returns each resource once, in any of its versions. That is enough to find all stored objects, because the
     /// versions of a resource share them.
     #[must_use]
-    pub(super) fn shelves(&self) -> Vec<Arc<Kind>> {
+    pub(super) fn resources(&self) -> Vec<Arc<Kind>> {
         let mut seen = BTreeMap::new();
         for kind in self.iter() {
             // Events are served in two groups but share a shelf; either kind will do.

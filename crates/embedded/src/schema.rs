@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use self::{
-    parse::{Form, NodePosition},
+    parse::{NodePosition, Strictness},
     rules::Rule,
 };
 use super::refusal::FieldError;
@@ -35,28 +35,28 @@ const MAX_DEPTH: usize = 64;
 )]
 pub(super) struct Schema {
     /// The JSON type; `None` if any type is allowed.
-    kind: Option<Json>,
+    json_type: Option<JsonType>,
     nullable: bool,
     int_or_string: bool,
-    preserve: bool,
-    embedded: bool,
+    preserves_unknown: bool,
+    is_embedded: bool,
     properties: BTreeMap<String, Self>,
     additional: Additional,
     items: Option<Box<Self>>,
     default: Option<Box<Value>>,
     /// Bounds such as `minimum`. Most nodes have none, so they are boxed to keep a node small.
     bounds: Option<Box<Bounds>>,
-    list: List,
+    list_type: ListType,
     rules: Vec<Rule>,
     /// Which CEL rules this node or anything below it has. It shows which parts of the schema needn't be checked.
-    ruled: RuleKinds,
+    rule_kinds: RuleKinds,
 }
 
 /// Kinds of CEL rules at or below a node of a CRD's schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum RuleKinds {
     #[default]
-    Not,
+    None,
     /// All rules look only at the new value. They needn't run for an unchanged one, which they have accepted before.
     Values,
     /// Some rules compare the new value with the old one. These must run even for an unchanged value.
@@ -74,7 +74,7 @@ enum Additional {
 
 /// Schema keyword `x-kubernetes-list-type`: how the entries of a list are identified.
 #[derive(Debug, Default, PartialEq, Eq)]
-enum List {
+enum ListType {
     #[default]
     Atomic,
     Set,
@@ -84,7 +84,7 @@ enum List {
 with_names! {
     /// The JSON types of `OpenAPI`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    enum Json: name {
+    enum JsonType: name {
         Object = "object",
         Array = "array",
         String = "string",
@@ -116,7 +116,7 @@ struct Bounds {
 struct Limit {
     value: f64,
     /// The `minimum` or `maximum` of a number as it is written in the CRD, for error messages.
-    shown: String,
+    text: String,
     exclusive: bool,
 }
 
@@ -142,7 +142,7 @@ impl Schema {
     /// The schema is unusable. Each error has the path of a wrong field.
     pub(super) fn parse(raw: &Value, path: &str) -> Result<Self, Vec<FieldError>> {
         let mut errors = Vec::new();
-        let position = NodePosition::root(Form::Structural);
+        let position = NodePosition::root(Strictness::Structural);
         let schema = parse::node(raw, path, position, &mut errors);
         if errors.is_empty() {
             Ok(schema)
@@ -154,8 +154,13 @@ impl Schema {
     /// Reads the schema of a built-in kind, which a generator made from the published types. It can't have errors
     /// that must be refused, and not all of its nodes name their type.
     #[must_use]
-    pub(super) fn generated(raw: &Value) -> Self {
-        parse::node(raw, "", NodePosition::root(Form::Loose), &mut Vec::new())
+    pub(super) fn parse_generated(raw: &Value) -> Self {
+        parse::node(
+            raw,
+            "",
+            NodePosition::root(Strictness::Loose),
+            &mut Vec::new(),
+        )
     }
 
     /// Returns the schema of the field `name`, if this schema declares the field.
@@ -172,7 +177,7 @@ impl Schema {
     /// Returns whether there is a CEL rule at this node or anywhere below it.
     #[must_use]
     pub(super) const fn has_rules(&self) -> bool {
-        !matches!(self.ruled, RuleKinds::Not)
+        !matches!(self.rule_kinds, RuleKinds::None)
     }
 }
 

@@ -28,7 +28,7 @@ enum LabelRule {
 #[derive(Clone, Debug, PartialEq)]
 struct FieldRule {
     path: JsonPath,
-    equal: bool,
+    is_equal: bool,
     value: String,
 }
 
@@ -51,8 +51,8 @@ impl Selector {
             .map(|term| field_rule(kind, term))
             .collect::<Result<Vec<_>, _>>()?;
         fields.extend(name.map(|name| FieldRule {
-            path: JsonPath::fields("metadata.name"),
-            equal: true,
+            path: JsonPath::from_fields("metadata.name"),
+            is_equal: true,
             value: name.to_owned(),
         }));
         Ok(Self { labels, fields })
@@ -81,25 +81,26 @@ impl Selector {
 
     /// Returns the only object name that the selector can match, or `None` if it doesn't select by name.
     #[must_use]
-    pub(super) fn name(&self) -> Option<&str> {
-        let name = JsonPath::fields("metadata.name");
+    pub(super) fn required_name(&self) -> Option<&str> {
+        let name = JsonPath::from_fields("metadata.name");
         let mut rules = self.fields.iter();
-        let rule = rules.find(|rule| rule.equal && rule.path == name)?;
+        let rule = rules.find(|rule| rule.is_equal && rule.path == name)?;
         Some(&rule.value)
     }
 }
 
 impl FieldRule {
     fn matches(&self, object: &Value) -> bool {
-        let found = match self.path.first(object) {
+        let actual = match self.path.first(object) {
             Some(Value::String(text)) => text.clone(),
             Some(Value::Null) | None => String::new(),
             Some(other) => other.to_string(),
         };
-        (found == self.value) == self.equal
+        (actual == self.value) == self.is_equal
     }
 }
 
+/// Parses one term of a field selector, such as `type!=Opaque`.
 fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
     let (label, value) = ["!=", "==", "="]
         .into_iter()
@@ -113,7 +114,7 @@ fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
         .ok_or_else(|| Refusal::bad_request(format!("field label not supported: {label}")))?;
     Ok(FieldRule {
         path,
-        equal: !term.contains("!="),
+        is_equal: !term.contains("!="),
         value: value.to_owned(),
     })
 }
@@ -122,7 +123,7 @@ fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
 /// field.
 fn field_path(kind: &Kind, label: &str) -> Option<JsonPath> {
     if matches!(label, "metadata.name" | "metadata.namespace") {
-        return Some(JsonPath::fields(label));
+        return Some(JsonPath::from_fields(label));
     }
     let is_label = |path: &String| path.trim_start_matches('.') == label;
     if kind.selectable.iter().any(is_label) {
@@ -138,7 +139,7 @@ fn field_path(kind: &Kind, label: &str) -> Option<JsonPath> {
         (BuiltIn::CoreEvent | BuiltIn::Event, label) => event_path(label)?,
         _ => return None,
     };
-    Some(JsonPath::fields(path))
+    Some(JsonPath::from_fields(path))
 }
 
 /// Returns the path of the field by which a selector for Kubernetes Events selects. Two API groups serve Events
@@ -183,8 +184,8 @@ fn split_escaped(text: &str) -> Vec<String> {
 #[must_use]
 pub fn unreadable(labels: &str) -> Option<String> {
     // Other servers also compare numbers.
-    let compares = labels.contains(['<', '>']);
-    label_rules(labels).err().filter(|_| !compares)
+    let compares_numbers = labels.contains(['<', '>']);
+    label_rules(labels).err().filter(|_| !compares_numbers)
 }
 
 fn label_rules(text: &str) -> Result<Vec<LabelRule>, String> {
@@ -208,6 +209,7 @@ fn split_outside_parens(text: &str) -> Vec<&str> {
     .collect()
 }
 
+/// Parses one term of a label selector, such as `!app` or `tier in (web,db)`.
 fn label_rule(term: &str) -> Result<LabelRule, String> {
     if let Some(key) = term.strip_prefix('!') {
         return Ok(LabelRule::Absent(label_key(key)?));
@@ -238,7 +240,7 @@ fn label_rule(term: &str) -> Result<LabelRule, String> {
 
 fn label_key(text: &str) -> Result<String, String> {
     let key = text.trim();
-    match names::qualified_name(key).first() {
+    match names::qualified_name_errors(key).first() {
         None => Ok(key.to_owned()),
         Some(why) => Err(format!("key: Invalid value: {key:?}: {why}")),
     }
@@ -246,7 +248,7 @@ fn label_key(text: &str) -> Result<String, String> {
 
 fn label_value(text: &str) -> Result<String, String> {
     let value = text.trim();
-    match names::label_value(value) {
+    match names::label_value_error(value) {
         None => Ok(value.to_owned()),
         Some(why) => Err(format!("values[0]: Invalid value: {value:?}: {why}")),
     }

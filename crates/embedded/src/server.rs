@@ -73,33 +73,33 @@ pub(super) async fn start(
     tasks: &Tasks,
 ) -> Result<Endpoint, Error> {
     let config = identity.server_config()?;
-    let listen = |source| Error::Listen {
+    let listen_error = |source| Error::Listen {
         address: bind,
         source,
     };
-    let listener = TcpListener::bind(bind).await.map_err(listen)?;
-    let address = listener.local_addr().map_err(listen)?;
-    let server = Arc::new(Listening {
+    let listener = TcpListener::bind(bind).await.map_err(listen_error)?;
+    let address = listener.local_addr().map_err(listen_error)?;
+    let server = Arc::new(TlsServer {
         api: Arc::clone(api),
         acceptor: TlsAcceptor::from(config),
         token: identity.token.clone(),
         stop: tasks.token(),
     });
-    let owned = tasks.clone();
+    let connection_tasks = tasks.clone();
     tasks.spawn("embedded-accept", async move {
-        server.accept(&listener, &owned).await;
+        server.accept(&listener, &connection_tasks).await;
     });
     Ok(Endpoint { address, identity })
 }
 
-struct Listening {
+struct TlsServer {
     api: Arc<Api>,
     acceptor: TlsAcceptor,
     token: SecretString,
     stop: CancellationToken,
 }
 
-impl Listening {
+impl TlsServer {
     async fn accept(self: Arc<Self>, listener: &TcpListener, tasks: &Tasks) {
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
@@ -114,7 +114,7 @@ impl Listening {
                 Ok((stream, _peer)) => {
                     let server = Arc::clone(&self);
                     tasks.spawn_contained("embedded-connection", async move {
-                        server.connection(stream).await;
+                        server.handle_connection(stream).await;
                         drop(permit);
                     });
                 }
@@ -126,7 +126,7 @@ impl Listening {
         }
     }
 
-    async fn connection(self: Arc<Self>, stream: TcpStream) {
+    async fn handle_connection(self: Arc<Self>, stream: TcpStream) {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "set TCP_NODELAY");
         }
@@ -143,7 +143,7 @@ impl Listening {
         let server = Arc::clone(&self);
         let service = service_fn(move |request| {
             let server = Arc::clone(&server);
-            async move { server.request(request).await }
+            async move { server.handle_request(request).await }
         });
         let mut builder = Builder::new(TokioExecutor::new());
         builder
@@ -166,33 +166,37 @@ impl Listening {
     }
 
     /// Checks the token of an HTTP request, reads its body, and lets the API answer it.
-    async fn request(
+    async fn handle_request(
         &self,
         request: Request<Incoming>,
-    ) -> Result<Response<Content>, service::Broken> {
+    ) -> Result<Response<Content>, service::ConnectionBroken> {
         let path = request.uri().path();
-        let public = matches!(path, "/version" | "/healthz")
+        let is_public = matches!(path, "/version" | "/healthz")
             || path.starts_with("/livez")
             || path.starts_with("/readyz");
-        if !public && !self.is_authenticated(&request) {
+        if !is_public && !self.is_authenticated(&request) {
             let refusal = Refusal::plain(401, "Unauthorized", "Unauthorized");
             return Ok(render::refusal(&refusal));
         }
         let (parts, body) = request.into_parts();
-        let read = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
-        let body: Bytes = match read.await {
+        let read_body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
+        let body: Bytes = match read_body.await {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(error)) if error.is::<LengthLimitError>() => return Ok(service::too_large()),
-            Ok(Err(_)) | Err(_) => return Err(service::Broken),
+            Ok(Err(_)) | Err(_) => return Err(service::ConnectionBroken),
         };
         self.api.handle(Request::from_parts(parts, body)).await
     }
 
     fn is_authenticated(&self, request: &Request<Incoming>) -> bool {
-        let shown = request
+        let sent_token = request
             .headers()
             .get(header::AUTHORIZATION)
             .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        shown.is_some_and(|shown| shown.ct_eq(self.token.expose_secret().as_bytes()).into())
+        sent_token.is_some_and(|sent_token| {
+            sent_token
+                .ct_eq(self.token.expose_secret().as_bytes())
+                .into()
+        })
     }
 }

@@ -1,8 +1,8 @@
 //! Answers the HTTP requests to the embedded API from its object store, and serves watches.
 
-mod bells;
 pub(super) mod render;
 mod stream;
+mod wakers;
 
 use std::{
     fmt,
@@ -19,14 +19,14 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use self::{bells::Bells, stream::Begin};
+use self::{stream::WatchStart, wakers::Wakers};
 use super::{
     discovery,
     faults::{Fault, Faults},
-    log::{Log, Opened},
+    log::{Log, LogFile},
     openapi,
     refusal::Refusal,
-    store::{AsOf, At, List, ObjectChange, Request, Ring, Store},
+    store::{AsOf, At, List, ObjectChange, Request, Store, Wakeup},
     wire::{OpenApi, ParsedRequest, ResponseForm, WatchRequest},
 };
 use base::{tasks::Tasks, time::Clock};
@@ -36,7 +36,7 @@ pub(super) type Content = UnsyncBoxBody<Bytes, std::io::Error>;
 /// Error that breaks the connection instead of giving an answer.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the connection was closed before the answer")]
-pub(super) struct Broken;
+pub(super) struct ConnectionBroken;
 
 /// Returns the answer to a body larger than [`MAX_BODY`].
 pub(super) fn too_large() -> Response<Content> {
@@ -67,10 +67,10 @@ pub(super) struct Api {
     pub(super) faults: Faults,
     log: Option<Arc<Log>>,
     /// `resourceVersion` up to which all changes are on disk and so may be shown to clients.
-    durable: AtomicU64,
+    durable_revision: AtomicU64,
     /// Newest `resourceVersion` that is on disk. Requests wait on it until their own write is durable.
-    written: watch::Sender<u64>,
-    bells: Arc<Bells>,
+    write_signal: watch::Sender<u64>,
+    wakers: Arc<Wakers>,
     in_flight: Semaphore,
     watches: Arc<Semaphore>,
     stop: CancellationToken,
@@ -79,7 +79,7 @@ pub(super) struct Api {
 impl fmt::Debug for Api {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Api")
-            .field("durable", &self.durable)
+            .field("durable", &self.durable_revision)
             .finish_non_exhaustive()
     }
 }
@@ -99,9 +99,9 @@ impl Api {
             entropy,
             faults: Faults::default(),
             log,
-            durable: AtomicU64::new(revision),
-            written: watch::Sender::new(revision),
-            bells: Arc::default(),
+            durable_revision: AtomicU64::new(revision),
+            write_signal: watch::Sender::new(revision),
+            wakers: Arc::default(),
             in_flight: Semaphore::new(MAX_IN_FLIGHT),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             stop,
@@ -109,17 +109,17 @@ impl Api {
     }
 
     /// Starts the thread that writes objects to disk, and ends it when `tasks` is stopped.
-    pub(super) fn run_log(self: &Arc<Self>, opened: Opened, tasks: &Tasks) -> std::io::Result<()> {
+    pub(super) fn run_log(self: &Arc<Self>, file: LogFile, tasks: &Tasks) -> std::io::Result<()> {
         let Some(log) = self.log.clone() else {
             return Ok(());
         };
-        log.start(opened, self)?;
+        log.start(file, self)?;
         let (api, stop) = (Arc::clone(self), tasks.token());
         tasks.spawn("embedded-log", async move {
             stop.cancelled().await;
             let closed = tokio::task::spawn_blocking(move || {
                 log.close();
-                api.fail();
+                api.wake_after_failure();
             });
             if closed.await.is_err() {
                 tracing::error!("the object log could not be closed");
@@ -158,12 +158,13 @@ impl Api {
         kube::Client::new(service, "default")
     }
 
+    /// Answers an authenticated HTTP request.
     pub(super) async fn handle(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
-    ) -> Result<Response<Content>, Broken> {
-        let mut answer = self.handle_authenticated(request).await?;
-        // By the clock that also dates objects, whatever the transport's shows.
+    ) -> Result<Response<Content>, ConnectionBroken> {
+        let mut answer = self.handle_with_faults(request).await?;
+        // The header `Date` comes from the clock that also dates objects, not from the HTTP server's.
         if let Some(date) = render::date(self.clock.now()) {
             answer.headers_mut().insert(http::header::DATE, date);
         }
@@ -171,17 +172,17 @@ impl Api {
     }
 
     /// Parses and answers an HTTP request, unless a test has planned a fault for it.
-    async fn handle_authenticated(
+    async fn handle_with_faults(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
-    ) -> Result<Response<Content>, Broken> {
+    ) -> Result<Response<Content>, ConnectionBroken> {
         let (parts, body) = request.into_parts();
-        let ask = match ParsedRequest::read(&parts.method, &parts.uri, &parts.headers, &body) {
-            Ok(ask) => ask,
+        let request = match ParsedRequest::parse(&parts, &body) {
+            Ok(request) => request,
             Err(refusal) => return Ok(render::refusal(&refusal)),
         };
         drop(body);
-        let fault = ask.fault_target().and_then(|(verb, resource, name)| {
+        let fault = request.fault_target().and_then(|(verb, resource, name)| {
             let fault = self.faults.take(verb, resource, name)?;
             Some((fault, fault.refusal(resource, name)))
         });
@@ -189,29 +190,32 @@ impl Api {
             Some((_, Some(refusal))) => return Ok(render::refusal(&refusal)),
             Some((Fault::Silence, None)) => {
                 self.stop.cancelled().await;
-                return Err(Broken);
+                return Err(ConnectionBroken);
             }
             Some((Fault::Slow(wait), None)) => tokio::time::sleep(wait).await,
             Some(_) | None => {}
         }
-        let answer = self.answer(ask).await;
+        let answer = self.answer(request).await;
         if let Some((Fault::AnswerLost, _)) = fault {
-            return Err(Broken);
+            return Err(ConnectionBroken);
         }
         Ok(answer.unwrap_or_else(|refusal| render::refusal(&refusal)))
     }
 
-    async fn answer(self: &Arc<Self>, ask: ParsedRequest) -> Result<Response<Content>, Refusal> {
-        match ask {
-            ParsedRequest::Store(request, shown) => self.apply_request(*request, shown).await,
-            ParsedRequest::Watch(ask, shown) => self.watch(&ask, shown),
-            ParsedRequest::Discovery(which) => {
-                let value = discovery::document(self.store.lock().registry(), &which)?;
-                Ok(render::discovery(&which, &value))
+    async fn answer(
+        self: &Arc<Self>,
+        request: ParsedRequest,
+    ) -> Result<Response<Content>, Refusal> {
+        match request {
+            ParsedRequest::Store(request, form) => self.apply_request(*request, form).await,
+            ParsedRequest::Watch(request, form) => self.watch(&request, form),
+            ParsedRequest::Discovery(wanted) => {
+                let value = discovery::document(self.store.lock().registry(), &wanted)?;
+                Ok(render::discovery(&wanted, &value))
             }
-            ParsedRequest::OpenApi(which) => {
-                let document = openapi::document(&self.store.lock(), &which)?;
-                Ok(if which == OpenApi::TwoInProtobuf {
+            ParsedRequest::OpenApi(wanted) => {
+                let document = openapi::document(&self.store.lock(), &wanted)?;
+                Ok(if wanted == OpenApi::V2InProtobuf {
                     render::open_api(document)
                 } else {
                     render::json(200, document)
@@ -231,7 +235,7 @@ impl Api {
     async fn apply_request(
         &self,
         request: Request,
-        shown: ResponseForm,
+        form: ResponseForm,
     ) -> Result<Response<Content>, Refusal> {
         let _permit = self
             .in_flight
@@ -257,7 +261,7 @@ impl Api {
         // Wait for reads and refusals, too: they may show a change that a crash
         // could still take back.
         self.wait_durable(revision).await?;
-        Ok(render::answer(&kind, &answer?, shown, at.now))
+        Ok(render::answer(&kind, &answer?, form, at.now))
     }
 
     /// Queues changes of objects to be written to disk. The caller holds the store's lock, so that they arrive in
@@ -266,19 +270,19 @@ impl Api {
         if let Some(log) = &self.log {
             return log.append(changes).map_err(|why| not_durable(&why));
         }
-        self.publish(revision, &bells::rings(changes));
+        self.publish(revision, &wakers::wakeups(changes));
         Ok(())
     }
 
     /// Shows clients all changes up to the `resourceVersion` `revision`, and wakes the watches and requests that
     /// wait for it.
-    pub(super) fn publish(&self, revision: u64, rings: &[Ring]) {
-        self.durable.fetch_max(revision, Ordering::AcqRel);
-        if rings.is_empty() {
+    pub(super) fn publish(&self, revision: u64, wakeups: &[Wakeup]) {
+        self.durable_revision.fetch_max(revision, Ordering::AcqRel);
+        if wakeups.is_empty() {
             return;
         }
-        self.bells.ring(revision, rings);
-        self.written.send_replace(revision);
+        self.wakers.wake(revision, wakeups);
+        self.write_signal.send_replace(revision);
     }
 
     /// Waits until all changes up to the `resourceVersion` `revision` are on disk.
@@ -286,60 +290,65 @@ impl Api {
         let Some(log) = &self.log else {
             return Ok(());
         };
-        let mut written = self.written.subscribe();
-        while self.durable.load(Ordering::Acquire) < revision {
+        let mut write_signal = self.write_signal.subscribe();
+        while self.durable_revision.load(Ordering::Acquire) < revision {
             if let Some(why) = log.failure() {
                 return Err(not_durable(&why));
             }
-            if written.changed().await.is_err() {
+            if write_signal.changed().await.is_err() {
                 return Err(not_durable("the server is gone"));
             }
         }
         Ok(())
     }
 
-    /// Returns the newest `resourceVersion` and all objects. `held` runs while the store is locked.
-    pub(super) fn snapshot<T>(&self, held: impl FnOnce() -> T) -> (u64, Vec<ObjectChange>, T) {
+    /// Returns the newest `resourceVersion` and all objects. `while_locked` runs while the store is locked.
+    pub(super) fn snapshot<T>(
+        &self,
+        while_locked: impl FnOnce() -> T,
+    ) -> (u64, Vec<ObjectChange>, T) {
         let store = self.store.lock();
-        let kept = held();
+        let output = while_locked();
         let (revision, objects) = (store.revision(), store.snapshot());
         drop(store);
-        (revision, objects, kept)
+        (revision, objects, output)
     }
 
     /// Wakes requests that wait until their write is on disk, so that they see that writing has failed.
-    pub(super) fn fail(&self) {
-        self.written.send_modify(|_| {});
+    pub(super) fn wake_after_failure(&self) {
+        self.write_signal.send_modify(|_| {});
     }
 
+    /// Opens a watch and returns the stream of its events. Without a `resourceVersion` it begins with the objects
+    /// that exist.
     fn watch(
         self: &Arc<Self>,
-        ask: &WatchRequest,
-        shown: ResponseForm,
+        request: &WatchRequest,
+        form: ResponseForm,
     ) -> Result<Response<Content>, Refusal> {
         let permit = Arc::clone(&self.watches)
             .try_acquire_owned()
             .map_err(|_full| Refusal::too_many_requests(1))?;
         let store = self.store.lock();
-        let watch = store.watch(&ask.target, &ask.labels, &ask.fields)?;
-        let from = ask.version.filter(|version| *version > 0);
-        let begin = match from {
-            Some(version) if !ask.initial => Begin::After(version),
+        let watch = store.watch(&request.target, &request.labels, &request.fields)?;
+        let resource_version = request.version.filter(|version| *version > 0);
+        let start = match resource_version {
+            Some(version) if !request.send_initial_events => WatchStart::After(version),
             version => {
                 let list = List {
                     as_of: version.map_or(AsOf::Newest, AsOf::NotOlderThan),
-                    labels: ask.labels.clone(),
-                    fields: ask.fields.clone(),
+                    labels: request.labels.clone(),
+                    fields: request.fields.clone(),
                     ..List::default()
                 };
                 match store.present(&watch, &list) {
-                    Ok((present, version)) => Begin::Present(present, version),
-                    Err(refusal) => Begin::Refused(refusal),
+                    Ok((objects, version)) => WatchStart::WithObjects(objects, version),
+                    Err(refusal) => WatchStart::Refused(refusal),
                 }
             }
         };
         drop(store);
-        let events = stream::events(Arc::clone(self), watch, begin, ask, shown, permit);
+        let events = stream::events(Arc::clone(self), watch, start, request, form, permit);
         Ok(render::stream(events))
     }
 }

@@ -9,12 +9,12 @@
 //! changes within [`Limits`]; a watch or a list of an older version is answered 410.
 
 mod admit;
+mod collection;
 mod delete;
 mod expiry;
 mod list;
 mod persist;
 mod request;
-mod shelf;
 mod strategy;
 mod watch;
 mod write;
@@ -32,8 +32,8 @@ use serde_json::{Value, json};
 #[doc(hidden)]
 pub use self::request::{EventType as What, Subresource as Part, WatchEvent as Seen};
 use self::{
+    collection::{Collection, Stored},
     expiry::Expiry,
-    shelf::{Shelf, Stored},
 };
 pub use self::{
     request::{
@@ -92,7 +92,7 @@ pub use ObjectChange as Change;
 
 /// Selects the watches to wake after a change of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Ring {
+pub(super) struct Wakeup {
     pub(super) resource: Arc<str>,
     /// Key of the changed object, `namespace/name`; `None` wakes every watch of the resource.
     pub(super) key: Option<Box<str>>,
@@ -101,16 +101,16 @@ pub(super) struct Ring {
 impl ObjectChange {
     /// Returns the watches to wake for this change. A change of a CRD also wakes the watches of the kind that it
     /// defines.
-    pub(super) fn rings(&self) -> impl Iterator<Item = Ring> {
-        let defined = (&*self.shelf == DEFINITIONS).then(|| Ring {
+    pub(super) fn wakeups(&self) -> impl Iterator<Item = Wakeup> {
+        let defined_resource = (&*self.shelf == DEFINITIONS).then(|| Wakeup {
             resource: Arc::from(&*self.key),
             key: None,
         });
-        let own = Ring {
+        let changed_object = Wakeup {
             resource: Arc::clone(&self.shelf),
             key: (!self.for_all).then(|| self.key.clone()),
         };
-        std::iter::once(own).chain(defined)
+        std::iter::once(changed_object).chain(defined_resource)
     }
 }
 
@@ -120,11 +120,11 @@ pub struct Store {
     limits: Limits,
     revision: u64,
     /// The `resourceVersion` at which this store was opened. The history has no older changes.
-    opened: u64,
+    opened_revision: u64,
     registry: Registry,
-    shelves: BTreeMap<Arc<str>, Shelf>,
+    collections: BTreeMap<Arc<str>, Collection>,
     /// Namespaces and CRDs that were deleted, and that are removed once none of their objects is left.
-    leaving: BTreeSet<Box<str>>,
+    terminating: BTreeSet<Box<str>>,
     expiry: Expiry,
     changes: Vec<ObjectChange>,
 }
@@ -140,10 +140,10 @@ impl Store {
             limits,
             // Begin at 1 as etcd does, because a version of 0 means "any".
             revision: 1,
-            opened: 0,
+            opened_revision: 0,
             registry: Registry::new(),
-            shelves: BTreeMap::new(),
-            leaving: BTreeSet::new(),
+            collections: BTreeMap::new(),
+            terminating: BTreeSet::new(),
             expiry: Expiry::default(),
             changes: Vec::new(),
         }
@@ -180,7 +180,7 @@ impl Store {
     /// Returns the schema of a custom kind as its CRD has it, with all descriptions.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
-        let definition = decode(&self.shelves.get(DEFINITIONS)?.get(&kind.shelf)?.bytes);
+        let definition = self.stored_definition(&kind.shelf)?;
         let mut versions = definition.field("spec").items("versions").iter();
         let version = versions.find(|version| *version.field("name") == kind.version)?;
         version.pointer("/schema/openAPIV3Schema").cloned()
@@ -189,7 +189,7 @@ impl Store {
     /// Returns how many objects the store has, over all resources.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.shelves.values().map(Shelf::len).sum()
+        self.collections.values().map(Collection::len).sum()
     }
 
     /// Returns the kind of the resource that a request is for.
@@ -243,7 +243,7 @@ impl Store {
                 Err(Refusal::too_large(version, self.revision))
             }
             Action::Get(_) => {
-                let object = shown(&kind, self.existing(&kind, &target)?);
+                let object = encode_for_client(&kind, self.existing(&kind, &target)?);
                 Ok(Answer::new(200, Body::Object(object)))
             }
             Action::Update(object, write) => self.update(at, &kind, &target, object, &write),
@@ -260,12 +260,16 @@ impl Store {
 
     /// Returns the keys and objects of a resource whose key begins with `prefix`.
     fn objects(&self, resource: &str, prefix: &str) -> impl Iterator<Item = (&str, &Stored)> {
-        let shelf = self.shelves.get(resource).into_iter();
-        shelf.flat_map(move |shelf| shelf.range(prefix, ""))
+        let collection = self.collections.get(resource).into_iter();
+        collection.flat_map(move |objects| objects.range(prefix, ""))
     }
 
     fn stored(&self, kind: &Kind, key: &str) -> Option<&Stored> {
-        self.shelves.get(&kind.shelf)?.get(key)
+        self.collections.get(&kind.shelf)?.get(key)
+    }
+
+    fn stored_definition(&self, name: &str) -> Option<Value> {
+        Some(decode(&self.collections.get(DEFINITIONS)?.get(name)?.bytes))
     }
 
     /// Gives an object the next `resourceVersion`, and returns it as JSON.
@@ -289,9 +293,9 @@ impl Store {
             bytes: bytes.clone(),
             epoch,
         };
-        let redefined = &*kind.shelf == DEFINITIONS && self.is_redefined(key, &object);
+        let is_redefined = &*kind.shelf == DEFINITIONS && self.is_redefined(key, &object);
         self.record(&kind.shelf, key, stored, false);
-        if redefined {
+        if is_redefined {
             self.define(&object);
         }
         bytes
@@ -311,15 +315,15 @@ impl Store {
         bytes
     }
 
-    /// Writes an object or, if it is `gone`, removes it, and queues the change for watches and for the disk.
-    fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, gone: bool) {
-        let (revision, opened, limits) = (self.revision, self.opened, self.limits);
-        let object = (!gone).then(|| stored.bytes.clone());
+    /// Writes or removes an object, and queues the change for watches and for the disk.
+    fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, is_removed: bool) {
+        let revision = self.revision;
+        let object = (!is_removed).then(|| stored.bytes.clone());
         let for_all = self
-            .shelves
+            .collections
             .entry(Arc::clone(resource))
-            .or_insert_with(|| Shelf::new(opened))
-            .record(revision, key.into(), stored, gone, limits);
+            .or_insert_with(|| Collection::new(self.opened_revision))
+            .record(revision, key.into(), stored, is_removed, self.limits);
         self.changes.push(ObjectChange {
             revision,
             shelf: Arc::clone(resource),
@@ -332,23 +336,19 @@ impl Store {
     /// Returns whether a CRD's spec or conditions have changed. Only then must watches of its kinds end and stored
     /// objects be checked again.
     fn is_redefined(&self, key: &str, object: &Value) -> bool {
-        let stored = self
-            .shelves
-            .get(DEFINITIONS)
-            .and_then(|shelf| shelf.get(key));
-        let old = stored.map_or(Value::Null, |stored| decode(&stored.bytes));
+        let old = self.stored_definition(key).unwrap_or_default();
         let differs = |pointer: &str| old.pointer(pointer) != object.pointer(pointer);
         differs("/spec") || differs("/status/conditions")
     }
 
     /// Serves the kinds of a CRD once the CRD is established.
     fn define(&mut self, object: &Value) {
-        let Some(resource) = definition::shelf(object) else {
+        let Some(resource) = definition::resource_name(object) else {
             return;
         };
         let epoch = self.registry.next_epoch();
         let kinds = if definition::is_established(object) {
-            definition::kinds(object, epoch).unwrap_or_default()
+            definition::defined_kinds(object, epoch).unwrap_or_default()
         } else {
             Vec::new()
         };
@@ -387,7 +387,7 @@ fn decode(bytes: &Bytes) -> Value {
 }
 
 /// Returns a stored object in its storage version, pruned and defaulted by the current schema.
-fn storage_form(kind: &Kind, stored: &Stored) -> Value {
+fn decode_stored(kind: &Kind, stored: &Stored) -> Value {
     let mut object = decode(&stored.bytes);
     if kind.is_custom() && kind.epoch != stored.epoch {
         kind.schema.prune(&mut object);
@@ -397,10 +397,10 @@ fn storage_form(kind: &Kind, stored: &Stored) -> Value {
 }
 
 /// Returns a stored object in the API version of `kind`.
-fn viewed(kind: &Kind, stored: &Stored) -> Value {
-    let mut object = storage_form(kind, stored);
+fn decode_for_client(kind: &Kind, stored: &Stored) -> Value {
+    let mut object = decode_stored(kind, stored);
     if kind.is(BuiltIn::Event) {
-        strategy::event_to_new(&mut object);
+        strategy::to_events_group(&mut object);
     } else if kind.version != kind.storage_version {
         object.set("apiVersion", kind.api_version());
         kind.schema.prune(&mut object);
@@ -410,18 +410,18 @@ fn viewed(kind: &Kind, stored: &Stored) -> Value {
 }
 
 /// Returns whether the given version of a kind shows a stored object exactly as it is stored.
-fn shows_as_stored(kind: &Kind, stored: &Stored) -> bool {
-    let same = kind.epoch == stored.epoch && kind.version == kind.storage_version;
-    same && !kind.is(BuiltIn::Event)
+fn is_served_as_stored(kind: &Kind, stored: &Stored) -> bool {
+    let is_same_schema = kind.epoch == stored.epoch && kind.version == kind.storage_version;
+    is_same_schema && !kind.is(BuiltIn::Event)
 }
 
 /// Returns a stored object as JSON in the API version of `kind`. If the object is stored in exactly this form, the
 /// stored bytes are shared and not copied.
-fn shown(kind: &Kind, stored: &Stored) -> Bytes {
-    if shows_as_stored(kind, stored) {
+fn encode_for_client(kind: &Kind, stored: &Stored) -> Bytes {
+    if is_served_as_stored(kind, stored) {
         stored.bytes.clone()
     } else {
-        encode(&viewed(kind, stored))
+        encode(&decode_for_client(kind, stored))
     }
 }
 

@@ -5,36 +5,37 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
-    kind::{Column, Kind, Source},
+    kind::{Column, ColumnSource, Kind},
     store::Page,
     value::ValueExt as _,
-    view::{list_metadata, partial},
-    wire::Rows,
+    view::{list_metadata, metadata_only},
+    wire::RowContent,
 };
 use base::Millis;
 
 /// Returns a page of objects as the table that `kubectl get` shows.
-pub(super) fn of_objects(kind: &Kind, page: &Page, with: Rows, now: Millis) -> Bytes {
-    let to_row = |object| row(kind, object, with, now);
+pub(super) fn for_page(kind: &Kind, page: &Page, row_content: RowContent, now: Millis) -> Bytes {
+    let to_row = |object| row(kind, object, row_content, now);
     let rows: Vec<Value> = page.items.iter().map(to_row).collect();
     table(kind, &list_metadata(page), &rows, true)
 }
 
 /// Returns one change of a watched object as a table of one row, for `kubectl get --watch`. Only the first table of
 /// a watch names the columns.
-pub(super) fn of_change(
+pub(super) fn for_watch_event(
     kind: &Kind,
     object: &Bytes,
-    with: Rows,
-    first: bool,
+    row_content: RowContent,
+    with_columns: bool,
     now: Millis,
 ) -> Bytes {
-    table(kind, &json!({}), &[row(kind, object, with, now)], first)
+    let row = row(kind, object, row_content, now);
+    table(kind, &json!({}), &[row], with_columns)
 }
 
-fn table(kind: &Kind, metadata: &Value, rows: &[Value], columns: bool) -> Bytes {
+fn table(kind: &Kind, metadata: &Value, rows: &[Value], with_columns: bool) -> Bytes {
     let columns: Option<Vec<Value>> =
-        columns.then(|| kind.columns.iter().map(definition).collect());
+        with_columns.then(|| kind.columns.iter().map(column_definition).collect());
     let table = json!({
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",
@@ -45,7 +46,7 @@ fn table(kind: &Kind, metadata: &Value, rows: &[Value], columns: bool) -> Bytes 
     Bytes::from(table.to_string())
 }
 
-fn definition(column: &Column) -> Value {
+fn column_definition(column: &Column) -> Value {
     json!({
         "name": column.name,
         "type": column.type_,
@@ -55,34 +56,35 @@ fn definition(column: &Column) -> Value {
     })
 }
 
-fn row(kind: &Kind, object: &Bytes, with: Rows, now: Millis) -> Value {
+fn row(kind: &Kind, object: &Bytes, row_content: RowContent, now: Millis) -> Value {
     let value: Value = serde_json::from_slice(object).unwrap_or_default();
     let to_cell = |column| cell(column, &value, now);
     let cells: Vec<Value> = kind.columns.iter().map(to_cell).collect();
-    let beside = match with {
-        Rows::Metadata => partial(object),
-        Rows::Object => value,
-        Rows::Bare => Value::Null,
+    let row_object = match row_content {
+        RowContent::Metadata => metadata_only(object),
+        RowContent::Object => value,
+        RowContent::Nothing => Value::Null,
     };
-    json!({"cells": cells, "object": beside})
+    json!({"cells": cells, "object": row_object})
 }
 
+/// Returns the value that a column of `kubectl get` shows for an object.
 fn cell(column: &Column, object: &Value, now: Millis) -> Value {
     match &column.source {
-        Source::Name => object.field("metadata").field("name").clone(),
-        Source::Age => {
+        ColumnSource::Name => object.field("metadata").field("name").clone(),
+        ColumnSource::Age => {
             let created = object.pointer("/metadata/creationTimestamp");
-            created.map_or_else(|| json!("<unknown>"), |created| since(created, now))
+            created.map_or_else(|| json!("<unknown>"), |created| age(created, now))
         }
-        Source::Path(path) => match path.first(object) {
+        ColumnSource::Path(path) => match path.first(object) {
             None | Some(Value::Null) => Value::Null,
             Some(value) => typed_cell(&column.type_, value, now),
         },
-        Source::Count(paths) => {
+        ColumnSource::Count(paths) => {
             let count: usize = paths
                 .iter()
                 .filter_map(|path| path.first(object))
-                .map(|found| match found {
+                .map(|value| match value {
                     Value::Array(list) => list.len(),
                     Value::Object(map) => map.len(),
                     Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
@@ -90,12 +92,12 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
                 .sum();
             json!(count)
         }
-        Source::Since(paths) => paths
+        ColumnSource::Since(paths) => paths
             .iter()
             .filter_map(|path| path.first(object))
-            .find(|found| found.is_string())
-            .map_or_else(|| json!("<unknown>"), |found| since(found, now)),
-        Source::Reference(path) => {
+            .find(|value| value.is_string())
+            .map_or_else(|| json!("<unknown>"), |value| age(value, now)),
+        ColumnSource::Reference(path) => {
             let reference = path.first(object).unwrap_or(&Value::Null);
             let (kind, name) = (reference.text("kind"), reference.text("name"));
             // The object of an event is shown in lower case, as kubectl accepts it back.
@@ -105,10 +107,11 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
                 json!(format!("{kind}/{name}"))
             }
         }
-        Source::Computed(value) => value(object),
+        ColumnSource::Computed(compute) => compute(object),
     }
 }
 
+/// Converts a value to the type of its column; null if it doesn't fit.
 fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
     match type_ {
         "integer" => value
@@ -117,7 +120,7 @@ fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
             .map_or(Value::Null, Value::from),
         "number" => value.as_f64().map_or(Value::Null, Value::from),
         "boolean" => value.as_bool().map_or(Value::Null, Value::from),
-        "date" => since(value, now),
+        "date" => age(value, now),
         _ => value
             .as_str()
             .map_or_else(|| json!(value.to_string()), |text| json!(text)),
@@ -125,7 +128,7 @@ fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
 }
 
 /// Returns how long ago a time was, shortened as `k8s.io/apimachinery/pkg/util/duration` does.
-fn since(value: &Value, now: Millis) -> Value {
+fn age(value: &Value, now: Millis) -> Value {
     let Some(Ok(then)) = value.as_str().map(str::parse::<Timestamp>) else {
         return json!("<invalid>");
     };
@@ -133,6 +136,7 @@ fn since(value: &Value, now: Millis) -> Value {
     json!(human_duration(seconds))
 }
 
+/// Formats an age as `kubectl` does, such as `2m5s` or `47h`: the longer, the coarser.
 fn human_duration(seconds: i64) -> String {
     // A time slightly in the future is fine: clocks differ a little.
     if seconds < -1 {
@@ -140,29 +144,29 @@ fn human_duration(seconds: i64) -> String {
     }
     let seconds = seconds.max(0);
     let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    let pair = |large: i64, unit: &str, small: i64, below: &str| {
+    let two_units = |large: i64, unit: &str, small: i64, small_unit: &str| {
         if small == 0 {
             format!("{large}{unit}")
         } else {
-            format!("{large}{unit}{small}{below}")
+            format!("{large}{unit}{small}{small_unit}")
         }
     };
     if seconds < 120 {
         format!("{seconds}s")
     } else if minutes < 10 {
-        pair(minutes, "m", seconds % 60, "s")
+        two_units(minutes, "m", seconds % 60, "s")
     } else if hours < 3 {
         format!("{minutes}m")
     } else if hours < 8 {
-        pair(hours, "h", minutes % 60, "m")
+        two_units(hours, "h", minutes % 60, "m")
     } else if hours < 48 {
         format!("{hours}h")
     } else if days < 8 {
-        pair(days, "d", hours % 24, "h")
+        two_units(days, "d", hours % 24, "h")
     } else if days < 365 * 2 {
         format!("{days}d")
     } else if days < 365 * 8 {
-        pair(days / 365, "y", days % 365, "d")
+        two_units(days / 365, "y", days % 365, "d")
     } else {
         format!("{}y", days / 365)
     }

@@ -20,7 +20,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use base::disk::{make_dir, write_private};
 
 /// The names for which the certificate is valid: those that a kubeconfig on this machine may use.
-const NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+const HOST_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// Error of a certificate or token that can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -108,7 +108,7 @@ impl Identity {
         authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-        let mut server = CertificateParams::new(NAMES.map(str::to_owned).to_vec())?;
+        let mut server = CertificateParams::new(HOST_NAMES.map(str::to_owned).to_vec())?;
         server
             .distinguished_name
             .push(DnType::CommonName, "localhost");
@@ -144,20 +144,20 @@ impl Identity {
     }
 
     pub(super) fn server_config(&self) -> Result<Arc<ServerConfig>, Error> {
-        let kept = |source: Box<dyn std::error::Error + Send + Sync>| Error::Kept {
+        let unusable = |source: Box<dyn std::error::Error + Send + Sync>| Error::Kept {
             folder: self.folder.clone(),
             source,
         };
         let chain = CertificateDer::pem_slice_iter(self.certificate.as_bytes())
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| kept(error.into()))?;
+            .map_err(|error| unusable(error.into()))?;
         let key = PrivateKeyDer::from_pem_slice(self.key.expose_secret().as_bytes())
-            .map_err(|error| kept(error.into()))?;
+            .map_err(|error| unusable(error.into()))?;
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
-            .map_err(|error| kept(error.into()))?;
+            .map_err(|error| unusable(error.into()))?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))
     }

@@ -51,7 +51,7 @@ impl ValueExt for Value {
         Some(entry.or_insert_with(|| json!({})))
     }
 
-    fn set(&mut self, name: &str, value: impl Into<Value>) {
+    fn set(&mut self, name: &str, value: impl Into<Self>) {
         if let Some(fields) = self.as_object_mut() {
             fields.insert(name.to_owned(), value.into());
         }

@@ -18,7 +18,7 @@ pub(super) fn list_metadata(page: &Page) -> Value {
 }
 
 /// Returns only an object's metadata.
-pub(super) fn partial(object: &Bytes) -> Value {
+pub(super) fn metadata_only(object: &Bytes) -> Value {
     let value: Value = serde_json::from_slice(object).unwrap_or_default();
     json!({
         "kind": "PartialObjectMetadata",
@@ -28,7 +28,7 @@ pub(super) fn partial(object: &Bytes) -> Value {
 }
 
 /// Returns an object without `apiVersion` and `kind`, as lists of built-in kinds hold it.
-pub(super) fn untyped(object: &Bytes) -> Value {
+pub(super) fn without_type(object: &Bytes) -> Value {
     let mut value: Value = serde_json::from_slice(object).unwrap_or_default();
     value.unset("apiVersion");
     value.unset("kind");

@@ -4,11 +4,11 @@ mod json;
 mod media;
 mod query;
 
-use http::{HeaderMap, Method, Uri};
+use http::{HeaderMap, Method, request::Parts};
 use serde_json::Value;
 
 use self::{
-    media::{accept, accepted, content, content_type},
+    media::{accepted_types, content_type, parse_body, response_form},
     query::{Query, percent_decode},
 };
 use super::{
@@ -53,13 +53,13 @@ pub(super) enum Discovery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum OpenApi {
     /// `/openapi/v2`.
-    Two,
+    V2,
     /// `/openapi/v2` in protobuf.
-    TwoInProtobuf,
+    V2InProtobuf,
     /// `/openapi/v3`, the index of the other documents.
-    Index,
+    V3Index,
     /// `/openapi/v3/…` for a group and version.
-    Three(String, String),
+    V3(String, String),
 }
 
 /// The form in which the client wants to get objects.
@@ -70,18 +70,17 @@ pub(super) enum ResponseForm {
     /// Whole objects in YAML.
     Yaml,
     /// A table with a row for each object, as `kubectl get` shows it.
-    Table(Rows),
+    Table(RowContent),
     /// Only the objects' metadata.
     Metadata,
 }
 
 /// Part of each row's object that a table for `kubectl get` contains beside the cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rows {
+pub(super) enum RowContent {
     Metadata,
     Object,
-    /// Nothing of the object.
-    Bare,
+    Nothing,
 }
 
 /// The options of a watch.
@@ -93,10 +92,10 @@ pub(super) struct WatchRequest {
     /// The version after which the watch begins; `None` or 0 begins with the
     /// objects that exist now.
     pub(super) version: Option<u64>,
-    pub(super) bookmarks: bool,
+    pub(super) allow_bookmarks: bool,
     /// If true, send the objects that exist now first, followed by a bookmark.
-    pub(super) initial: bool,
-    pub(super) timeout: Option<u64>,
+    pub(super) send_initial_events: bool,
+    pub(super) timeout_seconds: Option<u64>,
 }
 
 impl ParsedRequest {
@@ -104,79 +103,78 @@ impl ParsedRequest {
     ///
     /// # Errors
     /// The request is invalid. The status is 400, 404, 405, 406 or 415, depending on the mistake.
-    pub(super) fn read(
-        method: &Method,
-        uri: &Uri,
-        headers: &HeaderMap,
-        body: &[u8],
-    ) -> Result<Self, Refusal> {
+    pub(super) fn parse(head: &Parts, body: &[u8]) -> Result<Self, Refusal> {
+        let (method, uri, headers) = (&head.method, &head.uri, &head.headers);
         let mut parts: Vec<&str> = uri.path().split('/').collect();
         parts.retain(|part| !part.is_empty());
         match parts.as_slice() {
             ["version"] => return Ok(Self::Version),
             ["livez" | "readyz" | "healthz", ..] => return Ok(Self::Health),
-            ["openapi", rest @ ..] => return open_api(rest, headers).map(Self::OpenApi),
+            ["openapi", rest @ ..] => return parse_open_api(rest, headers).map(Self::OpenApi),
             _ => {}
         }
-        if let Some(discovery) = discovery(&parts, headers) {
+        if let Some(discovery) = parse_discovery(&parts, headers) {
             return if *method == Method::GET {
                 Ok(Self::Discovery(discovery))
             } else {
                 Err(Refusal::method_not_allowed())
             };
         }
-        let target = target(&parts)?;
+        let target = parse_target(&parts)?;
         let query = Query::parse(uri.query().unwrap_or_default());
         let rows = match query.get("includeObject") {
-            Some("Object") => Rows::Object,
-            Some("None") => Rows::Bare,
-            Some(_) | None => Rows::Metadata,
+            Some("Object") => RowContent::Object,
+            Some("None") => RowContent::Nothing,
+            Some(_) | None => RowContent::Metadata,
         };
-        let shown = accepted(headers, rows)?;
+        let form = response_form(headers, rows)?;
         if *method == Method::GET && query.flag("watch") {
-            return watch(target, &query).map(|ask| Self::Watch(Box::new(ask), shown));
+            return parse_watch(target, &query).map(|watch| Self::Watch(Box::new(watch), form));
         }
-        let action = action(method, &target, &query, headers, body)?;
-        Ok(Self::Store(Box::new(Request { target, action }), shown))
+        let action = parse_action(method, &target, &query, headers, body)?;
+        Ok(Self::Store(Box::new(Request { target, action }), form))
     }
 
     /// Returns the request's verb, resource and object name, by which a test can select it to fail.
     pub(super) fn fault_target(&self) -> Option<(Verb, &str, &str)> {
         match self {
             Self::Store(request, _) => {
-                let named = request.target.name();
+                let name_in_path = request.target.name();
                 let (verb, name) = match &request.action {
-                    Action::Get(_) => (Verb::Get, named),
-                    Action::List(_) => (Verb::List, named),
+                    Action::Get(_) => (Verb::Get, name_in_path),
+                    Action::List(_) => (Verb::List, name_in_path),
                     Action::Create(object, _) => (Verb::Create, meta::text(object, "name")),
-                    Action::Update(..) => (Verb::Update, named),
-                    Action::Patch(..) => (Verb::Patch, named),
-                    Action::Delete(_) => (Verb::Delete, named),
-                    Action::DeleteCollection(..) => (Verb::DeleteCollection, named),
+                    Action::Update(..) => (Verb::Update, name_in_path),
+                    Action::Patch(..) => (Verb::Patch, name_in_path),
+                    Action::Delete(_) => (Verb::Delete, name_in_path),
+                    Action::DeleteCollection(..) => (Verb::DeleteCollection, name_in_path),
                 };
                 Some((verb, &request.target.plural, name))
             }
-            Self::Watch(ask, _) => Some((Verb::Watch, &ask.target.plural, ask.target.name())),
+            Self::Watch(watch, _) => Some((Verb::Watch, &watch.target.plural, watch.target.name())),
             Self::Discovery(_) | Self::OpenApi(_) | Self::Version | Self::Health => None,
         }
     }
 }
 
-fn open_api(parts: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusal> {
-    let protobuf = accept(headers).any(|one| one.contains("proto-openapi.spec.v2"));
+fn parse_open_api(parts: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusal> {
+    let protobuf =
+        accepted_types(headers).any(|media_type| media_type.contains("proto-openapi.spec.v2"));
     match *parts {
-        ["v2"] if protobuf => Ok(OpenApi::TwoInProtobuf),
-        ["v2"] => Ok(OpenApi::Two),
-        ["v3"] => Ok(OpenApi::Index),
-        ["v3", "api", version] => Ok(OpenApi::Three(String::new(), version.into())),
-        ["v3", "apis", group, version] => Ok(OpenApi::Three(group.into(), version.into())),
+        ["v2"] if protobuf => Ok(OpenApi::V2InProtobuf),
+        ["v2"] => Ok(OpenApi::V2),
+        ["v3"] => Ok(OpenApi::V3Index),
+        ["v3", "api", version] => Ok(OpenApi::V3(String::new(), version.into())),
+        ["v3", "apis", group, version] => Ok(OpenApi::V3(group.into(), version.into())),
         _ => Err(Refusal::no_page()),
     }
 }
 
-fn discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
-    let aggregated = accept(headers).any(|one| {
-        one.contains("as=APIGroupDiscoveryList") && one.contains("v=v2") && !one.contains("v2beta1")
+fn parse_discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
+    let aggregated = accepted_types(headers).any(|media_type| {
+        media_type.contains("as=APIGroupDiscoveryList")
+            && media_type.contains("v=v2")
+            && !media_type.contains("v2beta1")
     });
     match *parts {
         ["api"] if aggregated => Some(Discovery::Aggregated { core: true }),
@@ -190,7 +188,8 @@ fn discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
     }
 }
 
-fn target(parts: &[&str]) -> Result<Target, Refusal> {
+/// Parses the segments of a URL path into the resource, and the object, that a request is for.
+fn parse_target(parts: &[&str]) -> Result<Target, Refusal> {
     let (group, version, rest) = match parts {
         ["api", version, rest @ ..] => ("", *version, rest),
         ["apis", group, version, rest @ ..] => (*group, *version, rest),
@@ -219,11 +218,11 @@ fn target(parts: &[&str]) -> Result<Target, Refusal> {
     })
 }
 
-fn watch(target: Target, query: &Query) -> Result<WatchRequest, Refusal> {
+fn parse_watch(target: Target, query: &Query) -> Result<WatchRequest, Refusal> {
     let version = query.number("resourceVersion")?;
-    let initial = query.flag("sendInitialEvents");
-    let matched = query.get("resourceVersionMatch");
-    if initial && matched != Some("NotOlderThan") {
+    let send_initial_events = query.flag("sendInitialEvents");
+    let version_match = query.get("resourceVersionMatch");
+    if send_initial_events && version_match != Some("NotOlderThan") {
         let why = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
         return Err(bad_version_match(why));
     }
@@ -232,13 +231,13 @@ fn watch(target: Target, query: &Query) -> Result<WatchRequest, Refusal> {
         labels: query.text("labelSelector"),
         fields: query.text("fieldSelector"),
         version,
-        bookmarks: query.flag("allowWatchBookmarks"),
-        initial,
-        timeout: query.number("timeoutSeconds")?,
+        allow_bookmarks: query.flag("allowWatchBookmarks"),
+        send_initial_events,
+        timeout_seconds: query.number("timeoutSeconds")?,
     })
 }
 
-fn action(
+fn parse_action(
     method: &Method,
     target: &Target,
     query: &Query,
@@ -247,7 +246,7 @@ fn action(
 ) -> Result<Action, Refusal> {
     match (method.as_str(), &target.name) {
         ("GET", Some(_)) => Ok(Action::Get(query.number("resourceVersion")?)),
-        ("GET", None) => list(query).map(Action::List),
+        ("GET", None) => parse_list(query).map(Action::List),
         ("POST", _) => {
             let (object, write) = parse_write(query, "CreateOptions", headers, body)?;
             Ok(Action::Create(object, write))
@@ -258,18 +257,19 @@ fn action(
         }
         ("PATCH", Some(_)) => {
             let patch = Patch::read(content_type(headers), body)?;
-            Ok(Action::Patch(patch, write(query, "PatchOptions")?))
+            let write = parse_write_options(query, "PatchOptions")?;
+            Ok(Action::Patch(patch, write))
         }
-        ("DELETE", Some(_)) => delete(query, headers, body).map(Action::Delete),
+        ("DELETE", Some(_)) => parse_delete(query, headers, body).map(Action::Delete),
         ("DELETE", None) => Ok(Action::DeleteCollection(
-            list(query)?,
-            delete(query, headers, body)?,
+            parse_list(query)?,
+            parse_delete(query, headers, body)?,
         )),
         _ => Err(Refusal::method_not_allowed()),
     }
 }
 
-fn list(query: &Query) -> Result<List, Refusal> {
+fn parse_list(query: &Query) -> Result<List, Refusal> {
     let version = query.number("resourceVersion")?;
     let limit = query.number("limit")?.unwrap_or(0);
     let as_of = match (version, query.get("resourceVersionMatch")) {
@@ -301,7 +301,8 @@ fn bad_version_match(why: &str) -> Refusal {
     Refusal::bad_option("ListOptions", error)
 }
 
-fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
+/// Parses the query of a write. `options_kind`, such as `CreateOptions`, is named in errors.
+fn parse_write_options(query: &Query, options_kind: &str) -> Result<Write, Refusal> {
     let fields = match query.get("fieldValidation") {
         None | Some("" | "Warn") => Fields::Warn,
         Some("Strict") => Fields::Strict,
@@ -309,38 +310,38 @@ fn write(query: &Query, options: &str) -> Result<Write, Refusal> {
         Some(other) => {
             let allowed = ["Ignore", "Strict", "Warn"].map(str::to_owned);
             let error = FieldError::not_supported("fieldValidation", &other.into(), &allowed);
-            return Err(Refusal::bad_option(options, error));
+            return Err(Refusal::bad_option(options_kind, error));
         }
     };
     Ok(Write {
-        dry_run: dry_run(query, options)?,
+        dry_run: parse_dry_run(query, options_kind)?,
         fields,
         repeated: Vec::new(),
     })
 }
 
-fn dry_run(query: &Query, options: &str) -> Result<bool, Refusal> {
+fn parse_dry_run(query: &Query, options_kind: &str) -> Result<bool, Refusal> {
     match query.get("dryRun") {
         None | Some("") => Ok(false),
         Some("All") => Ok(true),
         Some(other) => {
             // This option can be repeated, so the message shows its value as a list.
             let error = FieldError::not_supported("dryRun", &vec![other].into(), &["All".into()]);
-            Err(Refusal::bad_option(options, error))
+            Err(Refusal::bad_option(options_kind, error))
         }
     }
 }
 
-fn delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Refusal> {
+fn parse_delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Refusal> {
     let options: Value = if body.is_empty() {
         Value::Null
     } else {
-        content(headers, body)?.0
+        parse_body(headers, body)?.0
     };
     let text = |pointer: &str| options.pointer(pointer)?.as_str().map(str::to_owned);
-    let dry = options.items("dryRun").iter().any(|mode| mode == "All");
+    let dry_run_in_body = options.items("dryRun").iter().any(|mode| mode == "All");
     Ok(Delete {
-        dry_run: dry || dry_run(query, "DeleteOptions")?,
+        dry_run: dry_run_in_body || parse_dry_run(query, "DeleteOptions")?,
         uid: text("/preconditions/uid"),
         version: text("/preconditions/resourceVersion"),
     })
@@ -349,11 +350,11 @@ fn delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Ref
 /// Returns the object in a write request's body, and the options of the write.
 fn parse_write(
     query: &Query,
-    options: &str,
+    options_kind: &str,
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<(Value, Write), Refusal> {
-    let write = write(query, options)?;
-    let (object, repeated) = content(headers, body)?;
+    let write = parse_write_options(query, options_kind)?;
+    let (object, repeated) = parse_body(headers, body)?;
     Ok((object, Write { repeated, ..write }))
 }

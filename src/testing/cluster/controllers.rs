@@ -2,31 +2,31 @@
 
 use std::{ffi::OsString, path::PathBuf};
 
-use super::{Error, Process, RealCluster, Tool, User, credentials, find_tool, flag};
+use super::{Error, Process, RealCluster, Tool, User, credentials, find_tool, path_flag};
 
 impl RealCluster {
     /// Creates the controller manager and the scheduler, which aren't started yet. The cluster must have been
     /// started with [`Options::controllers`](super::Options::controllers).
     pub fn controllers(&self) -> Result<[Process; 2], Error> {
-        let kubeconfig = flag("--kubeconfig=", &self.kubeconfig(&User::admin()));
-        let common = |more: Vec<OsString>| {
+        let kubeconfig = path_flag("--kubeconfig=", &self.kubeconfig(&User::admin()));
+        let with_common_flags = |more: Vec<OsString>| {
             // One of each, and nobody asks them anything.
             let fixed = ["--leader-elect=false", "--secure-port=0"].map(OsString::from);
-            let own = [kubeconfig.clone()].into_iter();
-            own.chain(fixed).chain(more).collect()
+            let login = [kubeconfig.clone()].into_iter();
+            login.chain(fixed).chain(more).collect()
         };
-        let manager = common(vec![
-            flag(
+        let manager = with_common_flags(vec![
+            path_flag(
                 "--service-account-private-key-file=",
                 &self.dir.join(credentials::SERVICE_ACCOUNT_KEY),
             ),
-            flag("--root-ca-file=", &self.certificate().0),
+            path_flag("--root-ca-file=", &self.certificate().0),
             // It makes this folder where there is none, by default below /usr.
-            flag("--flex-volume-plugin-dir=", &self.dir.join("plugins")),
+            path_flag("--flex-volume-plugin-dir=", &self.dir.join("plugins")),
         ]);
         Ok([
             self.program(Tool::KubeControllerManager, manager)?,
-            self.program(Tool::KubeScheduler, common(Vec::new()))?,
+            self.program(Tool::KubeScheduler, with_common_flags(Vec::new()))?,
         ])
     }
 

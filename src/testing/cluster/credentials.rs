@@ -59,17 +59,17 @@ pub(super) fn kubeconfig_path(dir: &Path, user: &User) -> PathBuf {
 
 /// Reads a client configuration from a kubeconfig, with the client's own retries off.
 pub(super) fn config(path: &Path) -> Result<Config, Error> {
-    let wrong = |source| Error::Kubeconfig {
+    let to_error = |source| Error::Kubeconfig {
         path: path.to_owned(),
         source: Box::new(source),
     };
-    let kubeconfig = Kubeconfig::read_from(path).map_err(wrong)?;
+    let kubeconfig = Kubeconfig::read_from(path).map_err(to_error)?;
     // Everything that is awaited here is ready at once: no plugin and no file but those above.
     let mut config = futures::executor::block_on(Config::from_custom_kubeconfig(
         kubeconfig,
         &KubeConfigOptions::default(),
     ))
-    .map_err(wrong)?;
+    .map_err(to_error)?;
     config.default_retry = false;
     Ok(config)
 }

@@ -61,13 +61,13 @@ impl Janitor {
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` runs. The shell ends the
     /// program when the test's process is gone.
-    pub(super) fn runs(&self, pid: u32) -> Result<(), Error> {
+    pub(super) fn register(&self, pid: u32) -> Result<(), Error> {
         self.send_line("run", pid)
     }
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` has ended and is about to
     /// be reaped. Another process may get the same id afterwards, and the shell must not kill that one.
-    pub(super) fn ends(&self, pid: u32) -> Result<(), Error> {
+    pub(super) fn unregister(&self, pid: u32) -> Result<(), Error> {
         self.send_line("end", pid)
     }
 
@@ -102,15 +102,15 @@ mod tests {
     #[test]
     fn closed_pipe_kills_programs_and_removes_folder() {
         let dir = tempfile::tempdir().unwrap().keep();
-        let (mut left, mut ended) = (sleeper(), sleeper());
+        let (mut running, mut ended) = (sleeper(), sleeper());
         let janitor = Janitor::start(&dir).unwrap();
-        janitor.runs(left.id()).unwrap();
-        janitor.runs(ended.id()).unwrap();
-        janitor.ends(ended.id()).unwrap();
+        janitor.register(running.id()).unwrap();
+        janitor.register(ended.id()).unwrap();
+        janitor.unregister(ended.id()).unwrap();
 
         drop(janitor); // closes the pipe, as the kernel does for a process that dies
 
-        assert!(!left.wait().unwrap().success());
+        assert!(!running.wait().unwrap().success());
         assert!(!dir.exists());
         assert_eq!(
             ended.try_wait().unwrap(),

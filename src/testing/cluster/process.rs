@@ -84,7 +84,7 @@ impl Process {
             .process_group(0)
             .spawn()
             .map_err(Error::io(format!("start {}", self.program.display())))?;
-        if let Err(error) = self.janitor.runs(started.id()) {
+        if let Err(error) = self.janitor.register(started.id()) {
             drop(started.kill().and_then(|()| started.wait()));
             return Err(error);
         }
@@ -169,7 +169,7 @@ impl Process {
             return Ok(());
         };
         // Told first: once the child is reaped its id may be another's.
-        let notified = self.janitor.ends(ended.id());
+        let notified = self.janitor.unregister(ended.id());
         ended
             .kill()
             .and_then(|()| ended.wait())

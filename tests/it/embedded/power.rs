@@ -53,7 +53,7 @@ fn api(server: &Handle) -> Api<ConfigMap> {
 }
 
 /// Writes increasing numbers to the object `name` until the simulated disk fails.
-async fn write(api: Api<ConfigMap>, name: &'static str, shown: Shown) {
+async fn write_until_failure(api: Api<ConfigMap>, name: &'static str, shown: Shown) {
     let Ok(there) = api.get_opt(name).await else {
         return;
     };
@@ -74,7 +74,7 @@ async fn write(api: Api<ConfigMap>, name: &'static str, shown: Shown) {
     }
 }
 
-async fn read(api: Api<ConfigMap>, shown: Shown) {
+async fn read_until_failure(api: Api<ConfigMap>, shown: Shown) {
     while let Ok(list) = api.list(&ListParams::default()).await {
         for object in &list.items {
             note_shown(&shown, object);
@@ -86,7 +86,7 @@ async fn read(api: Api<ConfigMap>, shown: Shown) {
 /// Starts the embedded API several times on one simulated disk, and checks that no confirmed write is lost. Each
 /// run ends with a power cut or with the end of the process. `mistake` is a deliberate mistake in the API's code,
 /// which this check must find.
-async fn history(seed: u64, mistake: Option<LogMistake>) {
+async fn run_with_power_cuts(seed: u64, mistake: Option<LogMistake>) {
     let mut choices = Seeded::new(seed);
     let disk = SimDisk::new(choices.bits());
     let settings = LogSettings {
@@ -106,9 +106,9 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
         let tasks = Tasks::new();
         let started = start(&disk, settings, &tasks);
         if let Ok(server) = started {
-            let writes = NAMES.map(|name| write(api(&server), name, shown.clone()));
+            let writes = NAMES.map(|name| write_until_failure(api(&server), name, shown.clone()));
             let all = futures::future::join_all(writes);
-            tokio::join!(all, read(api(&server), shown.clone()));
+            tokio::join!(all, read_until_failure(api(&server), shown.clone()));
         }
         tasks.stop(PATIENCE).await.unwrap();
         disk.set_faults(Faults::default());
@@ -124,8 +124,8 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
     let shown = shown.lock().unwrap().clone();
     for (name, n) in shown {
         let object = api.get_opt(&name).await.unwrap();
-        let there = object.as_ref().map_or(0, number);
-        assert!(there >= n, "{name} was shown with {n}, and is {there}");
+        let stored = object.as_ref().map_or(0, number);
+        assert!(stored >= n, "{name} was shown with {n}, and is {stored}");
     }
     tasks.stop(PATIENCE).await.unwrap();
 }
@@ -133,7 +133,7 @@ async fn history(seed: u64, mistake: Option<LogMistake>) {
 #[tokio::test]
 async fn shown_writes_survive_power_cuts() {
     for seed in 0..60 {
-        history(seed, None).await;
+        run_with_power_cuts(seed, None).await;
     }
 }
 
@@ -207,7 +207,7 @@ async fn planted_mistakes_are_found() {
     ] {
         let mut found = None;
         for seed in 0..500 {
-            let run = AssertUnwindSafe(history(seed, Some(mistake))).catch_unwind();
+            let run = AssertUnwindSafe(run_with_power_cuts(seed, Some(mistake))).catch_unwind();
             if run.await.is_err() {
                 found = Some(seed);
                 break;

@@ -2,18 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::{shelf, storage_versions};
+use super::{resource_name, storage_versions};
 use crate::{registry::Registry, value::ValueExt as _};
 
 /// Writes the CRD's status as a real server's controllers would, with the conditions `NamesAccepted` and
-/// `Established`. `taken` is a name of the CRD that another resource uses already; both conditions are then false.
-pub(crate) fn write_status(definition: &mut Value, taken: Option<&str>, now: &str) {
+/// `Established`. Both are false if another resource already uses one of its names, `conflicting_name`.
+pub(crate) fn write_status(definition: &mut Value, conflicting_name: Option<&str>, now: &str) {
     let spec = definition.field("spec");
-    let accepted = taken.is_none();
-    let names = if accepted {
-        spec.field("names").clone()
-    } else {
-        json!({"plural": "", "kind": ""})
+    let names = match conflicting_name {
+        None => spec.field("names").clone(),
+        Some(_) => json!({"plural": "", "kind": ""}),
     };
     let mut stored_versions = definition.field("status").items("storedVersions").to_vec();
     for version in storage_versions(spec).into_iter().map(Value::from) {
@@ -26,30 +24,29 @@ pub(crate) fn write_status(definition: &mut Value, taken: Option<&str>, now: &st
     };
     status.set("storedVersions", stored_versions);
     status.set("acceptedNames", names);
-    let (why, message) = match taken {
-        None => ("NoConflicts", "no conflicts found".to_owned()),
-        Some(name) => ("NameConflict", format!("{name:?} is already in use")),
-    };
-    set_condition(status, "NamesAccepted", accepted, (why, &message), now);
-    let (why, message) = if accepted {
-        (
-            "InitialNamesAccepted",
-            "the initial names have been accepted",
-        )
+    if let Some(name) = conflicting_name {
+        let message = format!("{name:?} is already in use");
+        let why = ("NameConflict", message.as_str());
+        set_condition(status, "NamesAccepted", "False", why, now);
+        let why = ("NotAccepted", "not all names are accepted");
+        set_condition(status, "Established", "False", why, now);
     } else {
-        ("NotAccepted", "not all names are accepted")
-    };
-    set_condition(status, "Established", accepted, (why, message), now);
+        let why = ("NoConflicts", "no conflicts found");
+        set_condition(status, "NamesAccepted", "True", why, now);
+        let message = "the initial names have been accepted";
+        let why = ("InitialNamesAccepted", message);
+        set_condition(status, "Established", "True", why, now);
+    }
 }
 
 /// Adds the condition that the CRD waits for its objects to be deleted.
-pub(crate) fn terminating(definition: &mut Value, now: &str) {
+pub(crate) fn set_terminating(definition: &mut Value, now: &str) {
     if let Some(status) = definition.get_mut("status") {
         let why = (
             "InstanceDeletionInProgress",
             "CustomResource deletion is in progress",
         );
-        set_condition(status, "Terminating", true, why, now);
+        set_condition(status, "Terminating", "True", why, now);
     }
 }
 
@@ -57,11 +54,10 @@ pub(crate) fn terminating(definition: &mut Value, now: &str) {
 fn set_condition(
     status: &mut Value,
     type_: &str,
-    is_true: bool,
+    state: &str,
     (reason, message): (&str, &str),
     now: &str,
 ) {
-    let state = if is_true { "True" } else { "False" };
     let transition_time = find_condition(status, type_, state)
         .and_then(|unchanged| unchanged.get("lastTransitionTime").cloned())
         .unwrap_or_else(|| json!(now));
@@ -88,7 +84,7 @@ pub(crate) fn is_established(definition: &Value) -> bool {
 /// Returns the first name of this CRD that another resource of the group uses already.
 pub(crate) fn conflicting_name(definition: &Value, registry: &Registry) -> Option<String> {
     let spec = definition.field("spec");
-    let (resource, names) = (shelf(definition)?, spec.field("names"));
+    let (resource, names) = (resource_name(definition)?, spec.field("names"));
     registry
         .iter()
         .filter(|other| other.group == spec.text("group") && other.shelf != resource)

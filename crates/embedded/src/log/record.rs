@@ -9,7 +9,7 @@ use crate::store::{ObjectChange, Store};
 
 /// First bytes of every object log, whatever its format. The format's number as a digit and
 /// a line feed follow. A new format gets a new number if an older build would think that the file is damaged.
-const NAME: &[u8] = b"zen-fabric-api";
+const MAGIC_PREFIX: &[u8] = b"zen-fabric-api";
 /// Number of the format in which this build reads and writes the object log.
 pub(super) const FORMAT: u8 = 1;
 const MAGIC: &[u8; 16] = b"zen-fabric-api1\n";
@@ -24,20 +24,20 @@ const MARK: [u8; 4] = [0xff; 4];
 /// Length in bytes of a [`mark`]: [`MARK`], an offset and a checksum.
 pub(super) const MARK_LENGTH: usize = 16;
 
-/// Returns the mark to write before a batch of records. It says that everything in the object log before offset
-/// `at` was durable when the batch was written.
-pub(super) fn mark(at: u64) -> [u8; MARK_LENGTH] {
+/// Returns the mark to write before a batch of records. It says that everything in the object log before
+/// `offset` was durable when the batch was written.
+pub(super) fn mark(offset: u64) -> [u8; MARK_LENGTH] {
     let mut mark = [0; MARK_LENGTH];
-    let sum = crc32c::crc32c(&at.to_le_bytes()).to_le_bytes();
-    let bytes = MARK.into_iter().chain(at.to_le_bytes()).chain(sum);
+    let checksum = crc32c::crc32c(&offset.to_le_bytes()).to_le_bytes();
+    let bytes = MARK.into_iter().chain(offset.to_le_bytes()).chain(checksum);
     for (slot, byte) in mark.iter_mut().zip(bytes) {
         *slot = byte;
     }
     mark
 }
 
-fn is_mark(bytes: &[u8], at: usize) -> bool {
-    bytes.starts_with(&MARK) && bytes.starts_with(&mark(u64::try_from(at).unwrap_or(u64::MAX)))
+fn is_mark(bytes: &[u8], offset: usize) -> bool {
+    bytes.starts_with(&MARK) && bytes.starts_with(&mark(u64::try_from(offset).unwrap_or(u64::MAX)))
 }
 
 /// Returns the first bytes of a new object log: its magic bytes and the `resourceVersion` with which it begins.
@@ -65,9 +65,9 @@ pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
         None => buffer.push(0),
     }
     let payload = buffer.get(start.saturating_add(8)..).unwrap_or_default();
-    let sum = crc32c::crc32c(payload);
+    let checksum = crc32c::crc32c(payload);
     let length = u32::try_from(payload.len()).unwrap_or(u32::MAX);
-    let head = length.to_le_bytes().into_iter().chain(sum.to_le_bytes());
+    let head = [length, checksum].into_iter().flat_map(u32::to_le_bytes);
     for (slot, byte) in buffer.iter_mut().skip(start).zip(head) {
         *slot = byte;
     }
@@ -77,15 +77,15 @@ pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
 /// `resourceVersion` and the offset at which the complete records end. Data behind that offset was never durable.
 pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u64, usize), Error> {
     let path = path.to_owned();
-    let total = bytes.len();
-    if let Some(format) = format(bytes).filter(|format| *format != FORMAT) {
+    let file_len = bytes.len();
+    if let Some(format) = format_number(bytes).filter(|format| *format != FORMAT) {
         return Err(Error::Newer { path, format });
     }
     let (mut rest, mut revision) =
         read_header(bytes).ok_or_else(|| Error::Foreign(path.clone()))?;
-    let mut whole = total.saturating_sub(rest.len());
+    let mut intact_len = file_len.saturating_sub(rest.len());
     loop {
-        if is_mark(&rest, whole) {
+        if is_mark(&rest, intact_len) {
             drop(rest.split_to(MARK_LENGTH));
         } else if let Some(change) = decode(&mut rest) {
             revision = revision.max(change.revision);
@@ -98,22 +98,28 @@ pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u
         } else {
             break;
         }
-        whole = total.saturating_sub(rest.len());
+        intact_len = file_len.saturating_sub(rest.len());
     }
-    let marked = |at: usize| is_mark(bytes.get(at..).unwrap_or_default(), at);
-    if (whole..total).any(marked) {
+    let has_mark_at = |at: usize| is_mark(bytes.get(at..).unwrap_or_default(), at);
+    if (intact_len..file_len).any(has_mark_at) {
         // A mark is written only after everything before it was synced, so this is no torn tail.
-        return Err(Error::Damaged { path, at: whole });
+        return Err(Error::Damaged {
+            path,
+            at: intact_len,
+        });
     }
-    if whole < total {
-        tracing::warn!(bytes = total - whole, "cut the torn tail of the object log");
+    if intact_len < file_len {
+        tracing::warn!(
+            bytes = file_len - intact_len,
+            "cut the torn tail of the object log"
+        );
     }
-    Ok((revision, whole))
+    Ok((revision, intact_len))
 }
 
 /// Returns the format number of an object log, even if this build can't read it. `None`: it is no object log.
-fn format(bytes: &[u8]) -> Option<u8> {
-    match bytes.strip_prefix(NAME)? {
+fn format_number(bytes: &[u8]) -> Option<u8> {
+    match bytes.strip_prefix(MAGIC_PREFIX)? {
         [digit @ b'1'..=b'9', b'\n', ..] => Some(digit - b'0'),
         _ => None,
     }
@@ -127,21 +133,21 @@ fn read_header(bytes: &Bytes) -> Option<(Bytes, u64)> {
 
 /// Decodes the record at the start of `rest` and advances behind it. `None`: the record is torn or damaged.
 fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
-    let mut ahead = rest.clone();
-    let length = ahead.try_get_u32_le().ok()?;
-    let sum = ahead.try_get_u32_le().ok()?;
+    let mut remaining = rest.clone();
+    let length = remaining.try_get_u32_le().ok()?;
+    let checksum = remaining.try_get_u32_le().ok()?;
     let length = usize::try_from(length)
         .ok()
         .filter(|length| *length <= MAX_RECORD)?;
-    let mut payload = take(&mut ahead, length)?;
-    if crc32c::crc32c(&payload) != sum {
+    let mut payload = take(&mut remaining, length)?;
+    if crc32c::crc32c(&payload) != checksum {
         return None;
     }
     let revision = payload.try_get_u64_le().ok()?;
     let shelf = take_text(&mut payload)?;
     let key = take_text(&mut payload)?;
     let has_object = payload.try_get_u8().ok()? == 1;
-    *rest = ahead;
+    *rest = remaining;
     Some(ObjectChange {
         revision,
         shelf: shelf.into(),

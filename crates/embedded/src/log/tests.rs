@@ -21,12 +21,12 @@ fn names(store: &Store) -> Vec<String> {
 }
 
 fn open_error(folder: &Path) -> Error {
-    Opened::open(folder, &mut Store::new(Limits::default())).unwrap_err()
+    LogFile::open(folder, &mut Store::new(Limits::default())).unwrap_err()
 }
 
-fn open(folder: &Path) -> (Opened, Store) {
+fn open(folder: &Path) -> (LogFile, Store) {
     let mut store = Store::new(Limits::default());
-    let (opened, revision) = Opened::open(folder, &mut store).unwrap();
+    let (opened, revision) = LogFile::open(folder, &mut store).unwrap();
     store.opened(&at(1), revision);
     store.prepare(&at(2));
     (opened, store)
@@ -59,7 +59,7 @@ fn compaction_keeps_objects_and_shrinks() {
 #[test]
 fn foreign_and_newer_files_are_refused_untouched() {
     let folder = tempdir().unwrap();
-    let path = folder.path().join(NAME);
+    let path = folder.path().join(FILE_NAME);
     let open_with = |content: &str| {
         fs::write(&path, content).unwrap();
         let error = open_error(folder.path());
@@ -83,7 +83,7 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
     let last = usize::try_from(log.size).unwrap();
     log.write(&create(&mut store, "c", 100)).unwrap();
     drop(log);
-    let path = folder.path().join(NAME);
+    let path = folder.path().join(FILE_NAME);
     let whole = fs::read(&path).unwrap();
     for at in (from + MARK_LENGTH..last).step_by(7) {
         let mut bytes = whole.clone();
@@ -91,7 +91,7 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
         fs::write(&path, &bytes).unwrap();
         let error = open_error(folder.path());
         assert!(matches!(error, Error::Damaged { .. }), "{at}: {error}");
-        assert!(error.to_string().contains(NAME), "{error}");
+        assert!(error.to_string().contains(FILE_NAME), "{error}");
         assert_eq!(fs::read(&path).unwrap(), bytes, "nothing was touched");
     }
     // All of a snapshot was durable when it took the old file's place, so any
@@ -122,7 +122,7 @@ proptest! {
             ends.push(log.size);
         }
         drop(log);
-        let path = folder.path().join(NAME);
+        let path = folder.path().join(FILE_NAME);
         let mut bytes = fs::read(&path).unwrap();
         let first = usize::try_from(ends[0]).unwrap();
         let kept = first + cut % (bytes.len() - first + 1);
@@ -147,7 +147,7 @@ fn files_are_private() {
     let folder = tempdir().unwrap();
     let data = folder.path().join("data");
     let _opened = open(&data);
-    for name in ["", NAME, "lock"] {
+    for name in ["", FILE_NAME, "lock"] {
         let mode = fs::metadata(data.join(name)).unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "{name}");
     }

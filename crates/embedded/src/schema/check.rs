@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::{Bounds, Json, List, Range, Schema, formats};
+use super::{Bounds, JsonType, ListType, Range, Schema, formats};
 use crate::{
     refusal::{FieldError, go_value},
     value::join_path,
@@ -51,10 +51,10 @@ impl Schema {
     /// Returns whether `value` has the schema's type. If not, adds an error.
     fn check_type(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) -> bool {
         let actual = type_name(value);
-        let expected = match (self.int_or_string, self.kind, actual) {
+        let expected = match (self.int_or_string, self.json_type, actual) {
             (true, _, "integer" | "string")
             | (false, None, _)
-            | (false, Some(Json::Number), "integer") => return true,
+            | (false, Some(JsonType::Number), "integer") => return true,
             (true, ..) => "integer,string",
             (false, Some(kind), _) if kind.name() == actual => return true,
             (false, Some(kind), _) => kind.name(),
@@ -94,29 +94,30 @@ impl Schema {
         let Some(items) = &self.items else {
             return;
         };
-        for (at, item) in list.iter().enumerate() {
-            let old = self.correlate(item, old);
-            items.check_node(item, old, &format!("{path}[{at}]"), errors);
+        for (index, item) in list.iter().enumerate() {
+            let old = self.old_item(item, old);
+            items.check_node(item, old, &format!("{path}[{index}]"), errors);
         }
     }
 
+    /// Reports duplicates in a list whose `x-kubernetes-list-type` is set or map.
     fn check_unique(&self, list: &[Value], path: &str, errors: &mut Vec<FieldError>) {
         let mut seen = BTreeSet::new();
-        for (at, item) in list.iter().enumerate() {
-            let key = match &self.list {
-                List::Atomic => return,
-                List::Set => go_value(item),
-                List::Map(_) => self.list_key(item).to_string(),
+        for (index, item) in list.iter().enumerate() {
+            let key = match &self.list_type {
+                ListType::Atomic => return,
+                ListType::Set => go_value(item),
+                ListType::Map(_) => self.list_key(item).to_string(),
             };
             if let Some(key) = seen.replace(key) {
-                errors.push(FieldError::duplicate(format!("{path}[{at}]"), &key));
+                errors.push(FieldError::duplicate(format!("{path}[{index}]"), &key));
             }
         }
     }
 
     /// Returns the values of the key fields (`x-kubernetes-list-map-keys`) that identify an entry of a list.
     fn list_key(&self, item: &Value) -> Value {
-        let List::Map(keys) = &self.list else {
+        let ListType::Map(keys) = &self.list_type else {
             return Value::Null;
         };
         keys.iter()
@@ -129,11 +130,11 @@ impl Schema {
 
     /// Returns the old entry that `item` continues: the one with the same key in a list of type
     /// map. In other lists there is none, since a position says nothing about identity.
-    pub(super) fn correlate<'v>(&self, item: &Value, old: Option<&'v Value>) -> Option<&'v Value> {
+    pub(super) fn old_item<'v>(&self, item: &Value, old: Option<&'v Value>) -> Option<&'v Value> {
         let old = old?.as_array()?;
-        match &self.list {
-            List::Atomic | List::Set => None,
-            List::Map(_) => {
+        match &self.list_type {
+            ListType::Atomic | ListType::Set => None,
+            ListType::Map(_) => {
                 let key = self.list_key(item);
                 old.iter().find(|entry| self.list_key(entry) == key)
             }
@@ -147,7 +148,11 @@ impl Bounds {
             let allowed: Vec<String> = self
                 .enumeration
                 .iter()
-                .map(|one| one.as_str().map_or_else(|| one.to_string(), str::to_owned))
+                .map(|value_in_enum| {
+                    value_in_enum
+                        .as_str()
+                        .map_or_else(|| value_in_enum.to_string(), str::to_owned)
+                })
                 .collect();
             errors.push(FieldError::not_supported(path, value, &allowed));
         }
@@ -167,14 +172,14 @@ impl Bounds {
     }
 
     fn check_text(&self, text: &str, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
-        let characters = u64::try_from(text.chars().count()).unwrap_or(u64::MAX);
+        let char_count = u64::try_from(text.chars().count()).unwrap_or(u64::MAX);
         if let Some(max) = self.length.max
-            && characters > max
+            && char_count > max
         {
             // Only the first fault of a text is reported.
             errors.push(FieldError::too_long(path, max));
         } else if let Some(min) = self.length.min
-            && characters < min
+            && char_count < min
         {
             let detail = format!("{path} in body should be at least {min} chars long");
             errors.push(FieldError::invalid(path, value, detail));
@@ -185,7 +190,7 @@ impl Bounds {
             errors.push(FieldError::invalid(path, value, detail));
         }
         if let Some(format) = &self.format
-            && !formats::valid(format, text)
+            && !formats::is_valid(format, text)
         {
             let detail = format!("{path} in body must be of type {format}: {text:?}");
             errors.push(FieldError::type_invalid(path, text, detail));
@@ -202,16 +207,16 @@ impl Bounds {
         };
         if let Some(min) = &self.minimum {
             if min.exclusive && number <= min.value {
-                invalid(format!("should be greater than {}", min.shown));
+                invalid(format!("should be greater than {}", min.text));
             } else if number < min.value {
-                invalid(format!("should be greater than or equal to {}", min.shown));
+                invalid(format!("should be greater than or equal to {}", min.text));
             }
         }
         if let Some(max) = &self.maximum {
             if max.exclusive && number >= max.value {
-                invalid(format!("should be less than {}", max.shown));
+                invalid(format!("should be less than {}", max.text));
             } else if number > max.value {
-                invalid(format!("should be less than or equal to {}", max.shown));
+                invalid(format!("should be less than or equal to {}", max.text));
             }
         }
         if let Some(factor) = self.multiple_of
@@ -221,7 +226,7 @@ impl Bounds {
             invalid(format!("should be a multiple of {factor}"));
         }
         if let Some(format) = &self.format
-            && !formats::in_range(format, value)
+            && !formats::is_in_range(format, value)
         {
             invalid(format!("must be of type {format}: {value}"));
         }
@@ -230,9 +235,9 @@ impl Bounds {
     /// Checks a value by the schemas in `anyOf`, `oneOf`, `not` and `allOf`.
     fn check_branches(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
         let passes = |schema: &Schema| {
-            let mut found = Vec::new();
-            schema.check_node(value, None, path, &mut found);
-            found.is_empty()
+            let mut branch_errors = Vec::new();
+            schema.check_node(value, None, path, &mut branch_errors);
+            branch_errors.is_empty()
         };
         let invalid = |why: &str| FieldError::invalid(path, value, format!("{path:?} {why}"));
         if !self.any_of.is_empty() && !self.any_of.iter().any(passes) {

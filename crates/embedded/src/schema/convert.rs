@@ -4,7 +4,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cel::{Key, Value as Cel, times};
 use serde_json::Value;
 
-use super::{Additional, Json, Schema};
+use super::{Additional, JsonType, Schema};
 
 /// Words that CEL doesn't allow as identifiers.
 const RESERVED_WORDS: [&str; 21] = [
@@ -34,38 +34,38 @@ const RESERVED_WORDS: [&str; 21] = [
 /// Converts a part of an object for CEL rules, with all its fields.
 fn child_to_cel(value: &Value, schema: Option<&Schema>) -> Cel {
     match schema {
-        Some(schema) => part_to_cel(value, schema, false, |_| true),
+        Some(schema) => to_cel_filtered(value, schema, false, |_| true),
         None => untyped_to_cel(value),
     }
 }
 
 /// Converts a JSON value for CEL rules by its schema: `date-time` becomes a timestamp, `duration` a duration,
-/// `byte` bytes and `number` a double. Of an object, only the fields that `asked` accepts are converted; it gets
+/// `byte` bytes and `number` a double. Of an object, only the fields that `is_wanted` accepts are converted; it gets
 /// their names as rules write them, with escapes.
-pub(super) fn part_to_cel(
+pub(super) fn to_cel_filtered(
     value: &Value,
     schema: &Schema,
-    root: bool,
-    asked: impl Fn(&str) -> bool,
+    is_root: bool,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Cel {
     match value {
         Value::Object(map) => {
             let is_map = !matches!(schema.additional, Additional::None);
-            let mut cel = Vec::new();
+            let mut fields = Vec::new();
             for (name, child) in map {
                 let key = if is_map { name.clone() } else { escape(name) };
-                if !asked(&key) {
+                if !is_wanted(&key) {
                     continue;
                 }
                 // Of an object's metadata, rules see only the name.
-                let child = if root && !is_map && name == "metadata" {
+                let child = if is_root && !is_map && name == "metadata" {
                     name_fields(child)
                 } else {
                     child_to_cel(child, schema.field_schema(name))
                 };
-                cel.push((Key::String(key.into()), child));
+                fields.push((Key::String(key.into()), child));
             }
-            Cel::map(cel)
+            Cel::map(fields)
         }
         Value::Array(list) => {
             let convert = |item| child_to_cel(item, schema.items.as_deref());
@@ -77,7 +77,7 @@ pub(super) fn part_to_cel(
                 .and_then(|bounds| formatted_to_cel(bounds.format.as_deref()?, text))
                 .unwrap_or_else(|| untyped_to_cel(value))
         }
-        Value::Number(number) if schema.kind == Some(Json::Number) => {
+        Value::Number(number) if schema.json_type == Some(JsonType::Number) => {
             Cel::Double(number.as_f64().unwrap_or(f64::NAN))
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => untyped_to_cel(value),
@@ -86,8 +86,8 @@ pub(super) fn part_to_cel(
 
 fn name_fields(metadata: &Value) -> Cel {
     let names = ["name", "generateName"].into_iter();
-    let found = names.filter_map(|name| Some((name, untyped_to_cel(metadata.get(name)?))));
-    Cel::record(found.collect())
+    let fields = names.filter_map(|name| Some((name, untyped_to_cel(metadata.get(name)?))));
+    Cel::record(fields.collect())
 }
 
 fn formatted_to_cel(format: &str, text: &str) -> Option<Cel> {

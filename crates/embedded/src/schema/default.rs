@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::Schema;
 
 impl Schema {
-    fn takes_null(&self) -> bool {
-        self.nullable || (self.kind.is_none() && !self.int_or_string)
+    fn allows_null(&self) -> bool {
+        self.nullable || (self.json_type.is_none() && !self.int_or_string)
     }
 
     /// Adds defaults to all objects within `value`. A null that the schema doesn't allow counts as
@@ -27,7 +27,7 @@ impl Schema {
                         return true;
                     };
                     schema.fill_defaults(child);
-                    !child.is_null() || schema.takes_null()
+                    !child.is_null() || schema.allows_null()
                 });
             }
             Value::Array(list) => {

@@ -7,9 +7,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 /// Returns whether `text` has the schema's `format`, such as `date-time`.
-pub(super) fn valid(format: &str, text: &str) -> bool {
+pub(super) fn is_valid(format: &str, text: &str) -> bool {
     match format {
-        "date-time" => date_time(text),
+        "date-time" => is_date_time(text),
         "date" => text.parse::<jiff::civil::Date>().is_ok() && text.len() == 10,
         "duration" => cel::times::duration(text).is_some(),
         "byte" => STANDARD.decode(text).is_ok(),
@@ -28,18 +28,18 @@ pub(super) fn valid(format: &str, text: &str) -> bool {
 }
 
 /// Returns whether text is an RFC 3339 timestamp: a date, `T`, a time and a zone.
-fn date_time(text: &str) -> bool {
-    let shaped = text
+fn is_date_time(text: &str) -> bool {
+    let has_separator = text
         .as_bytes()
         .get(10)
-        .is_some_and(|at| at.eq_ignore_ascii_case(&b'T'));
-    let zoned =
+        .is_some_and(|byte| byte.eq_ignore_ascii_case(&b'T'));
+    let has_zone =
         text.ends_with(['Z', 'z']) || text.get(10..).is_some_and(|time| time.contains(['+', '-']));
-    shaped && zoned && !text.contains('[') && text.parse::<jiff::Timestamp>().is_ok()
+    has_separator && has_zone && !text.contains('[') && text.parse::<jiff::Timestamp>().is_ok()
 }
 
 /// Returns whether a number is in the range of an integer `format`, such as `int32`.
-pub(super) fn in_range(format: &str, value: &Value) -> bool {
+pub(super) fn is_in_range(format: &str, value: &Value) -> bool {
     let fits_i32 = |number: f64| number.fract() == 0.0 && number.abs() <= f64::from(i32::MAX);
     match format {
         "int32" => value.as_f64().is_some_and(fits_i32) || value.as_i64() == Some(i32::MIN.into()),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    Additional, Bounds, Json, Limit, List, MAX_DEPTH, Range, RuleKinds, Schema,
+    Additional, Bounds, JsonType, Limit, ListType, MAX_DEPTH, Range, RuleKinds, Schema,
     rules::{self, Rule},
 };
 use crate::{
@@ -15,12 +15,12 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(super) struct NodePosition {
     depth: usize,
-    form: Form,
+    strictness: Strictness,
 }
 
 /// Strictness for a node of a CRD's schema.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum Strictness {
     /// The node is part of the schema's structure: it must name its type, and may have defaults and CEL rules.
     Structural,
     /// The node is inside of `allOf` or the like, or was generated from Go types. It needs no type.
@@ -28,19 +28,24 @@ pub(super) enum Form {
 }
 
 impl NodePosition {
-    pub(super) fn root(form: Form) -> Self {
-        Self { depth: 0, form }
+    pub(super) fn root(strictness: Strictness) -> Self {
+        Self {
+            depth: 0,
+            strictness,
+        }
     }
-    fn below(self) -> Self {
+
+    fn child(self) -> Self {
         Self {
             depth: self.depth.saturating_add(1),
             ..self
         }
     }
 
+    /// Returns the position of a schema in `allOf`, `anyOf`, `oneOf` or `not`.
     fn branch(self) -> Self {
         Self {
-            form: Form::Loose,
+            strictness: Strictness::Loose,
             ..self
         }
     }
@@ -61,49 +66,49 @@ pub(super) fn node(
     if raw.get("$ref").is_some() {
         // Only generated schemas of built-in kinds have references, where a type contains itself.
         return Schema {
-            preserve: true,
+            preserves_unknown: true,
             ..Schema::default()
         };
     }
-    let kind = node_type(raw, path, position.form, errors);
-    let below = position.below();
+    let json_type = node_type(raw, path, position.strictness, errors);
+    let child_position = position.child();
     let properties = raw
         .entries("properties")
         .map(|(name, child)| {
             let at = format!("{path}.properties[{name}]");
-            (name.clone(), node(child, &at, below, errors))
+            (name.clone(), node(child, &at, child_position, errors))
         })
         .collect();
-    let additional = additional(raw, path, below, errors);
+    let additional = additional(raw, path, child_position, errors);
     let items_path = format!("{path}.items");
     let items = raw.get("items").filter(|items| items.is_object());
-    if kind == Some(Json::Array) && items.is_none() {
+    if json_type == Some(JsonType::Array) && items.is_none() {
         errors.push(FieldError::required(&items_path, "must be specified"));
     }
-    let items = items.map(|items| Box::new(node(items, &items_path, below, errors)));
+    let items = items.map(|items| Box::new(node(items, &items_path, child_position, errors)));
     let mut schema = Schema {
-        kind,
+        json_type,
         nullable: raw.is_true("nullable"),
         int_or_string: raw.is_true("x-kubernetes-int-or-string"),
-        preserve: raw.is_true("x-kubernetes-preserve-unknown-fields"),
-        embedded: raw.is_true("x-kubernetes-embedded-resource"),
+        preserves_unknown: raw.is_true("x-kubernetes-preserve-unknown-fields"),
+        is_embedded: raw.is_true("x-kubernetes-embedded-resource"),
         properties,
         additional,
         items,
         default: raw.get("default").map(|value| Box::new(value.clone())),
-        bounds: node_bounds(raw, path, below, errors).map(Box::new),
-        list: node_list(raw, path, errors),
+        bounds: node_bounds(raw, path, child_position, errors).map(Box::new),
+        list_type: node_list(raw, path, errors),
         rules: rules::parse(raw, path, errors),
-        ruled: RuleKinds::Not,
+        rule_kinds: RuleKinds::None,
     };
     let children = schema.properties.values().chain(schema.items.as_deref());
-    schema.ruled = children
+    schema.rule_kinds = children
         .chain(schema.additional.schema())
-        .map(|child| child.ruled)
-        .chain(schema.rules.iter().map(Rule::ruled))
+        .map(|child| child.rule_kinds)
+        .chain(schema.rules.iter().map(Rule::kind))
         .max()
         .unwrap_or_default();
-    rules::verify(&schema, position.depth == 0, path, errors);
+    rules::check_types(&schema, position.depth == 0, path, errors);
     check_default(&schema, path, errors);
     schema
 }
@@ -111,14 +116,14 @@ pub(super) fn node(
 fn additional(
     raw: &Value,
     path: &str,
-    below: NodePosition,
+    child_position: NodePosition,
     errors: &mut Vec<FieldError>,
 ) -> Additional {
     match raw.get("additionalProperties") {
         None | Some(Value::Bool(false)) => Additional::None,
         Some(each) if each.as_object().is_some_and(|map| !map.is_empty()) => {
             let path = format!("{path}.additionalProperties");
-            Additional::Each(Box::new(node(each, &path, below, errors)))
+            Additional::Each(Box::new(node(each, &path, child_position, errors)))
         }
         Some(_) => Additional::Any,
     }
@@ -132,35 +137,41 @@ fn check_default(schema: &Schema, path: &str, errors: &mut Vec<FieldError>) {
     };
     let path = format!("{path}.default");
     let mut pruned = (**default).clone();
-    for field in schema.prune_below(&mut pruned) {
+    for field in schema.prune_part(&mut pruned) {
         let why = "must not have unknown fields";
         errors.push(FieldError::invalid(join_path(&path, &field), default, why));
     }
     schema.check_node(default, None, &path, errors);
 }
 
-fn node_type(raw: &Value, path: &str, form: Form, errors: &mut Vec<FieldError>) -> Option<Json> {
+/// Reads the `type` of a schema's node; `None` if it has none, or an unknown one.
+fn node_type(
+    raw: &Value,
+    path: &str,
+    strictness: Strictness,
+    errors: &mut Vec<FieldError>,
+) -> Option<JsonType> {
     let (name, path) = (raw.text("type"), format!("{path}.type"));
     if name.is_empty() {
         let needs_no_type = raw.is_true("x-kubernetes-int-or-string")
             || raw.is_true("x-kubernetes-preserve-unknown-fields");
-        if !needs_no_type && form == Form::Structural {
+        if !needs_no_type && strictness == Strictness::Structural {
             let why = "must not be empty for specified object fields";
             errors.push(FieldError::required(path, why));
         }
         return None;
     }
-    let json_type = Json::ALL.into_iter().find(|known| known.name() == name);
+    let json_type = JsonType::ALL.into_iter().find(|known| known.name() == name);
     if json_type.is_none() {
-        let allowed = Json::ALL.map(|known| known.name().to_owned());
+        let allowed = JsonType::ALL.map(|known| known.name().to_owned());
         errors.push(FieldError::not_supported(path, &name.into(), &allowed));
     }
     json_type
 }
 
-fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> List {
+fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> ListType {
     match raw.get("x-kubernetes-list-type").and_then(Value::as_str) {
-        Some("set") => List::Set,
+        Some("set") => ListType::Set,
         Some("map") => {
             let keys: Vec<String> = raw.texts("x-kubernetes-list-map-keys");
             if keys.is_empty() {
@@ -169,14 +180,14 @@ fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> List {
                     "must not be empty if x-kubernetes-list-type is map",
                 ));
             }
-            List::Map(keys)
+            ListType::Map(keys)
         }
-        Some(_) | None => List::Atomic,
+        Some(_) | None => ListType::Atomic,
     }
 }
 
 /// Schema keywords that bound a value. A node with any of them gets [`Bounds`].
-const NAMES: [&str; 18] = [
+const BOUND_KEYWORDS: [&str; 18] = [
     "required",
     "enum",
     "pattern",
@@ -197,21 +208,22 @@ const NAMES: [&str; 18] = [
     "uniqueItems",
 ];
 
+/// Reads the keywords that bound the values of a schema's node; `None` if it has none.
 fn node_bounds(
     raw: &Value,
     path: &str,
     position: NodePosition,
     errors: &mut Vec<FieldError>,
 ) -> Option<Bounds> {
-    if !NAMES.iter().any(|name| raw.get(name).is_some()) {
+    if !BOUND_KEYWORDS.iter().any(|name| raw.get(name).is_some()) {
         return None;
     }
     let mut branches = |name: &str| -> Vec<Schema> {
         raw.items(name)
             .iter()
             .enumerate()
-            .map(|(at, child)| {
-                let path = format!("{path}.{name}[{at}]");
+            .map(|(index, child)| {
+                let path = format!("{path}.{name}[{index}]");
                 node(child, &path, position.branch(), errors)
             })
             .collect()
@@ -250,20 +262,22 @@ fn pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<rege
         .ok()
 }
 
-fn limit(raw: &Value, name: &str, exclusive: &str) -> Option<Limit> {
+/// Reads the `minimum` or `maximum` of a schema's node.
+fn limit(raw: &Value, name: &str, exclusive_keyword: &str) -> Option<Limit> {
     let value = raw.get(name)?;
     let number = value.as_f64()?;
     // Go prints a float that is a whole number without a fraction.
-    let shown = value
+    let text = value
         .as_i64()
-        .map_or_else(|| number.to_string(), |whole| whole.to_string());
+        .map_or_else(|| number.to_string(), |integer| integer.to_string());
     Some(Limit {
         value: number,
-        shown,
-        exclusive: raw.is_true(exclusive),
+        text,
+        exclusive: raw.is_true(exclusive_keyword),
     })
 }
 
+/// Reads a pair of keywords of a schema's node, such as `minLength` and `maxLength`.
 fn range(raw: &Value, min: &str, max: &str) -> Range {
     let number = |name: &str| {
         let value = raw.get(name)?;

@@ -9,46 +9,55 @@ impl Schema {
     /// Removes unknown fields and returns their paths. `apiVersion`, `kind` and `metadata` of the
     /// object itself are kept.
     pub(crate) fn prune(&self, object: &mut Value) -> Vec<String> {
-        let mut dropped = Vec::new();
-        self.prune_node(object, "", true, &mut dropped);
-        dropped
+        let mut unknown_paths = Vec::new();
+        self.prune_node(object, "", true, &mut unknown_paths);
+        unknown_paths
     }
 
     /// Removes unknown fields from a part of an object and returns their paths. Unlike in [`Schema::prune`],
     /// `apiVersion`, `kind` and `metadata` are ordinary fields there.
-    pub(super) fn prune_below(&self, value: &mut Value) -> Vec<String> {
-        let mut dropped = Vec::new();
-        self.prune_node(value, "", false, &mut dropped);
-        dropped
+    pub(super) fn prune_part(&self, value: &mut Value) -> Vec<String> {
+        let mut unknown_paths = Vec::new();
+        self.prune_node(value, "", false, &mut unknown_paths);
+        unknown_paths
     }
 
-    fn prune_node(&self, value: &mut Value, path: &str, root: bool, dropped: &mut Vec<String>) {
+    /// Removes the unknown fields at and below `value`, and adds their paths to `unknown_paths`.
+    fn prune_node(
+        &self,
+        value: &mut Value,
+        path: &str,
+        is_root: bool,
+        unknown_paths: &mut Vec<String>,
+    ) {
         match value {
             Value::Object(map) => {
-                let keep = |name: &str| {
-                    (root || self.embedded) && matches!(name, "apiVersion" | "kind" | "metadata")
+                let is_standard_field = |name: &str| {
+                    (is_root || self.is_embedded)
+                        && matches!(name, "apiVersion" | "kind" | "metadata")
                 };
-                if !self.preserve && matches!(self.additional, Additional::None) {
+                if !self.preserves_unknown && matches!(self.additional, Additional::None) {
                     map.retain(|name, _| {
-                        let known = keep(name) || self.properties.contains_key(name);
-                        if !known {
-                            dropped.push(join_path(path, name));
+                        let is_known =
+                            is_standard_field(name) || self.properties.contains_key(name);
+                        if !is_known {
+                            unknown_paths.push(join_path(path, name));
                         }
-                        known
+                        is_known
                     });
                 }
                 for (name, child) in map.iter_mut() {
-                    if !keep(name)
+                    if !is_standard_field(name)
                         && let Some(schema) = self.field_schema(name)
                     {
-                        schema.prune_node(child, &join_path(path, name), false, dropped);
+                        schema.prune_node(child, &join_path(path, name), false, unknown_paths);
                     }
                 }
             }
             Value::Array(list) => {
                 if let Some(items) = &self.items {
-                    for (at, item) in list.iter_mut().enumerate() {
-                        items.prune_node(item, &format!("{path}[{at}]"), false, dropped);
+                    for (index, item) in list.iter_mut().enumerate() {
+                        items.prune_node(item, &format!("{path}[{index}]"), false, unknown_paths);
                     }
                 }
             }

@@ -6,8 +6,8 @@ use cel::{Budget, Inputs, Program, Scope, Value as Cel, Variable};
 use serde_json::Value;
 
 use super::{
-    Additional, Json, RuleKinds, Schema,
-    convert::part_to_cel,
+    JsonType, RuleKinds, Schema,
+    convert::to_cel_filtered,
     types::{self, SchemaNode},
 };
 use crate::{
@@ -23,7 +23,7 @@ pub(super) struct Rule {
     message_program: Option<Program>,
     reason: Fault,
     field_path: Option<String>,
-    transition: bool,
+    is_transition: bool,
     optional_old_self: bool,
     /// The fields of `self` and `oldSelf` that the rule names; `None` if it may
     /// look at any of them.
@@ -36,9 +36,9 @@ const VARIABLES: Scope = Scope::of(&[Variable::This, Variable::Old]);
 /// Reads and compiles the CEL rules (`x-kubernetes-validations`) of a schema's node.
 pub(super) fn parse(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Vec<Rule> {
     let mut rules = Vec::new();
-    for (at, raw) in raw.items("x-kubernetes-validations").iter().enumerate() {
-        let path = format!("{path}.x-kubernetes-validations[{at}]");
-        match rule(raw, &path) {
+    for (index, raw) in raw.items("x-kubernetes-validations").iter().enumerate() {
+        let path = format!("{path}.x-kubernetes-validations[{index}]");
+        match parse_rule(raw, &path) {
             Ok(rule) => rules.push(rule),
             Err(error) => errors.push(error),
         }
@@ -46,7 +46,7 @@ pub(super) fn parse(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Ve
     rules
 }
 
-fn rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
+fn parse_rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     let text = |name: &str| raw.get(name).and_then(Value::as_str).map(str::to_owned);
     let (source, rule_path) = (raw.text("rule"), format!("{path}.rule"));
     if source.trim().is_empty() {
@@ -64,12 +64,12 @@ fn rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     };
     let mut fields = program.fields(VARIABLES);
     if let Some(message) = &message_program {
-        let more = message.fields(VARIABLES);
-        fields = fields.zip(more).map(|(fields, more)| &fields | &more);
+        let message_fields = message.fields(VARIABLES);
+        fields = fields.zip(message_fields).map(|(a, b)| &a | &b);
     }
     Ok(Rule {
         fields,
-        transition: program.uses().has(Variable::Old),
+        is_transition: program.uses().has(Variable::Old),
         text: source.to_owned(),
         program,
         message: text("message"),
@@ -94,7 +94,7 @@ fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
 }
 
 /// Reports the CEL rules of a schema's node that can't work.
-pub(super) fn verify(schema: &Schema, root: bool, path: &str, errors: &mut Vec<FieldError>) {
+pub(super) fn check_types(schema: &Schema, root: bool, path: &str, errors: &mut Vec<FieldError>) {
     let node = SchemaNode { schema, root };
     for (index, rule) in schema.rules.iter().enumerate() {
         let path = format!("{path}.x-kubernetes-validations[{index}]");
@@ -120,57 +120,59 @@ impl Schema {
         if !self.has_rules() {
             return Vec::new();
         }
-        let mut walk = Walk::default();
-        walk.node(self, value, (old, false), "");
-        walk.errors
+        let mut checker = RuleChecker::default();
+        checker.check_node(self, value, (old, false), "");
+        checker.errors
     }
 }
 
 #[derive(Default)]
-struct Walk {
+struct RuleChecker {
     budget: Budget,
     errors: Vec<FieldError>,
 }
 
-impl Walk {
+impl RuleChecker {
     /// Checks the CEL rules of a schema's node and of everything below it. For an unchanged value, only rules that
-    /// use `oldSelf` run, because the others have accepted it before. `same` says that the value is part of a
-    /// larger one that is unchanged; `old` may be `None` even then, as for the entries of most lists.
-    fn node(
+    /// use `oldSelf` run, because the others have accepted it before. With `parent_unchanged`, `old` may still be
+    /// `None`, as for the entries of most lists.
+    fn check_node(
         &mut self,
         schema: &Schema,
         value: &Value,
-        (old, same): (Option<&Value>, bool),
+        (old, parent_unchanged): (Option<&Value>, bool),
         path: &str,
     ) {
-        let unchanged = same || old == Some(value);
-        if value.is_null() || (unchanged && schema.ruled < RuleKinds::Transitions) {
+        let unchanged = parent_unchanged || old == Some(value);
+        if value.is_null() || (unchanged && schema.rule_kinds < RuleKinds::Transitions) {
             return;
         }
         if !schema.rules.is_empty() {
-            self.rules(schema, value, old, unchanged, path);
+            self.check_rules(schema, value, old, unchanged, path);
         }
         match value {
             Value::Object(map) => {
                 for (name, child) in map {
-                    let (below, path) = match (schema.properties.get(name), &schema.additional) {
-                        (Some(below), _) => (below, join_path(path, name)),
-                        (None, Additional::Each(each)) => (&**each, format!("{path}[{name}]")),
-                        (None, Additional::None | Additional::Any) => continue,
+                    let Some(child_schema) =
+                        schema.field_schema(name).filter(|child| child.has_rules())
+                    else {
+                        continue;
                     };
-                    if below.has_rules() {
-                        let old = old.and_then(|old| old.get(name));
-                        self.node(below, child, (old, unchanged), &path);
-                    }
+                    let path = match schema.property(name) {
+                        Some(_) => join_path(path, name),
+                        None => format!("{path}[{name}]"),
+                    };
+                    let old = old.and_then(|old| old.get(name));
+                    self.check_node(child_schema, child, (old, unchanged), &path);
                 }
             }
             Value::Array(list) => {
                 let Some(items) = schema.items.as_ref().filter(|items| items.has_rules()) else {
                     return;
                 };
-                for (at, item) in list.iter().enumerate() {
-                    let old = schema.correlate(item, old);
-                    self.node(items, item, (old, unchanged), &format!("{path}[{at}]"));
+                for (index, item) in list.iter().enumerate() {
+                    let old = schema.old_item(item, old);
+                    self.check_node(items, item, (old, unchanged), &format!("{path}[{index}]"));
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
@@ -178,7 +180,7 @@ impl Walk {
     }
 
     /// Evaluates the CEL rules of one schema node for `value`. If it is unchanged, only those that use `oldSelf` run.
-    fn rules(
+    fn check_rules(
         &mut self,
         schema: &Schema,
         value: &Value,
@@ -186,37 +188,47 @@ impl Walk {
         unchanged: bool,
         path: &str,
     ) {
-        let must_run = |rule: &&Rule| rule.transition || !unchanged;
+        let must_run = |rule: &&Rule| rule.is_transition || !unchanged;
         let rules = || schema.rules.iter().filter(must_run);
         if rules().next().is_none() {
             return;
         }
-        let root = path.is_empty();
+        let is_root = path.is_empty();
         // Convert only the fields that some rule names, because an object may have a large part
         // that none does, such as a map of shards.
         let is_read = |field: &str| rules().any(|rule| rule.reads_field(field));
-        let convert = |value| part_to_cel(value, schema, root, is_read);
+        let convert = |value| to_cel_filtered(value, schema, is_root, is_read);
         let mut inputs = Inputs::default();
         inputs.set(Variable::This, convert(value));
-        let may_read_old = |rule: &Rule| rule.transition || rule.message_program.is_some();
+        let may_read_old = |rule: &Rule| rule.is_transition || rule.message_program.is_some();
         let needs_old = schema.rules.iter().any(may_read_old);
         let old_self = old.filter(|_| needs_old).map(convert);
         for rule in rules() {
             match old_self.clone() {
-                old if rule.transition && rule.optional_old_self => {
+                old if rule.is_transition && rule.optional_old_self => {
                     inputs.set(Variable::Old, Cel::Optional(old.map(Arc::new)));
                 }
                 Some(old) => inputs.set(Variable::Old, old),
-                None if rule.transition => continue,
+                None if rule.is_transition => continue,
                 None => {}
             }
-            self.rule(rule, schema, &inputs, value, path);
+            self.check_rule(rule, schema, &inputs, value, path);
         }
     }
 
-    fn rule(&mut self, rule: &Rule, schema: &Schema, inputs: &Inputs, value: &Value, path: &str) {
+    /// Evaluates one CEL rule, and adds an error if it is false or can't be evaluated.
+    fn check_rule(
+        &mut self,
+        rule: &Rule,
+        schema: &Schema,
+        inputs: &Inputs,
+        value: &Value,
+        path: &str,
+    ) {
         let path = match &rule.field_path {
-            Some(below) => format!("{path}{below}").trim_start_matches('.').to_owned(),
+            Some(field_path) => format!("{path}{field_path}")
+                .trim_start_matches('.')
+                .to_owned(),
             None => path.to_owned(),
         };
         let message = match rule.program.evaluate(inputs, &mut self.budget) {
@@ -225,14 +237,14 @@ impl Walk {
             Ok(_) => format!("rule must evaluate to a bool: {}", rule.text),
             Err(error) => {
                 let message = format!("{error} evaluating rule: {}", rule.static_message());
-                let type_ = schema.kind.map_or("", Json::name);
+                let type_ = schema.json_type.map_or("", JsonType::name);
                 self.errors
                     .push(FieldError::invalid_text(path, type_, message));
                 return;
             }
         };
         // As Kubernetes since 1.35: the value is shown, except that of an object or list.
-        let shown = match value {
+        let value_suffix = match value {
             Value::Object(_) | Value::Array(_) => String::new(),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
                 format!(": {}", go_value(value))
@@ -242,12 +254,12 @@ impl Walk {
         let body = match fault {
             Fault::Forbidden => format!("Forbidden: {message}"),
             Fault::Required => format!("Required value: {message}"),
-            Fault::Duplicate => format!("Duplicate value{shown}"),
+            Fault::Duplicate => format!("Duplicate value{value_suffix}"),
             Fault::Invalid
             | Fault::TypeInvalid
             | Fault::NotSupported
             | Fault::TooLong
-            | Fault::TooMany => format!("Invalid value{shown}: {message}"),
+            | Fault::TooMany => format!("Invalid value{value_suffix}: {message}"),
         };
         self.errors.push(FieldError { path, fault, body });
     }
@@ -259,8 +271,8 @@ impl Rule {
         fields.is_none_or(|fields| fields.contains(field))
     }
 
-    pub(super) const fn ruled(&self) -> RuleKinds {
-        if self.transition {
+    pub(super) const fn kind(&self) -> RuleKinds {
+        if self.is_transition {
             RuleKinds::Transitions
         } else {
             RuleKinds::Values
@@ -274,10 +286,11 @@ impl Rule {
         )
     }
 
+    /// Returns the text for a violated rule: that of its `messageExpression` if it is one line, else the fixed one.
     fn message(&self, inputs: &Inputs, budget: &mut Budget) -> String {
         let program = self.message_program.as_ref();
-        let made = program.and_then(|program| program.evaluate(inputs, budget).ok());
-        match made {
+        let evaluated = program.and_then(|program| program.evaluate(inputs, budget).ok());
+        match evaluated {
             Some(Cel::String(text)) if !text.trim().is_empty() && !text.trim().contains('\n') => {
                 text.trim().to_owned()
             }

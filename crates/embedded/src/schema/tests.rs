@@ -6,7 +6,7 @@ fn schema(raw: &Value) -> Schema {
     Schema::parse(raw, "schema").unwrap()
 }
 
-fn shown(errors: &[FieldError]) -> Vec<String> {
+fn messages(errors: &[FieldError]) -> Vec<String> {
     errors
         .iter()
         .map(|error| format!("{}: {}", error.path, error.body))
@@ -47,7 +47,7 @@ fn wrong_formats_are_named() {
         r#"spec.port: Invalid value: "number": spec.port in body must be of type integer,string: "number""#,
         r#"spec.when: Invalid value: "today": spec.when in body must be of type date-time: "today""#,
     ];
-    assert_eq!(shown(&widget().check(&object, None)), expected);
+    assert_eq!(messages(&widget().check(&object, None)), expected);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn unchanged_fields_are_ratcheted() {
 fn transition_rules_run_only_on_update() {
     let bad = json!({"spec": {"size": 7, "name": "bad"}});
     assert_eq!(
-        shown(&widget().check_rules(&bad, None)),
+        messages(&widget().check_rules(&bad, None)),
         [
             "spec: Invalid value: bad name",
             "spec: Invalid value: failed rule: self.size != 7"
@@ -72,7 +72,7 @@ fn transition_rules_run_only_on_update() {
     let new = json!({"spec": {"size": 1, "list": [{"id": "b", "n": 8}, {"id": "a", "n": 6}]}});
     assert!(widget().check_rules(&new, None).is_empty());
     assert_eq!(
-        shown(&widget().check_rules(&new, Some(&old))),
+        messages(&widget().check_rules(&new, Some(&old))),
         ["spec.list[0].n: Invalid value: 8: n never falls"]
     );
 }
@@ -108,7 +108,7 @@ fn optional_old_self_and_message_expressions() {
     );
     assert!(schema.check_rules(&json!({"a": 1}), None).is_empty());
     assert_eq!(
-        shown(&schema.check_rules(&json!({"a": 1}), Some(&json!({"a": 2})))),
+        messages(&schema.check_rules(&json!({"a": 1}), Some(&json!({"a": 2})))),
         ["a: Forbidden: must rise above 2"]
     );
 }
@@ -121,7 +121,7 @@ fn rules_get_all_fields_they_read() {
             "properties": {"a": {"type": "integer"}, "b-c": {"type": "integer"},
                 "if": {"type": "integer"}, "d": {"type": "integer"}, "e": {"type": "integer"}}}));
         let old = json!({"a": 1, "b-c": 2, "if": 3, "d": 0});
-        shown(&schema.check_rules(&json!({"a": 1, "b-c": 2, "if": 3, "d": 4}), Some(&old)))
+        messages(&schema.check_rules(&json!({"a": 1, "b-c": 2, "if": 3, "d": 4}), Some(&old)))
     };
     for rule in [
         "self.a == 1 && !has(self.e)",
@@ -154,7 +154,7 @@ fn functions_of_kubernetes() {
         ("duration(self) <= duration('1h')", "59m", "61m"),
     ] {
         let schema = compile(rule).unwrap();
-        assert_eq!(shown(&schema.check_rules(&json!(good), None)), [""; 0]);
+        assert_eq!(messages(&schema.check_rules(&json!(good), None)), [""; 0]);
         assert_eq!(schema.check_rules(&json!(bad), None).len(), 1, "{rule}");
     }
     let why = compile("quantity(self).isInteger()").unwrap_err();

@@ -4,7 +4,7 @@
 
 use cel::{Program, Type, Variable};
 
-use super::{Additional, Json, Schema, convert::escape};
+use super::{Additional, JsonType, Schema, convert::escape};
 
 /// Schema of the object that a CEL rule checks, or of a part of it.
 #[derive(Clone, Copy)]
@@ -14,15 +14,17 @@ pub(super) struct SchemaNode<'s> {
     pub(super) root: bool,
 }
 
-/// Checks the types in a CEL rule of a schema's node. `optional` says that `oldSelf` is an optional value.
+/// Checks the types in a CEL rule of a schema's node. `old_is_optional` says that `oldSelf` is an optional value.
 pub(super) fn check_rule(
     node: SchemaNode<'_>,
-    optional: bool,
+    old_is_optional: bool,
     rule: &Program,
 ) -> Result<(), String> {
-    match infer(node, optional, rule)? {
+    match infer(node, old_is_optional, rule)? {
         Type::Unknown | Type::Bool => Ok(()),
-        Type::Described(result) if matches!(result.schema.kind, Some(Json::Boolean) | None) => {
+        Type::Described(result)
+            if matches!(result.schema.json_type, Some(JsonType::Boolean) | None) =>
+        {
             Ok(())
         }
         Type::Other | Type::Described(_) => {
@@ -34,10 +36,10 @@ pub(super) fn check_rule(
 /// Checks a `messageExpression`, which must give a string.
 pub(super) fn check_message(
     node: SchemaNode<'_>,
-    optional: bool,
+    old_is_optional: bool,
     message: &Program,
 ) -> Result<(), String> {
-    match infer(node, optional, message)? {
+    match infer(node, old_is_optional, message)? {
         Type::Bool => Err("messageExpression must evaluate to a string".to_owned()),
         Type::Unknown | Type::Other | Type::Described(_) => Ok(()),
     }
@@ -46,11 +48,11 @@ pub(super) fn check_message(
 /// Returns the type of a CEL program's result. `self` has the schema `node`, and so has `oldSelf` unless optional.
 fn infer<'s>(
     node: SchemaNode<'s>,
-    optional: bool,
+    old_is_optional: bool,
     program: &Program,
 ) -> Result<Type<SchemaNode<'s>>, String> {
     program.check(|variable| {
-        if optional && variable == Variable::Old {
+        if old_is_optional && variable == Variable::Old {
             Type::Unknown
         } else {
             Type::Described(node)
@@ -62,28 +64,33 @@ impl cel::Schema for SchemaNode<'_> {
     fn field(self, name: &str) -> Result<Type<Self>, String> {
         let schema = self.schema;
         match &schema.additional {
-            Additional::Each(each) => return Ok(below(each)),
+            Additional::Each(each) => return Ok(child_type(each)),
             Additional::Any => return Ok(Type::Unknown),
             Additional::None => {}
         }
         let mut properties = schema.properties.iter();
         let declared = properties.find(|(declared, _)| escape(declared) == name);
-        let own =
-            (self.root || schema.embedded) && matches!(name, "apiVersion" | "kind" | "metadata");
+        let is_standard_field =
+            (self.root || schema.is_embedded) && matches!(name, "apiVersion" | "kind" | "metadata");
         match declared {
-            _ if own => Ok(Type::Unknown),
-            Some((_, found)) => Ok(below(found)),
-            None if schema.kind != Some(Json::Object) || schema.preserve => Ok(Type::Unknown),
+            _ if is_standard_field => Ok(Type::Unknown),
+            Some((_, field_schema)) => Ok(child_type(field_schema)),
+            None if schema.json_type != Some(JsonType::Object) || schema.preserves_unknown => {
+                Ok(Type::Unknown)
+            }
             None => Err(format!("undefined field '{name}'")),
         }
     }
 
     fn element(self) -> Type<Self> {
-        self.schema.items.as_deref().map_or(Type::Unknown, below)
+        self.schema
+            .items
+            .as_deref()
+            .map_or(Type::Unknown, child_type)
     }
 }
 
-const fn below(schema: &Schema) -> Type<SchemaNode<'_>> {
+const fn child_type(schema: &Schema) -> Type<SchemaNode<'_>> {
     Type::Described(SchemaNode {
         schema,
         root: false,

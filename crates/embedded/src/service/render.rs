@@ -17,7 +17,7 @@ use crate::{
     refusal::Refusal,
     store::{Answer, Body, Page},
     table,
-    view::{list_metadata, partial, untyped},
+    view::{list_metadata, metadata_only, without_type},
     wire::{Discovery, ResponseForm},
 };
 use base::Millis;
@@ -70,8 +70,8 @@ pub(crate) fn refusal(refusal: &Refusal) -> Response<Content> {
     response
 }
 
-pub(super) fn discovery(which: &Discovery, document: &Value) -> Response<Content> {
-    let media_type = if let Discovery::Aggregated { .. } = which {
+pub(super) fn discovery(request: &Discovery, document: &Value) -> Response<Content> {
+    let media_type = if let Discovery::Aggregated { .. } = request {
         "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     } else {
         "application/json"
@@ -90,19 +90,21 @@ pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Respo
 pub(super) fn answer(
     kind: &Kind,
     answer: &Answer,
-    shown: ResponseForm,
+    form: ResponseForm,
     now: Millis,
 ) -> Response<Content> {
     let body = match &answer.body {
-        Body::Object(object) => match shown {
+        Body::Object(object) => match form {
             ResponseForm::Object | ResponseForm::Yaml => object.clone(),
-            ResponseForm::Table(with) => table::of_objects(kind, &only(object), with, now),
-            ResponseForm::Metadata => Bytes::from(partial(object).to_string()),
+            ResponseForm::Table(rows) => {
+                table::for_page(kind, &single_object_page(object), rows, now)
+            }
+            ResponseForm::Metadata => Bytes::from(metadata_only(object).to_string()),
         },
-        Body::List(page) => list(kind, page, shown, now),
+        Body::List(page) => list(kind, page, form, now),
         Body::Status(status) => Bytes::from(status.to_string()),
     };
-    let mut response = if shown == ResponseForm::Yaml {
+    let mut response = if form == ResponseForm::Yaml {
         respond(answer.code, "application/yaml", yaml(&body))
     } else {
         json(answer.code, body)
@@ -116,11 +118,11 @@ pub(super) fn answer(
     response
 }
 
-fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
-    let (list_kind, api_version) = match shown {
+fn list(kind: &Kind, page: &Page, form: ResponseForm, now: Millis) -> Bytes {
+    let (list_kind, api_version) = match form {
         ResponseForm::Object | ResponseForm::Yaml => (kind.list_kind.as_str(), kind.api_version()),
         ResponseForm::Metadata => ("PartialObjectMetadataList", "meta.k8s.io/v1".to_owned()),
-        ResponseForm::Table(with) => return table::of_objects(kind, page, with, now),
+        ResponseForm::Table(rows) => return table::for_page(kind, page, rows, now),
     };
     let head = format!(
         "{{\"kind\":{},\"apiVersion\":{},\"metadata\":{},\"items\":[",
@@ -131,15 +133,15 @@ fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
     let size: usize = page.items.iter().map(|item| item.len() + 1).sum();
     let mut body = Vec::with_capacity(head.len() + size + 2);
     body.extend_from_slice(head.as_bytes());
-    for (at, item) in page.items.iter().enumerate() {
-        if at > 0 {
+    for (index, item) in page.items.iter().enumerate() {
+        if index > 0 {
             body.push(b',');
         }
-        if shown == ResponseForm::Metadata {
-            body.extend_from_slice(partial(item).to_string().as_bytes());
+        if form == ResponseForm::Metadata {
+            body.extend_from_slice(metadata_only(item).to_string().as_bytes());
         } else if !kind.is_custom() {
             // Items of built-in kinds have no type of their own: the list's type tells it.
-            body.extend_from_slice(untyped(item).to_string().as_bytes());
+            body.extend_from_slice(without_type(item).to_string().as_bytes());
         } else {
             body.extend_from_slice(item);
         }
@@ -148,8 +150,8 @@ fn list(kind: &Kind, page: &Page, shown: ResponseForm, now: Millis) -> Bytes {
     body.into()
 }
 
-fn only(object: &Bytes) -> Page {
-    let metadata = partial(object);
+fn single_object_page(object: &Bytes) -> Page {
+    let metadata = metadata_only(object);
     let version = meta::text(&metadata, "resourceVersion").parse();
     Page {
         items: vec![object.clone()],

@@ -25,7 +25,7 @@ use crate::{
     store::{EventType, Watch, WatchEvent},
     table,
     value::ValueExt as _,
-    view::partial,
+    view::metadata_only,
     wire::{ResponseForm, WatchRequest},
 };
 
@@ -49,11 +49,11 @@ const MAX_TIMEOUT: u64 = 86_400;
 const LAST_BOOKMARK: Duration = Duration::from_secs(2);
 
 /// First thing that a watch sends to the client.
-pub(super) enum Begin {
+pub(super) enum WatchStart {
     /// The watch begins with the changes after this `resourceVersion`.
     After(u64),
     /// The watch begins with these objects, which existed at this `resourceVersion`.
-    Present(Vec<Bytes>, u64),
+    WithObjects(Vec<Bytes>, u64),
     /// The watch is refused. It sends the error as a watch event and ends.
     Refused(Refusal),
 }
@@ -62,33 +62,34 @@ pub(super) enum Begin {
 pub(super) fn events(
     api: Arc<Api>,
     watch: Watch,
-    begin: Begin,
-    ask: &WatchRequest,
-    shown: ResponseForm,
+    start: WatchStart,
+    request: &WatchRequest,
+    form: ResponseForm,
     permit: OwnedSemaphorePermit,
 ) -> impl Stream<Item = Bytes> + Send + use<> {
-    let (initial, bookmarks) = (ask.initial, ask.bookmarks);
-    let mut timers = Timers::new(ask.timeout);
+    let sends_initial_events = request.send_initial_events;
+    let sends_bookmarks = request.allow_bookmarks;
+    let mut timers = Timers::new(request.timeout_seconds);
     async_stream::stream! {
         let _permit = permit;
-        let mut lines = Lines { watch, shown, first: true, now: api.clock.now() };
-        let mut bell = api.bells.listen(&lines.watch.kind().shelf, &lines.watch.scope());
-        let mut cursor = match begin {
-            Begin::After(version) => version,
-            Begin::Refused(refusal) => {
-                yield error(&refusal);
+        let mut encoder = Encoder { watch, form, is_first: true, now: api.clock.now() };
+        let mut subscription = api.wakers.subscribe(&encoder.watch.kind().shelf, &encoder.watch.scope());
+        let mut cursor = match start {
+            WatchStart::After(version) => version,
+            WatchStart::Refused(refusal) => {
+                yield error_line(&refusal);
                 return;
             }
-            Begin::Present(objects, version) => {
+            WatchStart::WithObjects(objects, version) => {
                 // Wait until a crash can't take back what was read.
                 if api.wait_durable(version).await.is_err() {
                     return;
                 }
                 for chunk in objects.chunks(BATCH) {
-                    yield lines.present(chunk);
+                    yield encoder.existing_objects(chunk);
                 }
-                if initial {
-                    yield lines.bookmark(version, true);
+                if sends_initial_events {
+                    yield encoder.bookmark(version, true);
                 }
                 version
             }
@@ -96,33 +97,33 @@ pub(super) fn events(
         // If set, a bookmark is sent once all changes are sent.
         let mut bookmark_due = false;
         loop {
-            bell.rung.mark_unchanged();
-            lines.now = api.clock.now();
-            match next(&api, &lines.watch, cursor) {
-                Ok(Next { seen, upto, current }) => {
-                    cursor = upto;
-                    if !seen.is_empty() {
-                        yield lines.changes(&seen);
+            subscription.changes.mark_unchanged();
+            encoder.now = api.clock.now();
+            match next_batch(&api, &encoder.watch, cursor) {
+                Ok(Batch { events, read_up_to, is_current }) => {
+                    cursor = read_up_to;
+                    if !events.is_empty() {
+                        yield encoder.changes(&events);
                     }
-                    if seen.len() >= BATCH {
+                    if events.len() >= BATCH {
                         continue;
                     }
-                    if !current {
+                    if !is_current {
                         return;
                     }
                 }
                 Err(refusal) => {
-                    yield error(&refusal);
+                    yield error_line(&refusal);
                     return;
                 }
             }
-            if std::mem::take(&mut bookmark_due) && bookmarks {
-                yield lines.bookmark(cursor, false);
+            if std::mem::take(&mut bookmark_due) && sends_bookmarks {
+                yield encoder.bookmark(cursor, false);
             }
-            match timers.wait(&mut bell.rung, &api.stop).await {
+            match timers.wait(&mut subscription.changes, &api.stop).await {
                 Woken::Changed => {}
-                Woken::Tick => bookmark_due = true,
-                Woken::Over => return,
+                Woken::BookmarkDue => bookmark_due = true,
+                Woken::Ended => return,
             }
         }
     }
@@ -133,111 +134,113 @@ struct Timers {
     end: Pin<Box<Sleep>>,
     /// When to send the last bookmark; `None` once it is sent, or if the watch is
     /// too short for one.
-    last: Option<Pin<Box<Sleep>>>,
-    tick: Pin<Box<Sleep>>,
+    last_bookmark: Option<Pin<Box<Sleep>>>,
+    next_bookmark: Pin<Box<Sleep>>,
 }
 
 enum Woken {
     Changed,
-    Tick,
-    Over,
+    BookmarkDue,
+    Ended,
 }
 
 impl Timers {
-    fn new(timeout: Option<u64>) -> Self {
-        let lasts = Duration::from_secs(timeout.unwrap_or(DEFAULT_TIMEOUT).clamp(1, MAX_TIMEOUT));
-        let before = lasts
-            .checked_sub(LAST_BOOKMARK)
-            .filter(|before| !before.is_zero());
+    fn new(timeout_seconds: Option<u64>) -> Self {
+        let seconds = timeout_seconds.unwrap_or(DEFAULT_TIMEOUT);
+        let lifetime = Duration::from_secs(seconds.clamp(1, MAX_TIMEOUT));
+        let delay = lifetime.saturating_sub(LAST_BOOKMARK);
         Self {
-            end: Box::pin(sleep(lasts)),
-            last: before.map(|before| Box::pin(sleep(before))),
-            tick: Box::pin(sleep(BOOKMARK_EVERY)),
+            end: Box::pin(sleep(lifetime)),
+            last_bookmark: (!delay.is_zero()).then(|| Box::pin(sleep(delay))),
+            next_bookmark: Box::pin(sleep(BOOKMARK_EVERY)),
         }
     }
 
-    async fn wait(&mut self, bell: &mut Receiver<u64>, stop: &CancellationToken) -> Woken {
-        let last = async {
-            match &mut self.last {
-                Some(last) => last.await,
+    /// Waits until a watched object changes, a bookmark is due, or the watch must end.
+    async fn wait(&mut self, changes: &mut Receiver<u64>, stop: &CancellationToken) -> Woken {
+        let last_bookmark = async {
+            match &mut self.last_bookmark {
+                Some(last_bookmark) => last_bookmark.await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             biased;
-            () = stop.cancelled() => Woken::Over,
-            () = &mut self.end => Woken::Over,
-            rung = bell.changed() => if rung.is_ok() { Woken::Changed } else { Woken::Over },
-            () = last => {
-                self.last = None;
-                Woken::Tick
+            () = stop.cancelled() => Woken::Ended,
+            () = &mut self.end => Woken::Ended,
+            changed = changes.changed() => if changed.is_ok() { Woken::Changed } else { Woken::Ended },
+            () = last_bookmark => {
+                self.last_bookmark = None;
+                Woken::BookmarkDue
             }
-            () = &mut self.tick => {
-                self.tick = Box::pin(sleep(BOOKMARK_EVERY));
-                Woken::Tick
+            () = &mut self.next_bookmark => {
+                self.next_bookmark = Box::pin(sleep(BOOKMARK_EVERY));
+                Woken::BookmarkDue
             }
         }
     }
 }
 
-struct Next {
-    seen: Vec<WatchEvent>,
-    upto: u64,
+struct Batch {
+    events: Vec<WatchEvent>,
+    read_up_to: u64,
     /// True if the watched kind is still defined as it was when the watch began.
-    current: bool,
+    is_current: bool,
 }
 
 /// Reads the next batch of durable changes for a watch, after the `resourceVersion` `cursor`.
-fn next(api: &Api, watch: &Watch, cursor: u64) -> Result<Next, Refusal> {
-    let durable = api.durable.load(Ordering::Acquire);
+fn next_batch(api: &Api, watch: &Watch, cursor: u64) -> Result<Batch, Refusal> {
+    let durable = api.durable_revision.load(Ordering::Acquire);
     let store = api.store.lock();
-    let current = store.is_current(watch);
-    let (seen, upto) = store.changes(watch, cursor, durable, BATCH)?;
-    Ok(Next {
-        seen,
-        upto,
-        current,
+    let is_current = store.is_current(watch);
+    let (events, read_up_to) = store.changes(watch, cursor, durable, BATCH)?;
+    Ok(Batch {
+        events,
+        read_up_to,
+        is_current,
     })
 }
 
-fn error(refusal: &Refusal) -> Bytes {
+fn error_line(refusal: &Refusal) -> Bytes {
     format!("{}\n", json!({"type": "ERROR", "object": refusal.status()})).into()
 }
 
-struct Lines {
+struct Encoder {
     watch: Watch,
-    shown: ResponseForm,
+    form: ResponseForm,
     /// True if the client hasn't been sent a table yet. Only the first table of a watch names the columns.
-    first: bool,
+    is_first: bool,
     now: base::Millis,
 }
 
-impl Lines {
-    fn present(&mut self, objects: &[Bytes]) -> Bytes {
-        let seen: Vec<WatchEvent> = objects
+impl Encoder {
+    /// Encodes the objects with which a watch begins as `ADDED` events.
+    fn existing_objects(&mut self, objects: &[Bytes]) -> Bytes {
+        let events: Vec<WatchEvent> = objects
             .iter()
             .map(|object| WatchEvent {
                 what: EventType::Added,
                 object: object.clone(),
             })
             .collect();
-        self.changes(&seen)
+        self.changes(&events)
     }
 
     /// Encodes watch events, one on each line.
-    fn changes(&mut self, seen: &[WatchEvent]) -> Bytes {
-        let mut chunk = Vec::with_capacity(seen.iter().map(|one| one.object.len() + 40).sum());
-        for one in seen {
-            let object = match self.shown {
-                ResponseForm::Object | ResponseForm::Yaml => one.object.clone(),
-                ResponseForm::Metadata => partial(&one.object).to_string().into(),
+    fn changes(&mut self, events: &[WatchEvent]) -> Bytes {
+        let size = events.iter().map(|event| event.object.len() + 40).sum();
+        let (kind, mut chunk) = (self.watch.kind(), Vec::with_capacity(size));
+        for event in events {
+            let object = match self.form {
+                ResponseForm::Object | ResponseForm::Yaml => event.object.clone(),
+                ResponseForm::Metadata => metadata_only(&event.object).to_string().into(),
                 ResponseForm::Table(rows) => {
-                    table::of_change(self.watch.kind(), &one.object, rows, self.first, self.now)
+                    table::for_watch_event(kind, &event.object, rows, self.is_first, self.now)
                 }
             };
-            self.first = false;
+            self.is_first = false;
             chunk.extend_from_slice(b"{\"type\":\"");
-            chunk.extend_from_slice(one.what.name().as_bytes());
+            chunk.extend_from_slice(event.what.name().as_bytes());
             chunk.extend_from_slice(b"\",\"object\":");
             chunk.extend_from_slice(&object);
             chunk.extend_from_slice(b"}\n");
@@ -253,7 +256,7 @@ impl Lines {
         if initial_end {
             metadata.set("annotations", json!({"k8s.io/initial-events-end": "true"}));
         }
-        let object = match self.shown {
+        let object = match self.form {
             ResponseForm::Object | ResponseForm::Yaml => {
                 json!({"kind": kind.kind, "apiVersion": kind.api_version(), "metadata": metadata})
             }

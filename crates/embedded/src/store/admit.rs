@@ -18,7 +18,7 @@ pub(super) fn admit(
     object: &mut Value,
     namespace: Option<&str>,
     write: &Write,
-    patched: Option<&str>,
+    patched_json: Option<&str>,
 ) -> Result<Vec<String>, Refusal> {
     check_type(kind, object)?;
     let mut unknown = meta::normalize(kind, object)?;
@@ -32,7 +32,9 @@ pub(super) fn admit(
     let faults: Vec<String> = repeated.chain(unknown).collect();
     let mut warnings: Vec<String> = kind.deprecation.clone().into_iter().collect();
     match write.fields {
-        Fields::Strict if !faults.is_empty() => return Err(strict(kind, &faults, patched)),
+        Fields::Strict if !faults.is_empty() => {
+            return Err(strict_refusal(kind, &faults, patched_json));
+        }
         Fields::Strict | Fields::Ignore => {}
         Fields::Warn => warnings.extend(faults),
     }
@@ -88,9 +90,9 @@ fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
 }
 
 /// Returns the refusal of unknown or repeated fields. `patched` is the object as JSON if a patch has made it.
-fn strict(kind: &Kind, faults: &[String], patched: Option<&str>) -> Refusal {
+fn strict_refusal(kind: &Kind, faults: &[String], patched_json: Option<&str>) -> Refusal {
     let why = format!("strict decoding error: {}", faults.join(", "));
-    match patched {
+    match patched_json {
         Some(text) => {
             let error = FieldError::invalid_text("patch", text, why);
             Refusal::invalid_as("", "", "", "", &[error])
@@ -108,10 +110,10 @@ pub(super) fn check(
     name: &str,
 ) -> Result<(), Refusal> {
     let mut errors = meta::check(kind, object, old);
-    let structure = kind.schema.check(object, old);
+    let schema_errors = kind.schema.check(object, old);
     let is_type_error = |error: &&FieldError| error.fault == Fault::TypeInvalid;
     if !kind.is_custom()
-        && let Some(error) = structure.iter().find(is_type_error)
+        && let Some(error) = schema_errors.iter().find(is_type_error)
     {
         let why = match illegal_base64(object) {
             Some(offset) if error.body.contains("must be of type byte") => {
@@ -126,16 +128,16 @@ pub(super) fn check(
         };
         return Err(Refusal::undecodable(kind, &why));
     }
-    errors.extend(structure);
+    errors.extend(schema_errors);
     errors.extend(strategy::check(kind, object, old));
-    let blocked = errors.iter().any(|error| error.fault.blocks_rules());
-    if blocked && kind.schema.has_rules() {
+    let skips_rules = errors.iter().any(|error| error.fault.blocks_rules());
+    if skips_rules && kind.schema.has_rules() {
         errors.push(FieldError::invalid_shown(
             "<nil>",
             "null",
             "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation",
         ));
-    } else if !blocked {
+    } else if !skips_rules {
         errors.extend(kind.schema.check_rules(object, old));
     }
     if errors.is_empty() {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, Body, DEFINITIONS, Delete, List, NAMESPACES, Store, Stored, Target, decode, shown,
-    storage_form, strategy,
+    Answer, At, Body, DEFINITIONS, Delete, List, NAMESPACES, Store, Stored, Target, decode,
+    decode_stored, encode_for_client, strategy,
 };
 use crate::{
     definition,
@@ -15,9 +15,10 @@ use crate::{
 };
 
 /// The namespaces that can't be deleted, because every cluster has them.
-const LASTING: [&str; 3] = ["default", "kube-system", "kube-public"];
+const PERMANENT_NAMESPACES: [&str; 3] = ["default", "kube-system", "kube-public"];
 
 impl Store {
+    /// Deletes one object. Answers with the object if it still waits for finalizers, and else with a `Status`.
     pub(super) fn delete(
         &mut self,
         at: &At,
@@ -26,17 +27,18 @@ impl Store {
         delete: &Delete,
     ) -> Result<Answer, Refusal> {
         let (name, key) = (target.name(), target.key());
-        if kind.is(BuiltIn::Namespace) && LASTING.contains(&name) {
+        if kind.is(BuiltIn::Namespace) && PERMANENT_NAMESPACES.contains(&name) {
             let why = "this namespace may not be deleted";
             return Err(Refusal::forbidden(kind, name, why, &Value::Null));
         }
-        let object = storage_form(kind, self.existing(kind, target)?);
+        let object = decode_stored(kind, self.existing(kind, target)?);
         check_preconditions(kind, name, &object, delete)?;
         let uid = meta::text(&object, "uid").to_owned();
         if !delete.dry_run {
             self.remove_or_terminate(at, kind, &key, object);
             if let Some(terminating) = self.stored(kind, &key) {
-                return Ok(Answer::new(200, Body::Object(shown(kind, terminating))));
+                let body = Body::Object(encode_for_client(kind, terminating));
+                return Ok(Answer::new(200, body));
             }
         }
         let mut details = json!({"name": name, "kind": kind.plural, "uid": uid});
@@ -50,6 +52,7 @@ impl Store {
         Ok(Answer::new(200, Body::Status(status)))
     }
 
+    /// Deletes the objects that `list` selects, and answers with them.
     pub(super) fn delete_collection(
         &mut self,
         at: &At,
@@ -77,7 +80,7 @@ impl Store {
     fn remove_or_terminate(&mut self, at: &At, kind: &Kind, key: &str, object: Value) {
         if kind.is(BuiltIn::Namespace) {
             self.mark_terminating(at, kind, key, object);
-            self.leaving.insert(key.into());
+            self.terminating.insert(key.into());
             self.finalize_terminating(at);
         } else if kind.is(BuiltIn::Definition) {
             self.terminate_definition(at, kind, key, object);
@@ -109,31 +112,31 @@ impl Store {
 
     /// Removes a CRD without objects and finalizers. Any other CRD is marked as terminating, and its objects deleted.
     fn terminate_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
-        let empty = self.objects(key, "").next().is_none();
-        if empty && meta::finalizers(&object).is_empty() {
+        let is_empty = self.objects(key, "").next().is_none();
+        if is_empty && meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
             return;
         }
-        if !meta::is_terminating(&object) && !empty {
+        if !meta::is_terminating(&object) && !is_empty {
             let mut finalizers = meta::finalizers(&object);
-            finalizers.push(definition::CLEANUP.to_owned());
+            finalizers.push(definition::CLEANUP_FINALIZER.to_owned());
             meta::set(&mut object, "finalizers", finalizers);
-            definition::terminating(&mut object, &strategy::timestamp(at.now));
+            definition::set_terminating(&mut object, &strategy::timestamp(at.now));
         }
         self.mark_terminating(at, kind, key, object);
-        self.leaving.insert(key.into());
+        self.terminating.insert(key.into());
         self.finalize_terminating(at);
     }
 
     /// Continues to delete namespaces and CRDs whose deletion began before a restart.
     pub(super) fn resume_deletions(&mut self, at: &At) {
-        for shelf in [NAMESPACES, DEFINITIONS] {
+        for resource in [NAMESPACES, DEFINITIONS] {
             let terminating: Vec<Box<str>> = self
-                .objects(shelf, "")
+                .objects(resource, "")
                 .filter(|(_, stored)| meta::is_terminating(&decode(&stored.bytes)))
                 .map(|(key, _)| key.into())
                 .collect();
-            self.leaving.extend(terminating);
+            self.terminating.extend(terminating);
         }
         self.finalize_terminating(at);
     }
@@ -142,18 +145,18 @@ impl Store {
     /// and then removes them.
     pub(super) fn finalize_terminating(&mut self, at: &At) {
         // A definition is named `plural.group`, while a namespace has no dot in its name.
-        for name in self.leaving.clone() {
-            if !self.leaving.remove(&name) {
+        for name in self.terminating.clone() {
+            if !self.terminating.remove(&name) {
                 // It was deleted already, together with another one of this loop.
                 continue;
             }
-            let stays = if name.contains('.') {
+            let still_waits = if name.contains('.') {
                 self.finalize_definition(at, &name)
             } else {
                 self.finalize_namespace(at, &name)
             };
-            if stays {
-                self.leaving.insert(name);
+            if still_waits {
+                self.terminating.insert(name);
             }
         }
     }
@@ -164,20 +167,20 @@ impl Store {
             return false;
         };
         let prefix = format!("{name}/");
-        for kind in self.registry.shelves() {
+        for kind in self.registry.resources() {
             if kind.namespaced {
                 self.delete_all(at, &kind, &prefix);
             }
         }
-        let empty = self
-            .shelves
+        let is_empty = self
+            .collections
             .values()
-            .all(|shelf| shelf.range(&prefix, "").next().is_none());
+            .all(|objects| objects.range(&prefix, "").next().is_none());
         let Some(stored) = self.stored(&kind, name) else {
             return false;
         };
         let object = decode(&stored.bytes);
-        if empty && meta::finalizers(&object).is_empty() {
+        if is_empty && meta::finalizers(&object).is_empty() {
             self.remove(&kind, name, object);
             return false;
         }
@@ -200,7 +203,7 @@ impl Store {
         }
         let mut object = decode(&stored.bytes);
         let mut finalizers = meta::finalizers(&object);
-        finalizers.retain(|one| one != definition::CLEANUP);
+        finalizers.retain(|finalizer| finalizer != definition::CLEANUP_FINALIZER);
         if finalizers.is_empty() {
             meta::clear(&mut object, "finalizers");
             self.remove(&definitions, name, object);
@@ -232,32 +235,28 @@ fn decode_all<'s>(
     objects: impl Iterator<Item = (&'s str, &'s Stored)>,
 ) -> Vec<(Box<str>, Value)> {
     objects
-        .map(|(key, stored)| (key.into(), storage_form(kind, stored)))
+        .map(|(key, stored)| (key.into(), decode_stored(kind, stored)))
         .collect()
 }
 
+/// Refuses a deletion that demands another UID or `resourceVersion` than the object has.
 fn check_preconditions(
     kind: &Kind,
     name: &str,
     object: &Value,
     delete: &Delete,
 ) -> Result<(), Refusal> {
-    for (field, label, expected, change) in [
-        ("uid", "UID", &delete.uid, "deleted and then recreated"),
-        (
-            "resourceVersion",
-            "ResourceVersion",
-            &delete.version,
-            "modified",
-        ),
-    ] {
+    let check = |field: &str, label: &str, expected: Option<&str>, change: &str| {
         let actual = meta::text(object, field);
-        if let Some(expected) = expected.as_deref().filter(|expected| *expected != actual) {
-            let why = format!(
-                "the {label} in the precondition ({expected}) does not match the {label} in record ({actual}). The object might have been {change}"
-            );
-            return Err(Refusal::precondition(kind, name, &why));
-        }
-    }
-    Ok(())
+        let Some(expected) = expected.filter(|expected| *expected != actual) else {
+            return Ok(());
+        };
+        let why = format!(
+            "the {label} in the precondition ({expected}) does not match the {label} in record ({actual}). The object might have been {change}"
+        );
+        Err(Refusal::precondition(kind, name, &why))
+    };
+    let (uid, version) = (delete.uid.as_deref(), delete.version.as_deref());
+    check("uid", "UID", uid, "deleted and then recreated")?;
+    check("resourceVersion", "ResourceVersion", version, "modified")
 }

@@ -6,12 +6,14 @@ use std::{cmp::Ordering, collections::BTreeMap};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 
-use super::{AsOf, List, Page, Store, Target, shelf::Stored, shown, storage_form};
+use super::{
+    AsOf, List, Page, Store, Target, collection::Stored, decode_stored, encode_for_client,
+};
 use crate::{kind::Kind, refusal::Refusal, selector::Selector};
 
 /// Content of a continue token: the `resourceVersion` of the list, and the key of the next page's first object.
 #[derive(Debug, Serialize, Deserialize)]
-struct Token {
+struct ContinueToken {
     rv: u64,
     start: String,
     /// Number of objects from `start` on. They are counted for the first page, and each page subtracts its own.
@@ -19,7 +21,7 @@ struct Token {
     left: Option<usize>,
 }
 
-impl Token {
+impl ContinueToken {
     fn parse(text: &str) -> Result<Self, Refusal> {
         URL_SAFE_NO_PAD
             .decode(text)
@@ -30,7 +32,7 @@ impl Token {
             })
     }
 
-    fn text(&self) -> String {
+    fn encode(&self) -> String {
         URL_SAFE_NO_PAD.encode(serde_json::to_vec(self).unwrap_or_default())
     }
 }
@@ -43,26 +45,26 @@ impl Store {
         kind: &Kind,
         target: &Target,
         list: &List,
-    ) -> Result<Found<'_>, Refusal> {
+    ) -> Result<StoredPage<'_>, Refusal> {
         let selector = Selector::parse(kind, target.name.as_deref(), &list.labels, &list.fields)?;
-        let from = self.snapshot_of(list)?;
+        let from = self.page_start(list)?;
         let version = from.rv;
         let prefix = target.key_prefix();
-        let Some(objects) = self.shelves.get(&kind.shelf) else {
-            return Ok(Found {
+        let Some(objects) = self.collections.get(&kind.shelf) else {
+            return Ok(StoredPage {
                 version,
-                ..Found::default()
+                ..StoredPage::default()
             });
         };
-        if version < self.revision && version < objects.floor() {
+        if version < self.revision && version < objects.history_start() {
             return Err(if list.token.is_some() {
                 Refusal::continue_expired()
             } else {
-                Refusal::too_old(version, objects.floor())
+                Refusal::too_old(version, objects.history_start())
             });
         }
         // A list of one name in the present needs only that key, if the request says in which namespace.
-        if let Some(name) = selector.name()
+        if let Some(name) = selector.required_name()
             && version >= self.revision
             && prefix.is_empty() != kind.namespaced
         {
@@ -71,19 +73,19 @@ impl Store {
             let named = first.filter(|(first_key, _)| *first_key == key);
             return Ok(take_page(kind, &selector, list.limit, from, named));
         }
-        let now = objects.range(&prefix, &from.start);
+        let current = objects.range(&prefix, &from.start);
         if version >= self.revision {
-            return Ok(take_page(kind, &selector, list.limit, from, now));
+            return Ok(take_page(kind, &selector, list.limit, from, current));
         }
-        let mut then = objects.undo(version);
-        then.retain(|key, _| key.starts_with(&prefix) && *key >= &*from.start);
-        let as_was = objects_at(now, then);
-        Ok(take_page(kind, &selector, list.limit, from, as_was))
+        let mut earlier = objects.states_at(version);
+        earlier.retain(|key, _| key.starts_with(&prefix) && *key >= &*from.start);
+        let objects_then = objects_at(current, earlier);
+        Ok(take_page(kind, &selector, list.limit, from, objects_then))
     }
 
     /// Returns where a page begins: the list's continue token, or the start of the list at the requested version.
-    fn snapshot_of(&self, list: &List) -> Result<Token, Refusal> {
-        let first = |rv| Token {
+    fn page_start(&self, list: &List) -> Result<ContinueToken, Refusal> {
+        let first = |rv| ContinueToken {
             rv,
             start: String::new(),
             left: None,
@@ -94,8 +96,8 @@ impl Store {
                     "specifying resource version is not allowed when using continue",
                 ));
             }
-            let token = Token::parse(token)?;
-            return Ok(Token {
+            let token = ContinueToken::parse(token)?;
+            return Ok(ContinueToken {
                 rv: token.rv.min(self.revision),
                 ..token
             });
@@ -112,17 +114,20 @@ impl Store {
 
 /// A page of a list whose objects are not yet encoded for the client.
 #[derive(Debug, Default)]
-pub(super) struct Found<'s> {
+pub(super) struct StoredPage<'s> {
     pub(super) items: Vec<(&'s str, &'s Stored)>,
     pub(super) version: u64,
     pub(super) next: Option<String>,
     pub(super) remaining: Option<usize>,
 }
 
-impl Found<'_> {
+impl StoredPage<'_> {
     /// Encodes the objects as JSON in the API version of `kind`.
     pub(super) fn encode(self, kind: &Kind) -> Page {
-        let items = self.items.iter().map(|(_, stored)| shown(kind, stored));
+        let items = self
+            .items
+            .iter()
+            .map(|(_, stored)| encode_for_client(kind, stored));
         Page {
             items: items.collect(),
             version: self.version,
@@ -132,28 +137,28 @@ impl Found<'_> {
     }
 }
 
-/// Returns the objects of a list as they were at an earlier `resourceVersion`: those of `now`, but with the states
-/// in `then` for objects that have changed since.
+/// Returns the objects of a list as they were at an earlier `resourceVersion`: those of `current`, but with the states
+/// in `earlier` for objects that have changed since.
 fn objects_at<'s>(
-    now: impl Iterator<Item = (&'s str, &'s Stored)>,
-    then: BTreeMap<&'s str, Option<&'s Stored>>,
+    current: impl Iterator<Item = (&'s str, &'s Stored)>,
+    earlier: BTreeMap<&'s str, Option<&'s Stored>>,
 ) -> impl Iterator<Item = (&'s str, &'s Stored)> {
-    let (mut now, mut then) = (now.peekable(), then.into_iter().peekable());
+    let (mut current, mut earlier) = (current.peekable(), earlier.into_iter().peekable());
     std::iter::from_fn(move || {
         loop {
-            let order = match (now.peek(), then.peek()) {
+            let order = match (current.peek(), earlier.peek()) {
                 (None, None) => return None,
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
-                (Some((now, _)), Some((then, _))) => now.cmp(then),
+                (Some((current, _)), Some((earlier, _))) => current.cmp(earlier),
             };
             if order == Ordering::Less {
-                return now.next();
+                return current.next();
             }
             if order == Ordering::Equal {
-                now.next();
+                current.next();
             }
-            if let Some((key, Some(before))) = then.next() {
+            if let Some((key, Some(before))) = earlier.next() {
                 return Some((key, before));
             }
         }
@@ -165,32 +170,32 @@ fn take_page<'s>(
     kind: &Kind,
     selector: &Selector,
     limit: usize,
-    from: Token,
+    from: ContinueToken,
     mut objects: impl Iterator<Item = (&'s str, &'s Stored)>,
-) -> Found<'s> {
-    let mut found = Found {
+) -> StoredPage<'s> {
+    let mut page = StoredPage {
         version: from.rv,
-        ..Found::default()
+        ..StoredPage::default()
     };
     while let Some((key, stored)) = objects.next() {
-        if limit > 0 && found.items.len() >= limit {
+        if limit > 0 && page.items.len() >= limit {
             // A selector leaves the number unknown.
-            found.remaining = selector.is_empty().then(|| {
-                let shown = found.items.len();
-                let left = from.left.map(|left| left.saturating_sub(shown));
+            page.remaining = selector.is_empty().then(|| {
+                let on_page = page.items.len();
+                let left = from.left.map(|left| left.saturating_sub(on_page));
                 left.unwrap_or_else(|| objects.count().saturating_add(1))
             });
-            let next = Token {
+            let next = ContinueToken {
                 rv: from.rv,
                 start: key.to_owned(),
-                left: found.remaining,
+                left: page.remaining,
             };
-            found.next = Some(next.text());
+            page.next = Some(next.encode());
             break;
         }
-        if selector.is_empty() || selector.matches(&storage_form(kind, stored)) {
-            found.items.push((key, stored));
+        if selector.is_empty() || selector.matches(&decode_stored(kind, stored)) {
+            page.items.push((key, stored));
         }
     }
-    found
+    page
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{
-    At, DEFINITIONS, ObjectChange, Store, encode,
-    shelf::{Shelf, Stored},
-    storage_form,
+    At, DEFINITIONS, ObjectChange, Store,
+    collection::{Collection, Stored},
+    decode_stored, encode,
 };
 
 impl Store {
@@ -23,21 +23,26 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> Vec<ObjectChange> {
         let mut changes = Vec::with_capacity(self.count());
-        let first: Arc<str> = DEFINITIONS.into();
-        let others = self.shelves.keys().filter(|shelf| **shelf != first);
-        for shelf in std::iter::once(&first).chain(others) {
+        let definitions: Arc<str> = DEFINITIONS.into();
+        let others = self
+            .collections
+            .keys()
+            .filter(|resource| **resource != definitions);
+        for resource in std::iter::once(&definitions).chain(others) {
             let kind = self
                 .registry
                 .iter()
-                .find(|kind| kind.shelf == *shelf && kind.version == kind.storage_version);
-            for (key, stored) in self.objects(shelf, "") {
+                .find(|kind| kind.shelf == *resource && kind.version == kind.storage_version);
+            for (key, stored) in self.objects(resource, "") {
                 let object = match kind {
-                    Some(kind) if kind.epoch != stored.epoch => encode(&storage_form(kind, stored)),
+                    Some(kind) if kind.epoch != stored.epoch => {
+                        encode(&decode_stored(kind, stored))
+                    }
                     _ => stored.bytes.clone(),
                 };
                 changes.push(ObjectChange {
                     revision: self.revision,
-                    shelf: Arc::clone(shelf),
+                    shelf: Arc::clone(resource),
                     key: key.into(),
                     object: Some(object),
                     for_all: false,
@@ -50,7 +55,7 @@ impl Store {
     /// Applies a change of an object that was read from disk, to rebuild the store.
     pub fn restore(&mut self, change: ObjectChange) {
         self.revision = self.revision.max(change.revision);
-        self.opened = self.revision;
+        self.opened_revision = self.revision;
         if &*change.shelf == DEFINITIONS {
             match change
                 .object
@@ -64,9 +69,9 @@ impl Store {
         let kind = self.registry.by_resource(&change.shelf);
         let epoch = kind.map_or(0, |kind| kind.epoch);
         let objects = self
-            .shelves
+            .collections
             .entry(change.shelf)
-            .or_insert_with(|| Shelf::new(self.opened));
+            .or_insert_with(|| Collection::new(self.opened_revision));
         let stored = change.object.map(|bytes| Stored { bytes, epoch });
         objects.restore(change.key, stored);
     }
@@ -75,9 +80,9 @@ impl Store {
     /// and deletions that were under way continue. `revision` is the last `resourceVersion` that was on disk.
     pub fn opened(&mut self, at: &At, revision: u64) {
         self.revision = self.revision.max(revision);
-        self.opened = self.revision;
-        for shelf in self.shelves.values_mut() {
-            shelf.clear_history(self.opened);
+        self.opened_revision = self.revision;
+        for shelf in self.collections.values_mut() {
+            shelf.clear_history(self.opened_revision);
         }
         self.restore_events(at);
         self.resume_deletions(at);

@@ -143,7 +143,7 @@ pub(super) fn restore_other_subresources(
         }
     }
     if let Some(metadata) = object.field_or_insert("metadata") {
-        for field in meta::SYSTEM {
+        for field in meta::SERVER_FIELDS {
             copy_field(old.field("metadata"), metadata, field);
         }
     }
@@ -159,19 +159,19 @@ fn copy_field(from: &Value, to: &mut Value, field: &str) {
 
 /// Raises the generation if anything but metadata and status has changed.
 pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
-    let is_meant = |name: &str| match name {
+    let counts = |name: &str| match name {
         "metadata" | "apiVersion" => false,
         "status" => !kind.status,
         _ => true,
     };
-    // Returns whether `other` has all fields of `one` with the same values.
-    let is_within = |one: &Value, other: &Value| {
-        let mut fields = one.as_object().into_iter().flatten();
-        fields.all(|(name, value)| !is_meant(name) || other.get(name) == Some(value))
+    // Returns whether `other` has all fields of `part` with the same values.
+    let is_subset = |part: &Value, other: &Value| {
+        let mut fields = part.as_object().into_iter().flatten();
+        fields.all(|(name, value)| !counts(name) || other.get(name) == Some(value))
     };
     let generation = old.pointer("/metadata/generation").and_then(Value::as_i64);
     if let Some(generation) = generation
-        && !(is_within(object, old) && is_within(old, object))
+        && !(is_subset(object, old) && is_subset(old, object))
     {
         meta::set(object, "generation", generation.saturating_add(1));
     }
@@ -197,7 +197,7 @@ pub(super) fn to_storage(kind: &Kind, object: &mut Value) {
 }
 
 /// Turns a stored Event into the form of `events.k8s.io`.
-pub(super) fn event_to_new(object: &mut Value) {
+pub(super) fn to_events_group(object: &mut Value) {
     rename_fields(object, EVENT_FIELDS);
     object.set("apiVersion", "events.k8s.io/v1");
 }
@@ -231,7 +231,7 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
         Traits::BuiltIn(BuiltIn::Event) => {
             check_event(object, "regarding", &mut errors);
             if old.is_none() {
-                check_new_event(object, &mut errors);
+                check_events_group_fields(object, &mut errors);
             }
         }
         Traits::BuiltIn(_) | Traits::Custom => {}
@@ -246,7 +246,7 @@ fn check_data(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>)
     let mut size = 0_usize;
     for field in ["data", "binaryData"] {
         for (key, value) in object.entries(field) {
-            if let Some(why) = names::data_key(key) {
+            if let Some(why) = names::data_key_error(key) {
                 let path = format!("{field}[{key}]");
                 errors.push(FieldError::invalid_text(path, key, why));
             }
@@ -301,7 +301,7 @@ fn check_event(object: &Value, field: &str, errors: &mut Vec<FieldError>) {
 }
 
 /// Checks the fields that `events.k8s.io` requires of an Event when it is created.
-fn check_new_event(object: &Value, errors: &mut Vec<FieldError>) {
+fn check_events_group_fields(object: &Value, errors: &mut Vec<FieldError>) {
     for field in [
         "eventTime",
         "reportingController",

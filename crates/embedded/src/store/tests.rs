@@ -91,8 +91,8 @@ fn expired_history_gives_410() {
     let watch = store.watch(&maps(None), "", "").unwrap();
     let late = store.changes(&watch, start, u64::MAX, 10).unwrap_err();
     assert_eq!((late.code, late.reason), (410, "Expired"));
-    let (seen, upto) = store.changes(&watch, start + 2, u64::MAX, 10).unwrap();
-    assert_eq!((seen.len(), upto), (4, store.revision()));
+    let (events, read_up_to) = store.changes(&watch, start + 2, u64::MAX, 10).unwrap();
+    assert_eq!((events.len(), read_up_to), (4, store.revision()));
 
     let mut list = List {
         limit: 2,
@@ -116,9 +116,9 @@ fn a_history_is_bounded_in_bytes_too() {
         create(&mut store, &format!("m{number}")).unwrap();
     }
     let watch = store.watch(&maps(None), "", "").unwrap();
-    let floor = store.shelves["configmaps"].floor();
-    let (seen, _) = store.changes(&watch, floor, u64::MAX, 1000).unwrap();
-    assert!(!seen.is_empty() && seen.len() < 12, "{}", seen.len());
+    let floor = store.collections["configmaps"].history_start();
+    let (events, _) = store.changes(&watch, floor, u64::MAX, 1000).unwrap();
+    assert!(!events.is_empty() && events.len() < 12, "{}", events.len());
 }
 
 #[test]
@@ -131,13 +131,13 @@ fn a_watch_by_label_sees_objects_come_and_go() {
     patch(&mut store, "a", json!({"data": {"v": "1"}})).unwrap();
     patch(&mut store, "a", json!({"metadata": {"labels": {"n": "a"}}})).unwrap();
     delete_at(&mut store, maps(Some("a"))).unwrap();
-    let (seen, _) = store.changes(&watch, from, u64::MAX, 10).unwrap();
-    let whats: Vec<_> = seen.iter().map(|one| one.what).collect();
+    let (events, _) = store.changes(&watch, from, u64::MAX, 10).unwrap();
+    let whats: Vec<_> = events.iter().map(|event| event.what).collect();
     assert_eq!(
         whats,
         [EventType::Deleted, EventType::Added, EventType::Deleted]
     );
-    let left = decode(&seen[0].object);
+    let left = decode(&events[0].object);
     assert_eq!(
         left["metadata"]["labels"]["n"], "a",
         "as it was when it was selected"
@@ -229,19 +229,19 @@ proptest! {
             act(&mut store, step);
         }
         loop {
-            let (seen, upto) = store.changes(&watch, cursor, u64::MAX, 3).unwrap();
-            if seen.is_empty() {
+            let (events, read_up_to) = store.changes(&watch, cursor, u64::MAX, 3).unwrap();
+            if events.is_empty() {
                 break;
             }
-            for one in seen {
-                let name = name(&one.object);
-                match one.what {
-                    EventType::Added => prop_assert!(known.insert(name, one.object).is_none()),
-                    EventType::Modified => prop_assert!(known.insert(name, one.object).is_some()),
+            for event in events {
+                let name = name(&event.object);
+                match event.what {
+                    EventType::Added => prop_assert!(known.insert(name, event.object).is_none()),
+                    EventType::Modified => prop_assert!(known.insert(name, event.object).is_some()),
                     EventType::Deleted => prop_assert!(known.remove(&name).is_some()),
                 }
             }
-            cursor = upto;
+            cursor = read_up_to;
         }
         prop_assert_eq!(known, objects(&store, AsOf::Newest));
     }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    EventType, List, Store, Subresource, Target, WatchEvent, decode, encode,
-    shelf::{Event, Stored},
-    shown, viewed,
+    EventType, List, Store, Subresource, Target, WatchEvent,
+    collection::{HistoryEntry, Stored},
+    decode, decode_for_client, encode, encode_for_client,
 };
 use crate::{kind::Kind, meta, refusal::Refusal, selector::Selector};
 
@@ -19,7 +19,7 @@ pub struct Watch {
     prefix: String,
     selector: Selector,
     /// The only object name that the selector can match; `None` if it doesn't select by name.
-    only: Option<String>,
+    name: Option<String>,
 }
 
 impl Watch {
@@ -33,36 +33,36 @@ impl Watch {
     /// namespace, or one object.
     #[must_use]
     pub(crate) fn scope(&self) -> String {
-        let placed = self.kind.namespaced != self.prefix.is_empty();
-        let only = self.only.as_deref().filter(|_| placed);
-        format!("{}{}", self.prefix, only.unwrap_or_default())
+        let is_name_unique = self.kind.namespaced != self.prefix.is_empty();
+        let name = self.name.as_deref().filter(|_| is_name_unique);
+        format!("{}{}", self.prefix, name.unwrap_or_default())
     }
 
     /// Returns the watch event for a change of an object, or `None` if the watch doesn't select the object.
-    fn event_for(&self, event: &Event) -> Option<WatchEvent> {
-        let name = event.key.strip_prefix(&*self.prefix)?;
-        let name = name.rsplit('/').next();
-        if self.only.is_some() && self.only.as_deref() != name {
-            // Of many watches of one object each, those of others don't read this one.
+    fn event_for(&self, entry: &HistoryEntry) -> Option<WatchEvent> {
+        let name = entry.key.strip_prefix(&*self.prefix)?.rsplit('/').next();
+        if self.name.is_some() && self.name.as_deref() != name {
+            // Compare the name first, so that a watch of one object decodes no others.
             return None;
         }
-        let matches = |stored: &Stored| {
+        let matches = |stored: &&Stored| {
             self.selector.is_empty() || self.selector.matches(&decode(&stored.bytes))
         };
-        let before = event.before.as_ref().filter(|before| matches(before));
-        let now = !event.gone && matches(&event.after);
-        let (what, object) = match (before, now) {
-            (None, true) => (EventType::Added, shown(&self.kind, &event.after)),
-            (Some(_), true) => (EventType::Modified, shown(&self.kind, &event.after)),
-            (Some(_), false) if event.gone => (EventType::Deleted, shown(&self.kind, &event.after)),
+        let matches_now = !entry.is_removed && matches(&&entry.after);
+        let what = match (entry.before.as_ref().filter(matches), matches_now) {
+            (None, false) => return None,
+            (None, true) => EventType::Added,
+            (Some(_), true) => EventType::Modified,
+            (Some(_), false) if entry.is_removed => EventType::Deleted,
             // The object no longer matches. It is shown as it was, with the version of this change.
             (Some(before), false) => {
-                let mut object = viewed(&self.kind, before);
-                meta::set(&mut object, "resourceVersion", event.revision.to_string());
-                (EventType::Deleted, encode(&object))
+                let mut object = decode_for_client(&self.kind, before);
+                meta::set(&mut object, "resourceVersion", entry.revision.to_string());
+                let (what, object) = (EventType::Deleted, encode(&object));
+                return Some(WatchEvent { what, object });
             }
-            (None, false) => return None,
         };
+        let object = encode_for_client(&self.kind, &entry.after);
         Some(WatchEvent { what, object })
     }
 }
@@ -83,7 +83,7 @@ impl Store {
             kind,
             target: target.clone(),
             prefix: target.key_prefix(),
-            only: selector.name().map(str::to_owned),
+            name: selector.required_name().map(str::to_owned),
             selector,
         })
     }
@@ -103,9 +103,8 @@ impl Store {
     /// The objects can't be listed, for example because the history doesn't reach back to the `resourceVersion`
     /// that the client asks for (410).
     pub fn present(&self, watch: &Watch, list: &List) -> Result<(Vec<Bytes>, u64), Refusal> {
-        let page = self
-            .page(&watch.kind, &watch.target, list)?
-            .encode(&watch.kind);
+        let page = self.page(&watch.kind, &watch.target, list)?;
+        let page = page.encode(&watch.kind);
         Ok((page.items, page.version))
     }
 
@@ -122,26 +121,26 @@ impl Store {
         max: usize,
     ) -> Result<(Vec<WatchEvent>, u64), Refusal> {
         let until = until.min(self.revision);
-        let Some(objects) = self.shelves.get(&watch.kind.shelf) else {
-            return if after < self.opened {
-                Err(Refusal::too_old(after, self.opened))
+        let Some(objects) = self.collections.get(&watch.kind.shelf) else {
+            return if after < self.opened_revision {
+                Err(Refusal::too_old(after, self.opened_revision))
             } else {
                 Ok((Vec::new(), until.max(after)))
             };
         };
-        if after < objects.floor() {
-            return Err(Refusal::too_old(after, objects.floor()));
+        if after < objects.history_start() {
+            return Err(Refusal::too_old(after, objects.history_start()));
         }
-        let mut seen = Vec::new();
-        for event in objects.since(after) {
-            if event.revision > until {
+        let mut events = Vec::new();
+        for entry in objects.changes_after(after) {
+            if entry.revision > until {
                 break;
             }
-            if seen.len() >= max {
-                return Ok((seen, event.revision.saturating_sub(1)));
+            if events.len() >= max {
+                return Ok((events, entry.revision.saturating_sub(1)));
             }
-            seen.extend(watch.event_for(event));
+            events.extend(watch.event_for(entry));
         }
-        Ok((seen, until.max(after)))
+        Ok((events, until.max(after)))
     }
 }

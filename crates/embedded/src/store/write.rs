@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::{
     Answer, At, Body, NAMESPACES, Store, Stored, Subresource, Target, Write,
     admit::{admit, check},
-    decode, encode,
+    decode, decode_for_client, decode_stored, encode, encode_for_client,
     expiry::EVENTS,
-    shown, shows_as_stored, storage_form, strategy, viewed,
+    is_served_as_stored, strategy,
 };
 use crate::{
     definition,
@@ -20,7 +20,7 @@ use crate::{
 
 /// Maximum length of `metadata.generateName` that is kept in a generated name, so that the whole name is a valid
 /// DNS label.
-const GENERATED_BASE: usize = 58;
+const MAX_GENERATED_PREFIX: usize = 58;
 /// The letters of generated names, as in `k8s.io/apimachinery/pkg/util/rand`. There are no vowels,
 /// so that no words result.
 const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
@@ -32,10 +32,11 @@ struct Update<'s> {
     warnings: Vec<String>,
     /// True if the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not as a
     /// conflict.
-    patched: bool,
+    is_patch: bool,
 }
 
 impl Store {
+    /// Checks and stores a new object, unless it is a dry run.
     pub(super) fn create(
         &mut self,
         at: &At,
@@ -52,7 +53,7 @@ impl Store {
         if let Some(namespace) = namespace {
             self.check_namespace(kind, namespace, meta::text(&object, "name"))?;
         }
-        name_and_stamp(at, kind, &mut object);
+        set_initial_metadata(at, kind, &mut object);
         strategy::prepare_create(kind, &mut object);
         let name = meta::text(&object, "name").to_owned();
         check(kind, &object, None, &name)?;
@@ -72,6 +73,7 @@ impl Store {
         Ok(Self::write_answer(kind, 201, stored, warnings))
     }
 
+    /// Carries out a PUT: replaces an object or, for some built-in kinds, creates it.
     pub(super) fn update(
         &mut self,
         at: &At,
@@ -82,7 +84,7 @@ impl Store {
     ) -> Result<Answer, Refusal> {
         let (namespace, name) = (target.namespace.as_deref(), target.name());
         let mut warnings = admit(kind, &mut object, namespace, write, None)?;
-        check_named(&object, name)?;
+        check_name_matches(&object, name)?;
         let Some(stored) = self.stored(kind, &target.key()).cloned() else {
             if target.part == Subresource::Whole && strategy::creates_on_update(kind) {
                 let mut answer = self.create(at, kind, namespace, object, write)?;
@@ -102,7 +104,7 @@ impl Store {
             stored: &stored,
             dry_run: write.dry_run,
             warnings,
-            patched: false,
+            is_patch: false,
         };
         self.replace(at, kind, target, object, update)
     }
@@ -117,16 +119,16 @@ impl Store {
     ) -> Result<Answer, Refusal> {
         let (namespace, name) = (target.namespace.as_deref(), target.name());
         let stored = self.existing(kind, target)?.clone();
-        let mut object = viewed(kind, &stored);
+        let mut object = decode_for_client(kind, &stored);
         patch.apply(kind, &mut object)?;
-        let text = object.to_string();
-        let warnings = admit(kind, &mut object, namespace, write, Some(&text))?;
-        check_named(&object, name)?;
+        let patched_json = object.to_string();
+        let warnings = admit(kind, &mut object, namespace, write, Some(&patched_json))?;
+        check_name_matches(&object, name)?;
         let update = Update {
             stored: &stored,
             dry_run: write.dry_run,
             warnings,
-            patched: true,
+            is_patch: true,
         };
         self.replace(at, kind, target, object, update)
     }
@@ -142,8 +144,8 @@ impl Store {
     ) -> Result<Answer, Refusal> {
         let mut warnings = update.warnings;
         let (name, key, stored) = (target.name(), target.key(), update.stored);
-        let mut old = viewed(kind, stored);
-        check_identity(kind, name, &object, &old, update.patched)?;
+        let mut old = decode_for_client(kind, stored);
+        check_identity(kind, name, &object, &old, update.is_patch)?;
         // Normalize the old object too, so that both are compared in canonical form.
         meta::normalize(kind, &mut old)?;
         strategy::restore_other_subresources(kind, target.part, &mut object, &old);
@@ -156,10 +158,10 @@ impl Store {
         }
         let version = meta::text(&old, "resourceVersion");
         meta::set(&mut object, "resourceVersion", version);
-        let unchanged = if shows_as_stored(kind, stored) {
+        let unchanged = if is_served_as_stored(kind, stored) {
             object == old
         } else {
-            object == storage_form(kind, stored)
+            object == decode_stored(kind, stored)
         };
         if update.dry_run || unchanged {
             return Ok(Self::write_answer(kind, 200, encode(&object), warnings));
@@ -175,6 +177,7 @@ impl Store {
         Ok(Self::write_answer(kind, 200, bytes, warnings))
     }
 
+    /// Stores an object. For an Event, also starts the time after which it is removed.
     fn write(&mut self, at: &At, kind: &Kind, key: &str, object: Value) -> Bytes {
         let bytes = self.put(kind, key, object);
         if &*kind.shelf == EVENTS {
@@ -191,7 +194,7 @@ impl Store {
         };
         Answer {
             code,
-            body: Body::Object(shown(kind, &stored)),
+            body: Body::Object(encode_for_client(kind, &stored)),
             warnings,
         }
     }
@@ -199,12 +202,12 @@ impl Store {
     /// Refuses a new object unless its namespace exists and is not being deleted.
     fn check_namespace(&self, kind: &Kind, namespace: &str, name: &str) -> Result<(), Refusal> {
         let stored = self
-            .shelves
+            .collections
             .get(NAMESPACES)
-            .and_then(|shelf| shelf.get(namespace))
+            .and_then(|objects| objects.get(namespace))
             .ok_or_else(|| Refusal::no_namespace(namespace))?;
         // Decode only terminating namespaces; there are hardly ever any.
-        if self.leaving.contains(namespace) && meta::is_terminating(&decode(&stored.bytes)) {
+        if self.terminating.contains(namespace) && meta::is_terminating(&decode(&stored.bytes)) {
             let why = format!(
                 "unable to create new content in namespace {namespace} because it is being terminated"
             );
@@ -226,9 +229,10 @@ impl Store {
         object: &mut Value,
     ) -> Result<Vec<String>, Refusal> {
         let name = meta::text(object, "name");
-        definition::kinds(object, 0).map_err(|errors| Refusal::invalid(kind, name, &errors))?;
-        let taken = definition::conflicting_name(object, &self.registry);
-        definition::write_status(object, taken.as_deref(), &strategy::timestamp(at.now));
+        definition::defined_kinds(object, 0)
+            .map_err(|errors| Refusal::invalid(kind, name, &errors))?;
+        let conflict = definition::conflicting_name(object, &self.registry);
+        definition::write_status(object, conflict.as_deref(), &strategy::timestamp(at.now));
         Ok(definition::warnings(object))
     }
 }
@@ -240,54 +244,54 @@ fn check_identity(
     name: &str,
     object: &Value,
     old: &Value,
-    patched: bool,
+    is_patch: bool,
 ) -> Result<(), Refusal> {
     let differs = |field: &str| {
-        let (asked, found) = (meta::text(object, field), meta::text(old, field));
-        (!asked.is_empty() && asked != found).then_some((asked, found))
+        let (requested, actual) = (meta::text(object, field), meta::text(old, field));
+        (!requested.is_empty() && requested != actual).then_some((requested, actual))
     };
-    let immutable = |field: &str, asked: &str| {
+    let immutable = |field: &str, requested: &str| {
         let path = format!("metadata.{field}");
-        let error = FieldError::invalid_text(path, asked, "field is immutable");
+        let error = FieldError::invalid_text(path, requested, "field is immutable");
         Err(Refusal::invalid(kind, name, &[error]))
     };
     if differs("resourceVersion").is_some() {
         return Err(Refusal::modified(kind, name));
     }
-    if let Some((asked, found)) = differs("uid") {
-        if patched {
-            return immutable("uid", asked);
+    if let Some((requested, actual)) = differs("uid") {
+        if is_patch {
+            return immutable("uid", requested);
         }
         let why = format!(
-            "Precondition failed: UID in precondition: {asked}, UID in object meta: {found}"
+            "Precondition failed: UID in precondition: {requested}, UID in object meta: {actual}"
         );
         return Err(Refusal::conflict(kind, name, &why));
     }
     match differs("deletionTimestamp") {
-        Some((asked, _)) => immutable("deletionTimestamp", asked),
+        Some((requested, _)) => immutable("deletionTimestamp", requested),
         None => Ok(()),
     }
 }
 
-fn check_named(object: &Value, name: &str) -> Result<(), Refusal> {
-    let found = meta::text(object, "name");
-    if found == name {
+fn check_name_matches(object: &Value, name: &str) -> Result<(), Refusal> {
+    let actual = meta::text(object, "name");
+    if actual == name {
         Ok(())
     } else {
         Err(Refusal::bad_request(format!(
-            "the name of the object ({found}) does not match the name on the URL ({name})"
+            "the name of the object ({actual}) does not match the name on the URL ({name})"
         )))
     }
 }
 
 /// Sets the metadata that the server gives a new object: a generated name, the UID, the time and the generation.
-fn name_and_stamp(at: &At, kind: &Kind, object: &mut Value) {
-    for field in meta::SYSTEM {
+fn set_initial_metadata(at: &At, kind: &Kind, object: &mut Value) {
+    for field in meta::SERVER_FIELDS {
         meta::clear(object, field);
     }
-    let base = meta::text(object, "generateName").to_owned();
-    if meta::text(object, "name").is_empty() && !base.is_empty() {
-        meta::set(object, "name", generate_name(&base, at.entropy));
+    let prefix = meta::text(object, "generateName").to_owned();
+    if meta::text(object, "name").is_empty() && !prefix.is_empty() {
+        meta::set(object, "name", generate_name(&prefix, at.entropy));
     }
     let uid = uuid::Builder::from_random_bytes(at.entropy.to_be_bytes()).into_uuid();
     meta::set(object, "uid", uid.to_string());
@@ -297,14 +301,15 @@ fn name_and_stamp(at: &At, kind: &Kind, object: &mut Value) {
     }
 }
 
-fn generate_name(base: &str, entropy: u128) -> String {
-    let mut name: String = base.chars().take(GENERATED_BASE).collect();
+/// Returns `prefix` with five random letters, for `metadata.generateName`.
+fn generate_name(prefix: &str, entropy: u128) -> String {
+    let mut name: String = prefix.chars().take(MAX_GENERATED_PREFIX).collect();
     let mut rest = entropy;
     for _ in 0..5 {
-        let letters = u128::try_from(GENERATED_LETTERS.len()).unwrap_or(1);
-        let at = usize::try_from(rest % letters).unwrap_or(0);
-        rest /= letters;
-        name.push(GENERATED_LETTERS.get(at).copied().map_or('x', char::from));
+        let letter_count = u128::try_from(GENERATED_LETTERS.len()).unwrap_or(1);
+        let index = usize::try_from(rest % letter_count).unwrap_or(0);
+        rest /= letter_count;
+        name.extend(GENERATED_LETTERS.get(index).copied().map(char::from));
     }
     name
 }

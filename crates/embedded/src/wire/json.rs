@@ -14,7 +14,7 @@ pub(super) fn read(text: &[u8]) -> Result<(Value, Vec<String>), serde_json::Erro
     let mut repeated = Vec::new();
     let mut path = String::new();
     let mut reader = serde_json::Deserializer::from_slice(text);
-    let seed = Tracked {
+    let seed = PathTracker {
         path: &mut path,
         repeated: &mut repeated,
     };
@@ -23,26 +23,26 @@ pub(super) fn read(text: &[u8]) -> Result<(Value, Vec<String>), serde_json::Erro
     Ok((value, repeated))
 }
 
-struct Tracked<'t> {
+struct PathTracker<'t> {
     path: &'t mut String,
     repeated: &'t mut Vec<String>,
 }
 
-impl Tracked<'_> {
+impl PathTracker<'_> {
     /// Extends the path of the current value by `step`. Returns the length of the path before, and a reader for the
     /// value at the new path.
-    fn below(&mut self, step: &str) -> (usize, Tracked<'_>) {
-        let before = self.path.len();
+    fn enter(&mut self, step: &str) -> (usize, PathTracker<'_>) {
+        let parent_len = self.path.len();
         self.path.push_str(step);
-        let below = Tracked {
+        let child = PathTracker {
             path: self.path,
             repeated: self.repeated,
         };
-        (before, below)
+        (parent_len, child)
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Tracked<'_> {
+impl<'de> DeserializeSeed<'de> for PathTracker<'_> {
     type Value = Value;
 
     fn deserialize<D: serde::Deserializer<'de>>(self, reader: D) -> Result<Value, D::Error> {
@@ -50,7 +50,7 @@ impl<'de> DeserializeSeed<'de> for Tracked<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Tracked<'_> {
+impl<'de> Visitor<'de> for PathTracker<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,9 +90,9 @@ impl<'de> Visitor<'de> for Tracked<'_> {
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Value, A::Error> {
         let mut list = Vec::new();
         loop {
-            let (before, below) = self.below(&format!("[{}]", list.len()));
-            let item = items.next_element_seed(below)?;
-            self.path.truncate(before);
+            let (parent_len, child) = self.enter(&format!("[{}]", list.len()));
+            let item = items.next_element_seed(child)?;
+            self.path.truncate(parent_len);
             match item {
                 Some(item) => list.push(item),
                 None => return Ok(Value::Array(list)),
@@ -104,12 +104,12 @@ impl<'de> Visitor<'de> for Tracked<'_> {
         let mut map = Map::new();
         while let Some(key) = entries.next_key::<String>()? {
             let dot = if self.path.is_empty() { "" } else { "." };
-            let (before, below) = self.below(&format!("{dot}{key}"));
-            let value = entries.next_value_seed(below)?;
+            let (parent_len, child) = self.enter(&format!("{dot}{key}"));
+            let value = entries.next_value_seed(child)?;
             if map.insert(key, value).is_some() && self.repeated.len() < MAX_REPEATED {
                 self.repeated.push(self.path.clone());
             }
-            self.path.truncate(before);
+            self.path.truncate(parent_len);
         }
         Ok(Value::Object(map))
     }

@@ -4,11 +4,14 @@
 use http::{HeaderMap, header};
 use serde_json::Value;
 
-use super::{ResponseForm, Rows, json};
+use super::{ResponseForm, RowContent, json};
 use crate::{protobuf, refusal::Refusal};
 
 /// Reads a body as JSON, and returns the paths of the fields that it has more than once.
-pub(super) fn content(headers: &HeaderMap, body: &[u8]) -> Result<(Value, Vec<String>), Refusal> {
+pub(super) fn parse_body(
+    headers: &HeaderMap,
+    body: &[u8],
+) -> Result<(Value, Vec<String>), Refusal> {
     let media_type = content_type(headers);
     let media_type = media_type.split(';').next().unwrap_or_default().trim();
     match media_type {
@@ -44,7 +47,7 @@ pub(super) fn content_type(headers: &HeaderMap) -> &str {
 }
 
 /// Returns the accepted media types, in the order in which the client gives them.
-pub(super) fn accept(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+pub(super) fn accepted_types(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     headers
         .get_all(header::ACCEPT)
         .iter()
@@ -55,18 +58,22 @@ pub(super) fn accept(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 
 /// Returns the first form in the client's `Accept` header in which the API can answer: whole objects as JSON or
 /// YAML, a table, or only the objects' metadata.
-pub(super) fn accepted(headers: &HeaderMap, rows: Rows) -> Result<ResponseForm, Refusal> {
-    if accept(headers).all(str::is_empty) {
+pub(super) fn response_form(
+    headers: &HeaderMap,
+    rows: RowContent,
+) -> Result<ResponseForm, Refusal> {
+    if accepted_types(headers).all(str::is_empty) {
         return Ok(ResponseForm::Object);
     }
-    for one in accept(headers) {
-        match one.split(';').next().map(str::trim) {
+    for media_type in accepted_types(headers) {
+        match media_type.split(';').next().map(str::trim) {
             Some("application/json" | "*/*" | "application/*") => {}
             Some("application/yaml") => return Ok(ResponseForm::Yaml),
             Some(_) | None => continue,
         }
         let param = |name: &str| {
-            one.split(';')
+            media_type
+                .split(';')
                 .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
         };
         match (param("as"), param("v")) {

@@ -18,7 +18,7 @@ impl Query {
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0
             .iter()
-            .find_map(|(found, value)| (found == name).then_some(value.as_str()))
+            .find_map(|(key, value)| (key == name).then_some(value.as_str()))
     }
 
     pub(super) fn text(&self, name: &str) -> String {

@@ -11,16 +11,16 @@ use super::Limits;
 
 /// The objects of one resource by `namespace/name`, with the history of their changes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shelf {
+pub(super) struct Collection {
     objects: BTreeMap<Box<str>, Stored>,
-    history: VecDeque<Event>,
+    history: VecDeque<HistoryEntry>,
     /// An upper bound for the size of the `history`, in bytes. The state of an object after one change is also its
     /// state before the next; it is in memory only once, but counts twice.
-    weight: usize,
-    /// Number and bytes of the changes since all watches of the resource were last woken, see [`Shelf::record`].
-    passed: (usize, usize),
+    history_bytes: usize,
+    /// Number and bytes of the changes since all watches of the resource were last woken, see [`Collection::record`].
+    since_full_wakeup: (usize, usize),
     /// Oldest `resourceVersion` from which the history is complete. A watch can't begin before it.
-    floor: u64,
+    history_start: u64,
 }
 
 /// An object in the form of its storage version.
@@ -33,27 +33,27 @@ pub(super) struct Stored {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Event {
+pub(super) struct HistoryEntry {
     pub(super) revision: u64,
     pub(super) key: Box<str>,
     /// The object's new state, or the last state of a removed object.
     pub(super) after: Stored,
     pub(super) before: Option<Stored>,
-    pub(super) gone: bool,
+    pub(super) is_removed: bool,
 }
 
-impl Event {
-    fn weight(&self) -> usize {
+impl HistoryEntry {
+    fn size(&self) -> usize {
         let before = self.before.as_ref().map_or(0, |before| before.bytes.len());
         // An entry of the history takes roughly 200 bytes besides the objects.
         self.after.bytes.len() + before + 200
     }
 }
 
-impl Shelf {
-    pub(super) fn new(floor: u64) -> Self {
+impl Collection {
+    pub(super) fn new(history_start: u64) -> Self {
         Self {
-            floor,
+            history_start,
             ..Self::default()
         }
     }
@@ -66,8 +66,8 @@ impl Shelf {
         self.objects.len()
     }
 
-    pub(super) fn floor(&self) -> u64 {
-        self.floor
+    pub(super) fn history_start(&self) -> u64 {
+        self.history_start
     }
 
     /// Returns the objects whose key begins with `prefix`, from key `start` on.
@@ -90,40 +90,40 @@ impl Shelf {
         revision: u64,
         key: Box<str>,
         after: Stored,
-        gone: bool,
+        is_removed: bool,
         limits: Limits,
     ) -> bool {
-        let before = if gone {
+        let before = if is_removed {
             self.objects.remove(&key)
         } else {
             self.objects.insert(key.clone(), after.clone())
         };
-        let event = Event {
+        let entry = HistoryEntry {
             revision,
             key,
             after,
             before,
-            gone,
+            is_removed,
         };
-        let weight = event.weight();
-        self.weight = self.weight.saturating_add(weight);
+        let size = entry.size();
+        self.history_bytes = self.history_bytes.saturating_add(size);
         while self.history.len() >= limits.events.max(1)
-            || (self.weight > limits.bytes && !self.history.is_empty())
+            || (self.history_bytes > limits.bytes && !self.history.is_empty())
         {
-            self.forget();
+            self.drop_oldest();
         }
-        self.history.push_back(event);
-        let (changes, bytes) = self.passed;
-        let (changes, bytes) = (changes.saturating_add(1), bytes.saturating_add(weight));
-        let half = changes >= limits.events / 2 || bytes >= limits.bytes / 2;
-        self.passed = if half { (0, 0) } else { (changes, bytes) };
-        half
+        self.history.push_back(entry);
+        let (changes, bytes) = self.since_full_wakeup;
+        let (changes, bytes) = (changes.saturating_add(1), bytes.saturating_add(size));
+        let wakes_all = changes >= limits.events / 2 || bytes >= limits.bytes / 2;
+        self.since_full_wakeup = if wakes_all { (0, 0) } else { (changes, bytes) };
+        wakes_all
     }
 
-    fn forget(&mut self) {
-        if let Some(event) = self.history.pop_front() {
-            self.weight = self.weight.saturating_sub(event.weight());
-            self.floor = event.revision;
+    fn drop_oldest(&mut self) {
+        if let Some(entry) = self.history.pop_front() {
+            self.history_bytes = self.history_bytes.saturating_sub(entry.size());
+            self.history_start = entry.revision;
         }
     }
 
@@ -138,25 +138,25 @@ impl Shelf {
     /// Deletes the history of changes. New watches can then begin only at `revision` or later.
     pub(super) fn clear_history(&mut self, revision: u64) {
         self.history.clear();
-        self.weight = 0;
-        self.floor = revision;
+        self.history_bytes = 0;
+        self.history_start = revision;
     }
 
     /// Returns the changes in the history after the `resourceVersion` `revision`.
-    pub(super) fn since(&self, revision: u64) -> impl Iterator<Item = &Event> {
+    pub(super) fn changes_after(&self, revision: u64) -> impl Iterator<Item = &HistoryEntry> {
         let from = self
             .history
-            .partition_point(|event| event.revision <= revision);
+            .partition_point(|entry| entry.revision <= revision);
         self.history.range(from..)
     }
 
     /// Returns what each object was like at the `resourceVersion` `revision`, if it has changed since; `None`: the
-    /// object didn't exist then. `revision` must not be older than `floor`, with which the history begins.
-    pub(super) fn undo(&self, revision: u64) -> BTreeMap<&str, Option<&Stored>> {
-        let mut then = BTreeMap::new();
-        for event in self.since(revision) {
-            then.entry(&*event.key).or_insert(event.before.as_ref());
+    /// object didn't exist then. `revision` must not be older than `history_start`.
+    pub(super) fn states_at(&self, revision: u64) -> BTreeMap<&str, Option<&Stored>> {
+        let mut states = BTreeMap::new();
+        for entry in self.changes_after(revision) {
+            states.entry(&*entry.key).or_insert(entry.before.as_ref());
         }
-        then
+        states
     }
 }

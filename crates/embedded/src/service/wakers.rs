@@ -6,52 +6,52 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::store::{ObjectChange, Ring};
+use crate::store::{ObjectChange, Wakeup};
 
 /// Channels that wake watches: for each resource, one for each selection of objects that is watched. The selection
 /// is `""` for all objects, `namespace/`, `namespace/name`, or the name of an object without a namespace.
-type All = HashMap<Arc<str>, HashMap<Box<str>, watch::Sender<u64>>>;
+type Channels = HashMap<Arc<str>, HashMap<Box<str>, watch::Sender<u64>>>;
 
 /// Wakes watches when objects that they select by namespace or name change. Watches that select the same objects,
 /// such as all Secrets of a namespace, share one channel.
 #[derive(Debug, Default)]
-pub(super) struct Bells(Mutex<All>);
+pub(super) struct Wakers(Mutex<Channels>);
 
 /// Wakes one watch when an object that it selects by namespace or name changes. Watches with the same selection
 /// share a channel, which is removed with the last of them.
 #[derive(Debug)]
-pub(super) struct Bell {
-    bells: Arc<Bells>,
+pub(super) struct Subscription {
+    wakers: Arc<Wakers>,
     resource: Arc<str>,
     scope: Box<str>,
-    pub(super) rung: watch::Receiver<u64>,
+    pub(super) changes: watch::Receiver<u64>,
 }
 
-impl Bells {
+impl Wakers {
     /// Subscribes a watch to changes in the part `scope` of a resource: a namespace, an object, or all.
-    pub(super) fn listen(self: &Arc<Self>, resource: &Arc<str>, scope: &str) -> Bell {
-        let mut all = self.0.lock();
-        let bells = all.entry(Arc::clone(resource)).or_default();
-        let bell = bells.entry(scope.into());
-        let rung = bell.or_insert_with(|| watch::Sender::new(0)).subscribe();
-        Bell {
-            bells: Arc::clone(self),
+    pub(super) fn subscribe(self: &Arc<Self>, resource: &Arc<str>, scope: &str) -> Subscription {
+        let mut by_resource = self.0.lock();
+        let by_scope = by_resource.entry(Arc::clone(resource)).or_default();
+        let channel = by_scope.entry(scope.into());
+        let changes = channel.or_insert_with(|| watch::Sender::new(0)).subscribe();
+        Subscription {
+            wakers: Arc::clone(self),
             resource: Arc::clone(resource),
             scope: scope.into(),
-            rung,
+            changes,
         }
     }
 
-    /// Wakes the watches that `rings` selects, since there are changes up to the `resourceVersion` `revision`.
-    pub(super) fn ring(&self, revision: u64, rings: &[Ring]) {
-        let all = self.0.lock();
-        for Ring { resource, key } in rings {
-            let Some(bells) = all.get(resource) else {
+    /// Wakes the watches that `wakeups` selects, since there are changes up to the `resourceVersion` `revision`.
+    pub(super) fn wake(&self, revision: u64, wakeups: &[Wakeup]) {
+        let by_resource = self.0.lock();
+        for Wakeup { resource, key } in wakeups {
+            let Some(by_scope) = by_resource.get(resource) else {
                 continue;
             };
             let wake = |scope: &str| {
-                if let Some(bell) = bells.get(scope) {
-                    bell.send_replace(revision);
+                if let Some(channel) = by_scope.get(scope) {
+                    channel.send_replace(revision);
                 }
             };
             match key {
@@ -63,8 +63,8 @@ impl Bells {
                     }
                 }
                 None => {
-                    for bell in bells.values() {
-                        bell.send_replace(revision);
+                    for channel in by_scope.values() {
+                        channel.send_replace(revision);
                     }
                 }
             }
@@ -72,29 +72,29 @@ impl Bells {
     }
 }
 
-impl Drop for Bell {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        let mut all = self.bells.0.lock();
-        let Some(bells) = all.get_mut(&self.resource) else {
+        let mut by_resource = self.wakers.0.lock();
+        let Some(by_scope) = by_resource.get_mut(&self.resource) else {
             return;
         };
         // This receiver is still counted, and nobody subscribes while the lock is held.
-        let is_last = |bell: &watch::Sender<u64>| bell.receiver_count() <= 1;
-        if bells.get(&self.scope).is_some_and(is_last) {
-            bells.remove(&self.scope);
+        let is_last = |channel: &watch::Sender<u64>| channel.receiver_count() <= 1;
+        if by_scope.get(&self.scope).is_some_and(is_last) {
+            by_scope.remove(&self.scope);
         }
-        if bells.is_empty() {
-            all.remove(&self.resource);
+        if by_scope.is_empty() {
+            by_resource.remove(&self.resource);
         }
     }
 }
 
 /// Returns which watches to wake for these changes, without duplicates.
-pub(super) fn rings(changes: &[ObjectChange]) -> Vec<Ring> {
-    let mut rings: Vec<_> = changes.iter().flat_map(ObjectChange::rings).collect();
-    rings.sort();
-    rings.dedup();
-    rings
+pub(super) fn wakeups(changes: &[ObjectChange]) -> Vec<Wakeup> {
+    let mut wakeups: Vec<_> = changes.iter().flat_map(ObjectChange::wakeups).collect();
+    wakeups.sort();
+    wakeups.dedup();
+    wakeups
 }
 
 #[cfg(test)]
@@ -118,9 +118,9 @@ mod tests {
         }
     }
 
-    struct Watching {
+    struct Watcher {
         watch: Watch,
-        bell: Bell,
+        subscription: Subscription,
         /// Version up to which the watch has read when it reads only after a wakeup.
         cursor: u64,
         /// The same when it reads after every change.
@@ -138,7 +138,7 @@ mod tests {
             events: 16,
             bytes: 20_000,
         });
-        let bells = Arc::new(Bells::default());
+        let wakers = Arc::new(Wakers::default());
         let targets = [
             secrets(None, None),
             secrets(Some("default"), None),
@@ -147,8 +147,8 @@ mod tests {
         ];
         let mut watchers = targets.map(|target| {
             let watch = store.watch(&target, "", "").unwrap();
-            Watching {
-                bell: bells.listen(&watch.kind().shelf, &watch.scope()),
+            Watcher {
+                subscription: wakers.subscribe(&watch.kind().shelf, &watch.scope()),
                 watch,
                 cursor: store.revision(),
                 polling_cursor: store.revision(),
@@ -159,10 +159,13 @@ mod tests {
         for step in 0..3_000 {
             let namespace = ["default", "kube-system"][random.random_range(0..2)];
             // The first two change rarely.
-            let rare = random.random_ratio(1, 100);
-            let name = format!("s{}", random.random_range(if rare { 0..2 } else { 2..9 }));
-            let width = random.random_range(1..900);
-            let value = format!("{step:0width$}");
+            let is_rare = random.random_ratio(1, 100);
+            let name = format!(
+                "s{}",
+                random.random_range(if is_rare { 0..2 } else { 2..9 })
+            );
+            let size = random.random_range(1..900);
+            let value = format!("{step:0size$}");
             let object = json!({"apiVersion": "v1", "kind": "Secret",
                 "metadata": {"name": name}, "stringData": {"a": value}});
             drop(if random.random_ratio(1, 5) {
@@ -171,7 +174,7 @@ mod tests {
                 create_at(&mut store, secrets(Some(namespace), None), object)
             });
             let revision = store.revision();
-            bells.ring(revision, &rings(&store.take_changes()));
+            wakers.wake(revision, &wakeups(&store.take_changes()));
             for watcher in &mut watchers {
                 let read_from = |cursor| {
                     store
@@ -181,8 +184,8 @@ mod tests {
                 let (expected, polled_to) = read_from(watcher.polling_cursor);
                 watcher.polling_cursor = polled_to;
                 let mut events = Vec::new();
-                if watcher.bell.rung.has_changed().unwrap() {
-                    watcher.bell.rung.mark_unchanged();
+                if watcher.subscription.changes.has_changed().unwrap() {
+                    watcher.subscription.changes.mark_unchanged();
                     watcher.wakeups += 1;
                     (events, watcher.cursor) = read_from(watcher.cursor);
                 }
@@ -193,6 +196,6 @@ mod tests {
         assert!(watchers.iter().all(|watcher| watcher.events > 0));
         assert!(watchers[2].wakeups * 3 < watchers[0].wakeups);
         drop(watchers);
-        assert!(bells.0.lock().is_empty());
+        assert!(wakers.0.lock().is_empty());
     }
 }
