@@ -1,9 +1,9 @@
 //! Test environment of one conformance case: a Kubernetes client and a namespace. It sends raw requests, so that
 //! the case sees every status, reason, cause and header.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, future::ready, time::Duration};
 
-use futures::{AsyncBufReadExt as _, Stream, StreamExt as _, stream::BoxStream};
+use futures::{AsyncBufReadExt as _, StreamExt as _, stream::BoxStream};
 use http::{HeaderMap, Method, Request, header};
 use http_body_util::BodyExt as _;
 use kube::{Client, client::Body};
@@ -21,14 +21,14 @@ pub(crate) const GADGET: &str = include_str!("data/gadget.yaml");
 pub(crate) struct Bench {
     pub(crate) client: Client,
     pub(crate) namespace: String,
-    pub(crate) finisher: Finisher,
+    pub(crate) cleaner: NamespaceCleaner,
     /// Values that must live as long as the test case, such as the API server.
-    pub(crate) kept: Option<Box<dyn std::any::Any + Send + Sync>>,
+    pub(crate) keep_alive: Option<Box<dyn std::any::Any + Send + Sync>>,
 }
 
 /// Component that deletes the objects in a deleted namespace.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Finisher {
+pub(crate) enum NamespaceCleaner {
     /// The API server under test deletes the objects in a deleted namespace, as the controllers of a cluster would.
     Server,
     /// The test itself deletes the objects in a deleted namespace, because no controller runs beside the real API
@@ -47,23 +47,22 @@ pub(crate) enum Patch {
 impl Bench {
     /// Creates the namespace of the test case. Also creates the tests' own `CustomResourceDefinition`s if they
     /// don't exist yet.
-    pub(crate) async fn new(client: Client, finisher: Finisher) -> Self {
-        let bench = Self {
-            client,
-            namespace: unique("case"),
-            finisher,
-            kept: None,
-        };
+    pub(crate) async fn new(client: Client, cleaner: NamespaceCleaner) -> Self {
+        let bench = Self::in_namespace(client, &unique("case"), cleaner);
         bench.install(&from_yaml(WIDGET)).await;
         bench.install(&from_yaml(GADGET)).await;
         bench.new_namespace(&bench.namespace).await;
         bench
     }
 
-    /// Keeps a value, such as the API server, alive until the test case is over.
-    pub(crate) fn keeping(mut self, kept: impl std::any::Any + Send + Sync) -> Self {
-        self.kept = Some(Box::new(kept));
-        self
+    /// Uses a namespace that exists already, and sends no request.
+    pub(crate) fn in_namespace(client: Client, namespace: &str, cleaner: NamespaceCleaner) -> Self {
+        Self {
+            client,
+            namespace: namespace.to_owned(),
+            cleaner,
+            keep_alive: None,
+        }
     }
 
     pub(crate) async fn new_namespace(&self, name: &str) {
@@ -81,19 +80,16 @@ impl Bench {
     /// Waits until the API server answers requests for every served version of a `CustomResourceDefinition`.
     pub(crate) async fn wait_established(&self, definition: &str) {
         let path = format!("{DEFINITIONS}/{definition}");
-        self.eventually("the definition is established", async || {
-            let found = self.get(&path).await.ok();
-            condition(&found, "Established")?.eq("True").then_some(())
-        })
-        .await;
-        let found = self.get(&path).await.ok();
-        for version in found["spec"]["versions"].as_array().unwrap() {
+        let holds = async || is_condition_true(&self.get(&path).await.ok(), "Established");
+        self.until("the definition is established", holds).await;
+        let stored = self.get(&path).await.ok();
+        for version in stored["spec"]["versions"].as_array().unwrap() {
             if version["served"] == true {
                 let list = format!(
                     "/apis/{}/{}/{}",
-                    text(&found["spec"]["group"]),
+                    text(&stored["spec"]["group"]),
                     text(&version["name"]),
-                    text(&found["spec"]["names"]["plural"]),
+                    text(&stored["spec"]["names"]["plural"]),
                 );
                 // A real server reports the definition as established a moment before
                 // it serves the kind.
@@ -114,12 +110,12 @@ impl Bench {
             }
             let (listed, described) = (listed.json(), described.json());
             let published = |plural: &&str| {
-                let of_all = format!("/apis/{group_version}/{plural}");
+                let list_path = format!("/apis/{group_version}/{plural}");
                 let resources = listed["resources"].as_array().unwrap();
                 resources
                     .iter()
                     .any(|resource| resource["name"] == **plural)
-                    && !described["paths"][&of_all].is_null()
+                    && !described["paths"][&list_path].is_null()
             };
             plurals.iter().all(published).then_some(())
         })
@@ -162,15 +158,20 @@ impl Bench {
 
     /// Asks the API server to create a widget with another field in its metadata.
     pub(crate) async fn create_with(&self, name: &str, field: &str, value: Value) -> Answer {
-        let mut body = small(name);
+        let mut body = small_widget(name);
         body["metadata"][field] = value;
         self.post(&self.widgets(), &body).await
     }
 
     /// Creates a ConfigMap with one entry.
     pub(crate) async fn make_config_map(&self, name: &str) -> Value {
-        let path = self.core("configmaps");
-        self.post(&path, &config_map(name)).await.created()
+        let answer = self.create_core("configmaps", &config_map(name)).await;
+        answer.created()
+    }
+
+    /// Asks the API server to create an object of a core kind in the test case's namespace.
+    pub(crate) async fn create_core(&self, plural: &str, object: &Value) -> Answer {
+        self.post(&self.core(plural), object).await
     }
 
     /// Lists the widgets in the test case's namespace.
@@ -201,12 +202,12 @@ impl Bench {
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
-        self.send(Method::GET, path, &[], None).await
+        self.send(Method::GET, path, &[], String::new()).await
     }
 
     /// Requests an object or list in the representation that the header `accept` asks for, such as a table.
     pub(crate) async fn get_as(&self, path: &str, accept: &str) -> Answer {
-        self.send(Method::GET, path, &[("accept", accept)], None)
+        self.send(Method::GET, path, &[("accept", accept)], String::new())
             .await
     }
 
@@ -224,13 +225,11 @@ impl Bench {
             Patch::Json => "application/json-patch+json",
             Patch::Strategic => "application/strategic-merge-patch+json",
         };
-        let headers = [("content-type", content_type)];
-        self.send(Method::PATCH, path, &headers, Some(body.to_string()))
-            .await
+        self.send_as(Method::PATCH, path, content_type, body).await
     }
 
     pub(crate) async fn delete(&self, path: &str) -> Answer {
-        self.send(Method::DELETE, path, &[], None).await
+        self.send(Method::DELETE, path, &[], String::new()).await
     }
 
     pub(crate) async fn delete_with(&self, path: &str, options: &Value) -> Answer {
@@ -238,26 +237,34 @@ impl Bench {
     }
 
     async fn send_json(&self, method: Method, path: &str, body: &Value) -> Answer {
-        let headers = [("content-type", "application/json")];
-        self.send(method, path, &headers, Some(body.to_string()))
-            .await
+        self.send_as(method, path, "application/json", body).await
     }
 
-    pub(crate) async fn send(
+    /// Sends a request whose body has this content type.
+    pub(crate) async fn send_as(
+        &self,
+        method: Method,
+        path: &str,
+        content_type: &str,
+        body: impl ToString,
+    ) -> Answer {
+        let headers = [("content-type", content_type)];
+        self.send(method, path, &headers, body.to_string()).await
+    }
+
+    async fn send(
         &self,
         method: Method,
         path: &str,
         headers: &[(&str, &str)],
-        body: Option<String>,
+        body: String,
     ) -> Answer {
-        let asked = format!("{method} {path} {}", body.as_deref().unwrap_or_default());
+        let request_text = format!("{method} {path} {body}");
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request
-            .body(Body::from(body.unwrap_or_default().into_bytes()))
-            .unwrap();
+        let request = request.body(Body::from(body.into_bytes())).unwrap();
         let exchange = async {
             let response = self.client.send(request).await.unwrap();
             let (head, body) = response.into_parts();
@@ -266,12 +273,12 @@ impl Bench {
                 code: head.status.as_u16(),
                 headers: head.headers,
                 text: String::from_utf8_lossy(&bytes).into_owned(),
-                asked: asked.chars().take(600).collect(),
+                request: request_text.chars().take(600).collect(),
             }
         };
         tokio::time::timeout(PATIENCE, exchange)
             .await
-            .unwrap_or_else(|_| panic!("no answer within {PATIENCE:?} to {asked}"))
+            .unwrap_or_else(|_| panic!("no answer within {PATIENCE:?} to {request_text}"))
     }
 
     /// Watches the objects under an API path; `query` is appended to `watch=true`.
@@ -288,9 +295,14 @@ impl Bench {
             .await
             .expect("the watch is answered")
             .unwrap();
-        Watch {
-            events: events(reader.lines()).boxed(),
-        }
+        // A connection that breaks ends the watch; only a whole line is an event.
+        let events = reader
+            .lines()
+            .take_while(|line| ready(line.is_ok()))
+            .filter_map(|line| ready(line.ok().filter(|line| !line.trim().is_empty())))
+            .map(|line| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line}")))
+            .boxed();
+        Watch { events }
     }
 
     /// Calls `check` repeatedly until it returns a value. Panics if that takes too long.
@@ -312,7 +324,7 @@ impl Bench {
     pub(crate) async fn delete_namespace(&self, name: &str) {
         let path = format!("/api/v1/namespaces/{name}");
         self.delete(&path).await.accepted();
-        if self.finisher == Finisher::Test {
+        if self.cleaner == NamespaceCleaner::Test {
             self.delete(&widgets_in(name)).await.accepted();
             finalize_namespace(&self.client, name).await.unwrap();
         }
@@ -334,13 +346,13 @@ pub(crate) struct Answer {
     pub(crate) code: u16,
     pub(crate) headers: HeaderMap,
     pub(crate) text: String,
-    asked: String,
+    request: String,
 }
 
 impl std::fmt::Display for Answer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let text: String = self.text.chars().take(4000).collect();
-        write!(f, "{}\n→ {} {text}", self.asked, self.code)
+        write!(f, "{}\n→ {} {text}", self.request, self.code)
     }
 }
 
@@ -375,9 +387,9 @@ impl Answer {
     /// Asserts that the API server refused the request with this status code and reason.
     #[track_caller]
     pub(crate) fn refused(self, code: u16, reason: &str) -> Refusal {
-        let asked = self.to_string();
-        assert_eq!(self.code, code, "{asked}");
-        Refusal::new(self.json(), code, reason, asked)
+        let request_text = self.to_string();
+        assert_eq!(self.code, code, "{request_text}");
+        Refusal::new(self.json(), code, reason, request_text)
     }
 
     /// Asserts that the API server refused the request as `Invalid`, with this text in its message.
@@ -417,18 +429,21 @@ impl Answer {
 /// The `Status` object with which the API server refused a request.
 pub(crate) struct Refusal {
     status: Value,
-    asked: String,
+    request: String,
 }
 
 impl Refusal {
     #[track_caller]
-    pub(crate) fn new(status: Value, code: u16, reason: &str, asked: String) -> Self {
-        assert_eq!(status["kind"], "Status", "{asked}");
-        assert_eq!(status["apiVersion"], "v1", "{asked}");
-        assert_eq!(status["status"], "Failure", "{asked}");
-        assert_eq!(status["code"], code, "{asked}");
-        assert_eq!(text(&status["reason"]), reason, "{asked}");
-        Self { status, asked }
+    pub(crate) fn new(status: Value, code: u16, reason: &str, request_text: String) -> Self {
+        assert_eq!(status["kind"], "Status", "{request_text}");
+        assert_eq!(status["apiVersion"], "v1", "{request_text}");
+        assert_eq!(status["status"], "Failure", "{request_text}");
+        assert_eq!(status["code"], code, "{request_text}");
+        assert_eq!(text(&status["reason"]), reason, "{request_text}");
+        Self {
+            status,
+            request: request_text,
+        }
     }
 
     pub(crate) fn message(&self) -> String {
@@ -437,14 +452,17 @@ impl Refusal {
 
     #[track_caller]
     pub(crate) fn saying(self, message: &str) -> Self {
-        assert_eq!(self.message(), message, "{}", self.asked);
+        assert_eq!(self.message(), message, "{}", self.request);
         self
     }
 
     #[track_caller]
     pub(crate) fn mentioning(self, part: &str) -> Self {
-        let (message, asked) = (self.message(), &self.asked);
-        assert!(message.contains(part), "{part:?} is missing: {asked}");
+        let (message, request_text) = (self.message(), &self.request);
+        assert!(
+            message.contains(part),
+            "{part:?} is missing: {request_text}"
+        );
         self
     }
 
@@ -452,8 +470,8 @@ impl Refusal {
     #[track_caller]
     pub(crate) fn about(self, kind: &str, group: &str, name: &str) -> Self {
         let details = &self.status["details"];
-        let found = ["kind", "group", "name"].map(|field| text(&details[field]));
-        assert_eq!(found, [kind, group, name], "{}", self.asked);
+        let actual = ["kind", "group", "name"].map(|field| text(&details[field]));
+        assert_eq!(actual, [kind, group, name], "{}", self.request);
         self
     }
 
@@ -463,13 +481,13 @@ impl Refusal {
     pub(crate) fn caused_by(self, expected: &[&str]) -> Self {
         let line = |cause: &Value| {
             let [reason, field, message] =
-                ["reason", "field", "message"].map(|it| text(&cause[it]));
+                ["reason", "field", "message"].map(|name| text(&cause[name]));
             format!("{reason} {field}: {message}")
         };
         let causes = self.status["details"]["causes"].as_array();
-        let found: BTreeSet<String> = causes.into_iter().flatten().map(line).collect();
+        let actual: BTreeSet<String> = causes.into_iter().flatten().map(line).collect();
         let expected: BTreeSet<String> = expected.iter().map(ToString::to_string).collect();
-        assert_eq!(found, expected, "{}", self.asked);
+        assert_eq!(actual, expected, "{}", self.request);
         self
     }
 }
@@ -480,7 +498,6 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// Returns the next event of the watch.
     pub(crate) async fn next(&mut self) -> Value {
         self.next_or_end().await.expect("the watch goes on")
     }
@@ -504,16 +521,6 @@ impl Watch {
     }
 }
 
-fn events(
-    lines: impl Stream<Item = std::io::Result<String>> + Send + 'static,
-) -> impl Stream<Item = Value> + Send + 'static {
-    // A connection that breaks ends the watch; only a whole line is an event.
-    lines
-        .take_while(|line| std::future::ready(line.is_ok()))
-        .filter_map(|line| std::future::ready(line.ok().filter(|line| !line.trim().is_empty())))
-        .map(|line| serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e}: {line}")))
-}
-
 /// Returns a widget, an object of the tests' custom resource.
 pub(crate) fn widget(name: &str, spec: Value) -> Value {
     json!({
@@ -523,7 +530,7 @@ pub(crate) fn widget(name: &str, spec: Value) -> Value {
 }
 
 /// Returns the smallest valid widget.
-pub(crate) fn small(name: &str) -> Value {
+pub(crate) fn small_widget(name: &str) -> Value {
     widget(name, json!({ "size": 1 }))
 }
 
@@ -575,11 +582,11 @@ pub(crate) fn names(list: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Returns the status of the condition `kind`, such as "True", if the object has it.
-pub(crate) fn condition(object: &Value, kind: &str) -> Option<String> {
-    object["status"]["conditions"]
-        .as_array()?
-        .iter()
-        .find(|condition| condition["type"] == kind)
-        .map(|condition| text(&condition["status"]))
+/// Returns whether the object's status has this condition, and it is true.
+pub(crate) fn is_condition_true(object: &Value, type_: &str) -> bool {
+    let mut conditions = object["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    conditions.any(|condition| condition["type"] == type_ && condition["status"] == "True")
 }

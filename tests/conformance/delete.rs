@@ -2,15 +2,15 @@
 
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, names, small, text, unique, version};
+use crate::bench::{Bench, config_map, names, text, unique, version};
 
 /// Creates the widget `a` with a finalizer.
-pub(crate) async fn make_held(t: &Bench) {
+pub(crate) async fn make_with_finalizer(t: &Bench) {
     let finalizers = json!(["conformance.test/one"]);
     t.create_with("a", "finalizers", finalizers).await.created();
 }
 
-/// If the API server deletes an object at once, its answer names the object.
+/// If the API server deletes an object at once, its answer names the object. So does the 404 of later requests.
 pub(crate) async fn answers_which_object_is_gone(t: &Bench) {
     let made = t.make("a", 1).await;
     let answer = t.delete(&t.widget("a")).await.ok();
@@ -23,19 +23,17 @@ pub(crate) async fn answers_which_object_is_gone(t: &Bench) {
             "uid": made["metadata"]["uid"],
         })
     );
-    t.get(&t.widget("a"))
-        .await
-        .refused(404, "NotFound")
-        .saying("widgets.conformance.test \"a\" not found")
-        .about("widgets", "conformance.test", "a");
-}
-
-/// Deleting an object that doesn't exist is refused with 404.
-pub(crate) async fn of_a_missing_object_is_not_found(t: &Bench) {
-    t.delete(&t.widget("a"))
-        .await
-        .refused(404, "NotFound")
-        .about("widgets", "conformance.test", "a");
+    let path = t.widget("a");
+    for answer in [
+        t.get(&path).await,
+        t.delete(&path).await,
+        t.merge(&path, &json!({})).await,
+    ] {
+        answer
+            .refused(404, "NotFound")
+            .saying("widgets.conformance.test \"a\" not found")
+            .about("widgets", "conformance.test", "a");
+    }
 }
 
 /// A UID as precondition prevents the deletion of another object with the same name.
@@ -53,8 +51,13 @@ pub(crate) async fn with_another_uid_conflicts(t: &Bench) {
     ));
     t.get(&t.widget("a")).await.ok();
     let uid = &made["metadata"]["uid"];
-    let options = json!({ "preconditions": { "uid": uid } });
+    // These are the options that kubectl sends.
+    let options = json!({
+        "kind": "DeleteOptions", "apiVersion": "v1",
+        "propagationPolicy": "Background", "preconditions": { "uid": uid },
+    });
     t.delete_with(&t.widget("a"), &options).await.ok();
+    t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
 /// A resource version as precondition prevents the deletion of an object that has changed since the client read it.
@@ -76,68 +79,48 @@ pub(crate) async fn with_a_stale_version_conflicts(t: &Bench) {
     t.delete_with(&t.widget("a"), &guarded(fresh)).await.ok();
 }
 
-/// A deleted object stays in the API server until its last finalizer is removed.
+/// A deleted object stays, and keeps its name, until its last finalizer is removed. Deleting it again changes nothing.
 pub(crate) async fn waits_for_finalizers(t: &Bench) {
-    t.create_with(
-        "a",
-        "finalizers",
-        json!(["conformance.test/one", "conformance.test/two"]),
-    )
-    .await
-    .created();
+    let finalizers = json!(["conformance.test/one", "conformance.test/two"]);
+    t.create_with("a", "finalizers", finalizers).await.created();
 
-    let mut going = t.delete(&t.widget("a")).await.ok();
-    assert_eq!(going["kind"], "Widget", "the object itself is the answer");
-    assert!(going["metadata"]["deletionTimestamp"].is_string());
-    assert_eq!(going["metadata"]["deletionGracePeriodSeconds"], 0);
-    assert_eq!(going["metadata"]["generation"], 2);
-    assert_eq!(t.get(&t.widget("a")).await.ok(), going);
+    let mut terminating = t.delete(&t.widget("a")).await.ok();
+    assert_eq!(
+        terminating["kind"], "Widget",
+        "the object itself is the answer"
+    );
+    assert!(terminating["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!(terminating["metadata"]["deletionGracePeriodSeconds"], 0);
+    assert_eq!(terminating["metadata"]["generation"], 2);
+    assert_eq!(t.get(&t.widget("a")).await.ok(), terminating);
+    assert_eq!(t.delete(&t.widget("a")).await.ok(), terminating);
+    let namesake = t.create("a", json!({ "size": 1 })).await;
+    namesake.refused(409, "AlreadyExists");
 
-    going["metadata"]["finalizers"] = json!(["conformance.test/two"]);
-    let mut last = t.put(&t.widget("a"), &going).await.ok();
+    terminating["metadata"]["finalizers"] = json!(["conformance.test/two"]);
+    let mut last = t.put(&t.widget("a"), &terminating).await.ok();
     assert_eq!(
         last["metadata"]["deletionTimestamp"],
-        going["metadata"]["deletionTimestamp"]
+        terminating["metadata"]["deletionTimestamp"]
     );
     last["metadata"]["finalizers"] = json!([]);
     t.put(&t.widget("a"), &last).await.ok();
     t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
-/// Deleting an object again while it waits for its finalizers does not change its deletion time.
-pub(crate) async fn twice_keeps_the_first_time(t: &Bench) {
-    make_held(t).await;
-    let first = t.delete(&t.widget("a")).await.ok();
-    let second = t.delete(&t.widget("a")).await.ok();
-    assert_eq!(
-        second["metadata"]["deletionTimestamp"],
-        first["metadata"]["deletionTimestamp"]
-    );
-    assert_eq!(version(&second), version(&first));
-}
-
 /// An object that is being deleted can't get a new finalizer, but may change otherwise.
 pub(crate) async fn forbids_new_finalizers(t: &Bench) {
-    make_held(t).await;
-    let mut going = t.delete(&t.widget("a")).await.ok();
+    make_with_finalizer(t).await;
+    let mut terminating = t.delete(&t.widget("a")).await.ok();
 
-    going["spec"]["size"] = 2.into();
-    let mut going = t.put(&t.widget("a"), &going).await.ok();
-    going["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/new"]);
-    t.put(&t.widget("a"), &going).await.invalid_for(&[
+    terminating["spec"]["size"] = 2.into();
+    let mut terminating = t.put(&t.widget("a"), &terminating).await.ok();
+    terminating["metadata"]["finalizers"] = json!(["conformance.test/one", "conformance.test/new"]);
+    t.put(&t.widget("a"), &terminating).await.invalid_for(&[
         "FieldValueForbidden metadata.finalizers: Forbidden: no new finalizers can be added \
              if the object is being deleted, found new finalizers \
              []string{\"conformance.test/new\"}",
     ]);
-}
-
-/// While a deleted object waits for its finalizers, no other object can have its name.
-pub(crate) async fn keeps_the_name_while_finalizers_wait(t: &Bench) {
-    make_held(t).await;
-    t.delete(&t.widget("a")).await.ok();
-    t.create("a", json!({ "size": 1 }))
-        .await
-        .refused(409, "AlreadyExists");
 }
 
 /// A dry run of a deletion deletes nothing.
@@ -149,16 +132,6 @@ pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
     let options = json!({ "dryRun": ["All"] });
     t.delete_with(&t.widget("a"), &options).await.ok();
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
-}
-
-/// With the propagation policy that kubectl uses, the object is deleted at once, and its dependents are left to the
-/// garbage collector.
-pub(crate) async fn in_the_background_is_done_at_once(t: &Bench) {
-    t.make("a", 1).await;
-    let options =
-        json!({ "propagationPolicy": "Background", "kind": "DeleteOptions", "apiVersion": "v1" });
-    t.delete_with(&t.widget("a"), &options).await.ok();
-    t.get(&t.widget("a")).await.refused(404, "NotFound");
 }
 
 /// A request to delete all objects of a kind deletes those that its label selector matches, and answers with the
@@ -189,13 +162,4 @@ pub(crate) async fn of_a_collection_stays_in_its_namespace(t: &Bench) {
     t.delete(&t.core("configmaps")).await.ok();
     assert_eq!(names(&t.get(&t.core("configmaps")).await.ok()), [""; 0]);
     assert_eq!(names(&t.get(&elsewhere).await.ok()), ["a"]);
-}
-
-/// The name of a finalizer must be a qualified name, such as `example.com/cleanup`.
-pub(crate) async fn finalizer_of_a_bad_name_is_refused(t: &Bench) {
-    let mut body = small("a");
-    body["metadata"]["finalizers"] = json!(["not a name"]);
-    t.post(&t.widgets(), &body)
-        .await
-        .invalid("metadata.finalizers: Invalid value: \"not a name\"");
 }

@@ -1,10 +1,9 @@
 //! Tests unusual HTTP requests to an API server: unknown paths and methods, large bodies, other representations
 //! than JSON.
 
-use http::Method;
 use serde_json::json;
 
-use crate::bench::{Bench, config_map, small};
+use crate::bench::{Bench, config_map, small_widget};
 
 /// A request for a kind that nobody defined is refused with 404, without naming an object.
 pub(crate) async fn an_unknown_kind_is_not_found(t: &Bench) {
@@ -36,7 +35,7 @@ pub(crate) async fn an_unknown_verb_is_not_allowed(t: &Bench) {
 
 /// A request with a body over 3 MiB is refused, and the client can go on with other requests.
 pub(crate) async fn a_body_that_is_too_large_is_refused(t: &Bench) {
-    let mut body = small("a");
+    let mut body = small_widget("a");
     body["spec"]["free"] = json!({ "x": "y".repeat(3 * 1024 * 1024) });
     t.post(&t.widgets(), &body)
         .await
@@ -80,25 +79,18 @@ pub(crate) async fn yaml_is_a_representation(t: &Bench) {
     assert_eq!(read["spec"]["size"], 1);
 }
 
-/// The query parameter `pretty=true` doesn't change the content of an answer.
-pub(crate) async fn pretty_is_the_same(t: &Bench) {
-    let made = t.make("a", 1).await;
-    let path = format!("{}?pretty=true", t.widget("a"));
-    assert_eq!(t.get(&path).await.ok(), made);
-}
-
 /// Every answer of the API server has the content type JSON.
 pub(crate) async fn answers_say_their_type(t: &Bench) {
     t.make("a", 1).await;
     for path in [t.widget("a"), t.widget("missing"), t.widgets()] {
-        let answer = t.send(Method::GET, &path, &[], None).await;
+        let answer = t.get(&path).await;
         assert_eq!(answer.headers["content-type"], "application/json", "{path}");
     }
 }
 
-/// An unknown query parameter does not change the answer of the API server.
+/// Neither an unknown query parameter nor `pretty` changes the content of an answer.
 pub(crate) async fn an_unknown_parameter_is_ignored(t: &Bench) {
     let made = t.make("a", 1).await;
-    let path = format!("{}?unheard=of", t.widget("a"));
+    let path = format!("{}?unheard=of&pretty=true", t.widget("a"));
     assert_eq!(t.get(&path).await.ok(), made);
 }

@@ -29,7 +29,7 @@ use zen_fabric::{
 
 use crate::{
     bench::{Bench, PATIENCE, name_of, names},
-    identities::{Identities, open_secrets},
+    identities::{grant_secrets, install_with_roles},
 };
 
 const BODY: &str = r#"{"repository":{"full_name":"org/repo"}}"#;
@@ -143,9 +143,9 @@ async fn observations(t: &Bench) -> usize {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
-    let t = &Identities::new(&cluster).await.admin;
+    let t = &install_with_roles(&cluster).await;
     create_ingestor(t).await;
-    open_secrets(t).await;
+    grant_secrets(t).await;
     let count = "count/observations.zen.watcher.io";
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": { "name": "few" },
@@ -181,7 +181,7 @@ async fn events_wait_for_quota() {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn works_with_shipped_roles() {
     let cluster = RealCluster::start().await.unwrap();
-    let t = &Identities::new(&cluster).await.admin;
+    let t = &install_with_roles(&cluster).await;
     create_ingestor(t).await;
     let fabric = Fabric::start(&cluster).await;
 
@@ -195,7 +195,7 @@ async fn works_with_shipped_roles() {
     t.until("the condition names the missing right", holds)
         .await;
 
-    open_secrets(t).await;
+    grant_secrets(t).await;
     t.until("the event is accepted", async || {
         fabric.send(&t.namespace, "d-1").await == StatusCode::ACCEPTED
     })

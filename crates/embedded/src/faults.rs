@@ -15,6 +15,9 @@ use serde_json::json;
 
 use super::refusal::Refusal;
 
+const TIMED_OUT: &str =
+    "Timeout: request did not complete within requested timeout - context deadline exceeded";
+
 /// Kind of API request that a fault can match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
@@ -72,17 +75,17 @@ pub enum Fault {
 }
 
 #[derive(Debug)]
-struct Planned {
+struct Plan {
     on: On,
     fault: Fault,
-    left: usize,
+    remaining: usize,
 }
 
 /// Makes chosen API requests fail, for tests. Clones share the list of planned failures.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    planned: Arc<Mutex<Vec<Planned>>>,
-    active: Arc<AtomicUsize>,
+    plans: Arc<Mutex<Vec<Plan>>>,
+    plan_count: Arc<AtomicUsize>,
 }
 
 impl On {
@@ -110,12 +113,10 @@ impl On {
     }
 
     fn matches(&self, verb: Verb, resource: &str, name: &str) -> bool {
+        let accepts = |wanted: Option<&str>, actual| wanted.is_none_or(|wanted| wanted == actual);
         self.verb.is_none_or(|wanted| wanted == verb)
-            && self
-                .resource
-                .as_deref()
-                .is_none_or(|wanted| wanted == resource)
-            && self.name.as_deref().is_none_or(|wanted| wanted == name)
+            && accepts(self.resource.as_deref(), resource)
+            && accepts(self.name.as_deref(), name)
     }
 }
 
@@ -126,91 +127,65 @@ impl Faults {
         if count == 0 {
             return;
         }
-        let mut planned = self.planned.lock();
-        planned.push(Planned {
+        let mut plans = self.plans.lock();
+        plans.push(Plan {
             on,
             fault,
-            left: count,
+            remaining: count,
         });
-        self.active.store(planned.len(), Ordering::Release);
+        self.plan_count.store(plans.len(), Ordering::Release);
     }
 
     /// Cancels all planned failures of API requests.
     pub fn clear(&self) {
-        let mut planned = self.planned.lock();
-        planned.clear();
-        self.active.store(0, Ordering::Release);
+        let mut plans = self.plans.lock();
+        plans.clear();
+        self.plan_count.store(0, Ordering::Release);
     }
 
     /// Returns how many of the planned failures haven't happened yet.
     #[must_use]
     pub fn pending(&self) -> usize {
-        let planned = self.planned.lock();
-        planned.iter().map(|one| one.left).sum()
+        let plans = self.plans.lock();
+        plans.iter().map(|plan| plan.remaining).sum()
     }
 
+    /// Returns the oldest planned fault that matches a request, and counts it as used.
     pub(super) fn take(&self, verb: Verb, resource: &str, name: &str) -> Option<Fault> {
-        if self.active.load(Ordering::Acquire) == 0 {
+        if self.plan_count.load(Ordering::Acquire) == 0 {
             return None;
         }
-        let mut planned = self.planned.lock();
-        let met = planned
+        let mut plans = self.plans.lock();
+        let matched = plans
             .iter_mut()
-            .find(|one| one.on.matches(verb, resource, name))?;
-        met.left = met.left.saturating_sub(1);
-        let fault = met.fault;
-        planned.retain(|one| one.left > 0);
-        self.active.store(planned.len(), Ordering::Release);
-        drop(planned);
+            .find(|plan| plan.on.matches(verb, resource, name))?;
+        matched.remaining = matched.remaining.saturating_sub(1);
+        let fault = matched.fault;
+        plans.retain(|plan| plan.remaining > 0);
+        self.plan_count.store(plans.len(), Ordering::Release);
+        drop(plans);
         Some(fault)
     }
 }
 
 impl Fault {
+    /// Returns the error with which this fault answers a request, or `None` if it only delays or loses the answer.
     pub(super) fn refusal(self, resource: &str, name: &str) -> Option<Refusal> {
-        Some(match self {
+        let object = format!("{resource} {name:?}");
+        let (code, reason, message) = match self {
             Self::Conflict => {
-                let mut refusal = Refusal::plain(
-                    409,
-                    "Conflict",
-                    format!(
-                        "Operation cannot be fulfilled on {resource} {name:?}: please try again"
-                    ),
-                );
-                refusal.details = Some(Box::new(json!({"name": name, "kind": resource})));
-                refusal
+                let message =
+                    format!("Operation cannot be fulfilled on {object}: please try again");
+                let details = json!({"name": name, "kind": resource});
+                return Some(Refusal::plain(409, "Conflict", message).with_details(details));
             }
-            Self::TooManyRequests(after) => too_many_requests(after.as_secs()),
-            Self::InternalError => {
-                Refusal::plain(500, "InternalError", "Internal error occurred: planned")
-            }
-            Self::Timeout => Refusal::plain(
-                504,
-                "Timeout",
-                "Timeout: request did not complete within requested timeout - context deadline exceeded",
-            ),
-            Self::Forbidden => Refusal::plain(
-                403,
-                "Forbidden",
-                format!("{resource} {name:?} is forbidden: planned"),
-            ),
-            Self::Invalid => Refusal::plain(
-                422,
-                "Invalid",
-                format!("{resource} {name:?} is invalid: planned"),
-            ),
+            Self::TooManyRequests(wait) => return Some(Refusal::too_many_requests(wait.as_secs())),
+            Self::InternalError => return Some(Refusal::internal("planned")),
+            Self::Timeout => (504, "Timeout", TIMED_OUT.to_owned()),
+            Self::Forbidden => (403, "Forbidden", format!("{object} is forbidden: planned")),
+            Self::Invalid => (422, "Invalid", format!("{object} is invalid: planned")),
             Self::Silence | Self::AnswerLost | Self::Slow(_) => return None,
-        })
+        };
+        Some(Refusal::plain(code, reason, message))
     }
-}
-
-/// Returns the answer 429 that a real server's priority and fairness gives, with a `Retry-After` of `seconds`.
-pub(super) fn too_many_requests(seconds: u64) -> Refusal {
-    let mut refusal = Refusal::plain(
-        429,
-        "TooManyRequests",
-        "Too many requests, please try again later.",
-    );
-    refusal.details = Some(Box::new(json!({"retryAfterSeconds": seconds})));
-    refusal
 }

@@ -13,11 +13,12 @@ use super::{
     kind::{Kind, Traits},
     refusal::Refusal,
     store::Store,
+    value::ValueExt as _,
     wire::OpenApi,
 };
 
 /// The name of the schema of every object's metadata, to which all other schemas refer.
-const META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
 /// Description of the field `apiVersion`, which all objects have, as a real API server gives it.
 const API_VERSION: &str = "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources";
@@ -29,14 +30,14 @@ const METADATA: &str = "Standard object's metadata. More info: https://git.k8s.i
 ///
 /// `kubectl apply` of a `List` insists on this form, to check each object itself before it sends
 /// any. It leaves a kind that it doesn't find here to the server, which checks all of them.
-const TWO_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1.37.0\x42\x00";
+const V2_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1.37.0\x42\x00";
 
-pub(super) fn document(store: &Store, which: &OpenApi) -> Result<Bytes, Refusal> {
-    let document = match which {
-        OpenApi::Index => index(store),
-        OpenApi::Three(group, version) => v3_document(store, group, version)?,
-        OpenApi::Two => v2_document(store),
-        OpenApi::TwoInProtobuf => return Ok(Bytes::from_static(TWO_IN_PROTOBUF)),
+pub(super) fn document(store: &Store, request: &OpenApi) -> Result<Bytes, Refusal> {
+    let document = match request {
+        OpenApi::V3Index => index(store),
+        OpenApi::V3(group, version) => v3_document(store, group, version)?,
+        OpenApi::V2 => v2_document(store),
+        OpenApi::V2InProtobuf => return Ok(Bytes::from_static(V2_IN_PROTOBUF)),
     };
     Ok(Bytes::from(document.to_string()))
 }
@@ -44,11 +45,7 @@ pub(super) fn document(store: &Store, which: &OpenApi) -> Result<Bytes, Refusal>
 fn index(store: &Store) -> Value {
     let mut paths = Map::new();
     for kind in store.registry().iter() {
-        let path = if kind.group.is_empty() {
-            format!("api/{}", kind.version)
-        } else {
-            format!("apis/{}/{}", kind.group, kind.version)
-        };
+        let path = kind.api_path();
         let url = format!("/openapi/v3/{path}");
         paths.insert(path, json!({"serverRelativeURL": url}));
     }
@@ -58,23 +55,19 @@ fn index(store: &Store) -> Value {
 fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut schemas = Map::new();
     let mut paths = Map::new();
-    schemas.insert(META.to_owned(), meta_schema());
-    for kind in store.registry().iter() {
-        if kind.group != group || kind.version != version {
-            continue;
-        }
+    schemas.insert(OBJECT_META.to_owned(), meta_schema());
+    for kind in store.registry().kinds_in(group, version) {
         let name = schema_name(kind);
-        schemas.insert(name.clone(), schema(store, kind, "#/components/schemas/"));
-        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
-        add_paths(&mut paths, kind, &|operation| {
-            if let Some(map) = operation.as_object_mut() {
-                let content = json!({"application/json": {"schema": reference}});
-                map.insert(
-                    "responses".to_owned(),
-                    json!({"200": {"description": "OK", "content": content}}),
-                );
-            }
+        let metadata = json!({
+            "description": METADATA,
+            "allOf": [{"$ref": format!("#/components/schemas/{OBJECT_META}")}],
+            "default": {},
         });
+        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
+        let response =
+            json!({"description": "OK", "content": {"application/json": {"schema": reference}}});
+        add_paths(&mut paths, kind, &response);
+        schemas.insert(name, schema(store, kind, metadata));
     }
     if paths.is_empty() {
         return Err(Refusal::no_page());
@@ -90,19 +83,15 @@ fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refus
 fn v2_document(store: &Store) -> Value {
     let mut definitions = Map::new();
     let mut paths = Map::new();
-    definitions.insert(META.to_owned(), meta_schema());
+    definitions.insert(OBJECT_META.to_owned(), meta_schema());
     for kind in store.registry().iter() {
         let name = schema_name(kind);
-        definitions.insert(name.clone(), schema(store, kind, "#/definitions/"));
+        // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use a plain reference.
+        let metadata = json!({"$ref": format!("#/definitions/{OBJECT_META}")});
         let reference = json!({"$ref": format!("#/definitions/{name}")});
-        add_paths(&mut paths, kind, &|operation| {
-            if let Some(map) = operation.as_object_mut() {
-                map.insert(
-                    "responses".to_owned(),
-                    json!({"200": {"description": "OK", "schema": reference}}),
-                );
-            }
-        });
+        let response = json!({"description": "OK", "schema": reference});
+        add_paths(&mut paths, kind, &response);
+        definitions.insert(name, schema(store, kind, metadata));
     }
     json!({
         "swagger": "2.0",
@@ -115,56 +104,31 @@ fn v2_document(store: &Store) -> Value {
 /// Returns the name of a kind's schema, such as `io.k8s.api.core.v1.ConfigMap` or
 /// `io.watcher.zen.v1.Ingestor`.
 fn schema_name(kind: &Kind) -> String {
-    let reversed: Vec<&str> = kind.group.rsplit('.').collect();
-    let prefix = match kind.traits {
-        Traits::Custom => reversed.join("."),
-        Traits::BuiltIn(_) => {
-            let first = kind.group.split('.').next().unwrap_or_default();
-            format!(
-                "io.k8s.api.{}",
-                if first.is_empty() { "core" } else { first }
-            )
-        }
+    let prefix = match (kind.traits, kind.group.split('.').next()) {
+        (Traits::Custom, _) => kind.group.rsplit('.').collect::<Vec<_>>().join("."),
+        (Traits::BuiltIn(_), None | Some("")) => "io.k8s.api.core".to_owned(),
+        (Traits::BuiltIn(_), Some(short_group)) => format!("io.k8s.api.{short_group}"),
     };
     format!("{prefix}.{}.{}", kind.version, kind.kind)
 }
 
-fn schema(store: &Store, kind: &Kind, references: &str) -> Value {
+/// Returns the `OpenAPI` schema of a kind, with `metadata` as the schema of that field.
+fn schema(store: &Store, kind: &Kind, metadata: Value) -> Value {
     let mut schema = match kind.traits {
         Traits::BuiltIn(built_in) => builtin::raw_schema(built_in),
         Traits::Custom => store
             .raw_schema(kind)
             .unwrap_or_else(|| json!({"type": "object"})),
     };
-    if let Some(map) = schema.as_object_mut() {
-        let text = |description: &str| json!({"type": "string", "description": description});
-        let properties = map.entry("properties").or_insert_with(|| json!({}));
-        if let Some(properties) = properties.as_object_mut() {
-            properties
-                .entry("apiVersion")
-                .or_insert_with(|| text(API_VERSION));
-            properties.entry("kind").or_insert_with(|| text(KIND));
-            properties.insert(
-                "metadata".to_owned(),
-                json!({
-                    "description": METADATA,
-                    "allOf": [{"$ref": format!("{references}{META}")}],
-                    "default": {},
-                }),
-            );
+    if let Some(Value::Object(properties)) = schema.field_or_insert("properties") {
+        for (name, description) in [("apiVersion", API_VERSION), ("kind", KIND)] {
+            let default = || json!({"type": "string", "description": description});
+            properties.entry(name).or_insert_with(default);
         }
-        map.insert(
-            "x-kubernetes-group-version-kind".to_owned(),
-            json!([{"group": kind.group, "version": kind.version, "kind": kind.kind}]),
-        );
+        properties.insert("metadata".to_owned(), metadata);
     }
-    if references == "#/definitions/" {
-        // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use
-        // a plain reference.
-        if let Some(metadata) = schema.pointer_mut("/properties/metadata") {
-            *metadata = json!({"$ref": format!("{references}{META}")});
-        }
-    }
+    let kinds = vec![kind.group_version_kind()];
+    schema.set("x-kubernetes-group-version-kind", kinds);
     schema
 }
 
@@ -200,12 +164,9 @@ fn meta_schema() -> Value {
     })
 }
 
-fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, answer: &dyn Fn(&mut Value)) {
-    let root = if kind.group.is_empty() {
-        format!("/api/{}", kind.version)
-    } else {
-        format!("/apis/{}/{}", kind.group, kind.version)
-    };
+/// Adds the operations on a kind's objects to an `OpenAPI` document. `response` describes their answer 200.
+fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, response: &Value) {
+    let root = format!("/{}", kind.api_path());
     let scope = if kind.namespaced {
         "/namespaces/{namespace}"
     } else {
@@ -220,36 +181,32 @@ fn add_paths(paths: &mut Map<String, Value>, kind: &Kind, answer: &dyn Fn(&mut V
                        "type": "string", "uniqueItems": true})
             })
             .collect();
-        let mut operation = json!({
+        json!({
             "parameters": parameters,
+            "responses": {"200": response},
             "x-kubernetes-action": action,
-            "x-kubernetes-group-version-kind":
-                {"group": kind.group, "version": kind.version, "kind": kind.kind},
-        });
-        answer(&mut operation);
-        operation
+            "x-kubernetes-group-version-kind": kind.group_version_kind(),
+        })
     };
-    let write = ["dryRun", "fieldManager", "fieldValidation"];
+    let write_options = ["dryRun", "fieldManager", "fieldValidation"];
     paths.insert(
         format!("{collection}/{{name}}"),
         json!({
             "get": operation("get", &[]),
-            "put": operation("put", &write),
+            "put": operation("put", &write_options),
             "patch": operation("patch", &["dryRun", "fieldManager", "fieldValidation", "force"]),
             "delete": operation("delete", &["dryRun"]),
         }),
     );
     if kind.namespaced {
-        paths.insert(
-            format!("{root}/{}", kind.plural),
-            json!({"get": operation("list", &[])}),
-        );
+        let all_namespaces = format!("{root}/{}", kind.plural);
+        paths.insert(all_namespaces, json!({"get": operation("list", &[])}));
     }
     paths.insert(
         collection,
         json!({
             "get": operation("list", &[]),
-            "post": operation("post", &write),
+            "post": operation("post", &write_options),
             "delete": operation("deletecollection", &["dryRun"]),
         }),
     );

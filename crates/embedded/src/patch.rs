@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{
     kind::{BuiltIn, Kind, Traits},
     refusal::{FieldError, Refusal},
+    value::{ValueExt as _, join_path},
 };
 
 /// Maximum depth of nesting in a patch: the same as of any JSON document that is read.
@@ -28,7 +29,7 @@ impl Patch {
     /// The media type is unknown or that of server-side apply (415), or the body is no patch (400).
     pub fn read(media_type: &str, body: &[u8]) -> Result<Self, Refusal> {
         let media_type = media_type.split(';').next().unwrap_or_default().trim();
-        let object = || -> Result<Value, Refusal> {
+        let parse_object = || -> Result<Value, Refusal> {
             let value: Value = serde_json::from_slice(body)
                 .map_err(|error| Refusal::bad_request(format!("error decoding patch: {error}")))?;
             if value.is_object() {
@@ -43,12 +44,14 @@ impl Patch {
             "application/json-patch+json" => serde_json::from_slice(body)
                 .map(Self::Json)
                 .map_err(|error| Refusal::bad_request(format!("error decoding patch: {error}"))),
-            "application/merge-patch+json" => object().map(Self::Merge),
-            "application/strategic-merge-patch+json" => object().map(Self::Strategic),
-            "application/apply-patch+yaml" | "application/apply-patch+cbor" => Err(unsupported(
-                "server-side apply is not served by the embedded API: apply without --server-side, or send application/merge-patch+json",
-            )),
-            other => Err(unsupported(&format!(
+            "application/merge-patch+json" => parse_object().map(Self::Merge),
+            "application/strategic-merge-patch+json" => parse_object().map(Self::Strategic),
+            "application/apply-patch+yaml" | "application/apply-patch+cbor" => {
+                Err(Refusal::unsupported_media(
+                    "server-side apply is not served by the embedded API: apply without --server-side, or send application/merge-patch+json",
+                ))
+            }
+            other => Err(Refusal::unsupported_media(&format!(
                 "the body of the request was in an unknown format ({other:?}) - accepted media types include: application/json-patch+json, application/merge-patch+json, application/strategic-merge-patch+json"
             ))),
         }
@@ -62,15 +65,10 @@ impl Patch {
     pub fn apply(&self, kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
         match self {
             Self::Json(patch) => json_patch::patch(object, patch).map_err(|error| {
-                let mut refusal = Refusal::plain(
-                    422,
-                    "Invalid",
-                    "the server rejected our request due to an error in our request",
-                );
-                refusal.details = Some(Box::new(json!({
-                    "causes": [{"reason": "UnexpectedServerResponse", "message": error.to_string()}],
-                })));
-                refusal
+                let cause =
+                    json!({"reason": "UnexpectedServerResponse", "message": error.to_string()});
+                let message = "the server rejected our request due to an error in our request";
+                Refusal::plain(422, "Invalid", message).with_details(json!({"causes": [cause]}))
             }),
             Self::Merge(patch) => {
                 json_patch::merge(object, patch);
@@ -78,7 +76,7 @@ impl Patch {
             }
             Self::Strategic(patch) => {
                 let Traits::BuiltIn(built_in) = kind.traits else {
-                    return Err(unsupported(
+                    return Err(Refusal::unsupported_media(
                         "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, application/merge-patch+json",
                     ));
                 };
@@ -90,32 +88,31 @@ impl Patch {
     }
 }
 
-fn unsupported(message: &str) -> Refusal {
-    Refusal::plain(415, "UnsupportedMediaType", message)
-}
-
 /// Method by which a strategic merge patch merges a list.
-enum Lists {
+enum ListStrategy {
     Replace,
-    Values,
-    By(&'static str),
+    MergeValues,
+    MergeByKey(&'static str),
 }
 
 /// Returns how a strategic merge patch merges the list at `path`, as the `patchStrategy` and `patchMergeKey` tags
 /// of the Go types say.
-fn strategy(built_in: BuiltIn, path: &str) -> Lists {
+fn list_strategy(built_in: BuiltIn, path: &str) -> ListStrategy {
     match (built_in, path) {
-        (_, "metadata.ownerReferences") => Lists::By("uid"),
-        (_, "metadata.finalizers") => Lists::Values,
-        (BuiltIn::ServiceAccount, "secrets" | "imagePullSecrets") => Lists::By("name"),
-        (BuiltIn::Namespace, "status.conditions") => Lists::By("type"),
-        _ => Lists::Replace,
+        (_, "metadata.ownerReferences") => ListStrategy::MergeByKey("uid"),
+        (_, "metadata.finalizers") => ListStrategy::MergeValues,
+        (BuiltIn::ServiceAccount, "secrets" | "imagePullSecrets") => {
+            ListStrategy::MergeByKey("name")
+        }
+        (BuiltIn::Namespace, "status.conditions") => ListStrategy::MergeByKey("type"),
+        _ => ListStrategy::Replace,
     }
 }
 
+/// Applies a strategic merge patch to `target`, which is the value at `path` in an object.
 fn merge(
     built_in: BuiltIn,
-    at: &str,
+    path: &str,
     target: &mut Value,
     patch: &Value,
     depth: usize,
@@ -129,9 +126,9 @@ fn merge(
     }
     match patch.get("$patch").and_then(Value::as_str) {
         Some("replace") => {
-            let mut whole = patch.clone();
-            whole.remove("$patch");
-            *target = Value::Object(whole);
+            let mut replacement = patch.clone();
+            replacement.remove("$patch");
+            *target = Value::Object(replacement);
             return Ok(());
         }
         Some("delete") => {
@@ -147,51 +144,48 @@ fn merge(
     let Some(map) = target.as_object_mut() else {
         return Ok(());
     };
-    if let Some(keep) = patch.get("$retainKeys").and_then(Value::as_array) {
-        map.retain(|name, _| keep.iter().any(|kept| kept == name));
+    if let Some(retained_keys) = patch.get("$retainKeys").and_then(Value::as_array) {
+        map.retain(|name, _| retained_keys.iter().any(|key| key == name));
     }
     for (name, change) in patch {
-        merge_field(built_in, at, map, name, change, depth)?;
+        merge_field(built_in, path, map, name, change, depth)?;
     }
     Ok(())
 }
 
+/// Applies one field of a strategic merge patch to `map`, which is the value at `path` in an object.
 fn merge_field(
     built_in: BuiltIn,
-    at: &str,
+    path: &str,
     map: &mut Map<String, Value>,
     name: &str,
     change: &Value,
     depth: usize,
 ) -> Result<(), String> {
-    if let Some(list) = name.strip_prefix("$deleteFromPrimitiveList/") {
-        if let (Some(found), Some(gone)) = (
-            map.get_mut(list).and_then(Value::as_array_mut),
+    if let Some(list_name) = name.strip_prefix("$deleteFromPrimitiveList/") {
+        if let (Some(list), Some(deleted)) = (
+            map.get_mut(list_name).and_then(Value::as_array_mut),
             change.as_array(),
         ) {
-            found.retain(|item| !gone.contains(item));
+            list.retain(|item| !deleted.contains(item));
         }
         return Ok(());
     }
     if name.starts_with('$') {
         return Ok(());
     }
-    let below = if at.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{at}.{name}")
-    };
+    let field_path = join_path(path, name);
     match change {
         Value::Null => {
             map.remove(name);
         }
         Value::Array(items) => {
             let target = map.entry(name).or_insert_with(|| json!([]));
-            merge_list(built_in, &below, target, items, depth)?;
+            merge_list(built_in, &field_path, target, items, depth)?;
         }
         Value::Object(_) => {
             let target = map.entry(name).or_insert_with(|| json!({}));
-            merge(built_in, &below, target, change, depth.saturating_add(1))?;
+            merge(built_in, &field_path, target, change, depth + 1)?;
         }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             map.insert(name.to_owned(), change.clone());
@@ -200,6 +194,7 @@ fn merge_field(
     Ok(())
 }
 
+/// Merges the `items` of a strategic merge patch into `target`, which is the list at `path` in an object.
 fn merge_list(
     built_in: BuiltIn,
     path: &str,
@@ -211,42 +206,33 @@ fn merge_list(
         *target = Value::Array(items.to_vec());
         return Ok(());
     };
-    match strategy(built_in, path) {
-        Lists::Replace => *list = items.to_vec(),
-        Lists::Values => {
+    match list_strategy(built_in, path) {
+        ListStrategy::Replace => *list = items.to_vec(),
+        ListStrategy::MergeValues => {
             for item in items {
                 if !list.contains(item) {
                     list.push(item.clone());
                 }
             }
         }
-        Lists::By(key) => {
-            if items
-                .iter()
-                .any(|item| item.get("$patch") == Some(&json!("replace")))
-            {
+        ListStrategy::MergeByKey(key) => {
+            let is_replace = |item: &Value| item.text("$patch") == "replace";
+            if items.iter().any(is_replace) {
                 list.clear();
             }
-            for item in items {
-                let directive = item.get("$patch").and_then(Value::as_str);
-                if directive == Some("replace") {
-                    continue;
-                }
-                let wanted = item.get(key).ok_or_else(|| {
+            for item in items.iter().filter(|item| !is_replace(item)) {
+                let key_value = item.get(key).ok_or_else(|| {
                     format!("map: {item} does not contain declared merge key: {key}")
                 })?;
-                let at = list.iter().position(|found| found.get(key) == Some(wanted));
-                match (at, directive) {
-                    (Some(at), Some("delete")) => {
-                        list.remove(at);
+                let index = list.iter().position(|old| old.get(key) == Some(key_value));
+                if item.text("$patch") == "delete" {
+                    if let Some(index) = index {
+                        list.remove(index);
                     }
-                    (None, Some("delete")) => {}
-                    (Some(at), _) => {
-                        if let Some(found) = list.get_mut(at) {
-                            merge(built_in, path, found, item, depth.saturating_add(1))?;
-                        }
-                    }
-                    (None, _) => list.push(item.clone()),
+                } else if let Some(old) = index.and_then(|index| list.get_mut(index)) {
+                    merge(built_in, path, old, item, depth + 1)?;
+                } else {
+                    list.push(item.clone());
                 }
             }
         }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Error,
     refusal::Refusal,
-    service::{self, Api, Content, MAX_BODY},
+    service::{self, Api, Content, MAX_BODY, render},
     tls::Identity,
 };
 use base::tasks::Tasks;
@@ -41,23 +41,19 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Address of the API, and the certificate and token that clients need.
 #[derive(Debug)]
 pub(super) struct Endpoint {
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     identity: Identity,
 }
 
 impl Endpoint {
-    pub(super) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
     pub(super) fn kubeconfig(&self) -> String {
-        let authority = STANDARD.encode(self.identity.authority());
+        let authority = STANDARD.encode(&self.identity.authority);
         let mut reachable = self.address;
         if reachable.ip().is_unspecified() {
             // The API listens on all addresses, but the certificate is valid for this machine only.
             reachable.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
-        let token = self.identity.token().expose_secret();
+        let token = self.identity.token.expose_secret();
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: zen-fabric\n\
              clusters:\n- name: zen-fabric\n  cluster:\n    server: https://{reachable}\n    \
@@ -77,33 +73,33 @@ pub(super) async fn start(
     tasks: &Tasks,
 ) -> Result<Endpoint, Error> {
     let config = identity.server_config()?;
-    let listen = |source| Error::Listen {
+    let listen_error = |source| Error::Listen {
         address: bind,
         source,
     };
-    let listener = TcpListener::bind(bind).await.map_err(listen)?;
-    let address = listener.local_addr().map_err(listen)?;
-    let server = Arc::new(Listening {
+    let listener = TcpListener::bind(bind).await.map_err(listen_error)?;
+    let address = listener.local_addr().map_err(listen_error)?;
+    let server = Arc::new(TlsServer {
         api: Arc::clone(api),
         acceptor: TlsAcceptor::from(config),
-        token: identity.token().clone(),
+        token: identity.token.clone(),
         stop: tasks.token(),
     });
-    let owned = tasks.clone();
+    let connection_tasks = tasks.clone();
     tasks.spawn("embedded-accept", async move {
-        server.accept(&listener, &owned).await;
+        server.accept(&listener, &connection_tasks).await;
     });
     Ok(Endpoint { address, identity })
 }
 
-struct Listening {
+struct TlsServer {
     api: Arc<Api>,
     acceptor: TlsAcceptor,
     token: SecretString,
     stop: CancellationToken,
 }
 
-impl Listening {
+impl TlsServer {
     async fn accept(self: Arc<Self>, listener: &TcpListener, tasks: &Tasks) {
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
@@ -118,7 +114,7 @@ impl Listening {
                 Ok((stream, _peer)) => {
                     let server = Arc::clone(&self);
                     tasks.spawn_contained("embedded-connection", async move {
-                        server.connection(stream).await;
+                        server.handle_connection(stream).await;
                         drop(permit);
                     });
                 }
@@ -130,7 +126,7 @@ impl Listening {
         }
     }
 
-    async fn connection(self: Arc<Self>, stream: TcpStream) {
+    async fn handle_connection(self: Arc<Self>, stream: TcpStream) {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "set TCP_NODELAY");
         }
@@ -144,13 +140,11 @@ impl Listening {
     }
 
     async fn serve(self: Arc<Self>, stream: TlsStream<TcpStream>) {
-        let service = {
-            let server = Arc::clone(&self);
-            service_fn(move |request| {
-                let server = Arc::clone(&server);
-                async move { server.request(request).await }
-            })
-        };
+        let server = Arc::clone(&self);
+        let service = service_fn(move |request| {
+            let server = Arc::clone(&server);
+            async move { server.handle_request(request).await }
+        });
         let mut builder = Builder::new(TokioExecutor::new());
         builder
             .http1()
@@ -171,35 +165,38 @@ impl Listening {
         }
     }
 
-    async fn request(
+    /// Checks the token of an HTTP request, reads its body, and lets the API answer it.
+    async fn handle_request(
         &self,
         request: Request<Incoming>,
-    ) -> Result<Response<Content>, service::Broken> {
+    ) -> Result<Response<Content>, service::ConnectionBroken> {
         let path = request.uri().path();
-        let public = matches!(path, "/version" | "/healthz")
+        let is_public = matches!(path, "/version" | "/healthz")
             || path.starts_with("/livez")
             || path.starts_with("/readyz");
-        if !public && !self.is_authenticated(&request) {
+        if !is_public && !self.is_authenticated(&request) {
             let refusal = Refusal::plain(401, "Unauthorized", "Unauthorized");
-            return Ok(service::refused(&refusal));
+            return Ok(render::refusal(&refusal));
         }
         let (parts, body) = request.into_parts();
-        let read = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
-        let body: Bytes = match read.await {
+        let read_body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
+        let body: Bytes = match read_body.await {
             Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => {
-                return Ok(service::too_large());
-            }
-            Ok(Err(_)) | Err(_) => return Err(service::Broken),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => return Ok(service::too_large()),
+            Ok(Err(_)) | Err(_) => return Err(service::ConnectionBroken),
         };
         self.api.handle(Request::from_parts(parts, body)).await
     }
 
     fn is_authenticated(&self, request: &Request<Incoming>) -> bool {
-        let shown = request
+        let sent_token = request
             .headers()
             .get(header::AUTHORIZATION)
             .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        shown.is_some_and(|shown| shown.ct_eq(self.token.expose_secret().as_bytes()).into())
+        sent_token.is_some_and(|sent_token| {
+            sent_token
+                .ct_eq(self.token.expose_secret().as_bytes())
+                .into()
+        })
     }
 }

@@ -9,12 +9,12 @@
 //! changes within [`Limits`]; a watch or a list of an older version is answered 410.
 
 mod admit;
+mod collection;
 mod delete;
 mod expiry;
 mod list;
 mod persist;
 mod request;
-mod shelf;
 mod strategy;
 mod watch;
 mod write;
@@ -32,8 +32,8 @@ use serde_json::{Value, json};
 #[doc(hidden)]
 pub use self::request::{EventType as What, Subresource as Part, WatchEvent as Seen};
 use self::{
+    collection::{Collection, Stored},
     expiry::Expiry,
-    shelf::{Shelf, Stored},
 };
 pub use self::{
     request::{
@@ -48,6 +48,7 @@ use super::{
     meta,
     refusal::Refusal,
     registry::Registry,
+    value::ValueExt as _,
 };
 
 /// Limits for the history of changes that the store keeps of each resource, for watches.
@@ -91,7 +92,7 @@ pub use ObjectChange as Change;
 
 /// Selects the watches to wake after a change of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Ring {
+pub(super) struct Wakeup {
     pub(super) resource: Arc<str>,
     /// Key of the changed object, `namespace/name`; `None` wakes every watch of the resource.
     pub(super) key: Option<Box<str>>,
@@ -100,16 +101,16 @@ pub(super) struct Ring {
 impl ObjectChange {
     /// Returns the watches to wake for this change. A change of a CRD also wakes the watches of the kind that it
     /// defines.
-    pub(super) fn rings(&self) -> impl Iterator<Item = Ring> {
-        let defined = (&*self.shelf == DEFINITIONS).then(|| Ring {
+    pub(super) fn wakeups(&self) -> impl Iterator<Item = Wakeup> {
+        let defined_resource = (&*self.shelf == DEFINITIONS).then(|| Wakeup {
             resource: Arc::from(&*self.key),
             key: None,
         });
-        let own = Ring {
+        let changed_object = Wakeup {
             resource: Arc::clone(&self.shelf),
             key: (!self.for_all).then(|| self.key.clone()),
         };
-        std::iter::once(own).chain(defined)
+        std::iter::once(changed_object).chain(defined_resource)
     }
 }
 
@@ -119,11 +120,11 @@ pub struct Store {
     limits: Limits,
     revision: u64,
     /// The `resourceVersion` at which this store was opened. The history has no older changes.
-    opened: u64,
+    opened_revision: u64,
     registry: Registry,
-    shelves: BTreeMap<Arc<str>, Shelf>,
+    collections: BTreeMap<Arc<str>, Collection>,
     /// Namespaces and CRDs that were deleted, and that are removed once none of their objects is left.
-    leaving: BTreeSet<Box<str>>,
+    terminating: BTreeSet<Box<str>>,
     expiry: Expiry,
     changes: Vec<ObjectChange>,
 }
@@ -139,10 +140,10 @@ impl Store {
             limits,
             // Begin at 1 as etcd does, because a version of 0 means "any".
             revision: 1,
-            opened: 0,
+            opened_revision: 0,
             registry: Registry::new(),
-            shelves: BTreeMap::new(),
-            leaving: BTreeSet::new(),
+            collections: BTreeMap::new(),
+            terminating: BTreeSet::new(),
             expiry: Expiry::default(),
             changes: Vec::new(),
         }
@@ -150,30 +151,18 @@ impl Store {
 
     /// Creates the namespaces that every cluster has, if they are missing.
     pub fn prepare(&mut self, at: &At) {
-        for (number, name) in ["default", "kube-system"].into_iter().enumerate() {
+        for (number, name) in [(0, "default"), (1, "kube-system")] {
             let target = Target {
                 version: "v1".to_owned(),
                 plural: NAMESPACES.to_owned(),
-                name: Some(name.to_owned()),
                 ..Target::default()
             };
-            let at = At {
-                entropy: at.entropy.wrapping_add(u128::try_from(number).unwrap_or(0)),
-                ..*at
-            };
+            let entropy = at.entropy.wrapping_add(number);
             let object =
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+            let action = Action::Create(object, Write::default());
             // The only possible refusal is that the namespace exists already.
-            drop(self.apply(
-                &at,
-                Request {
-                    target: Target {
-                        name: None,
-                        ..target
-                    },
-                    action: Action::Create(object, Write::default()),
-                },
-            ));
+            drop(self.apply(&At { entropy, ..*at }, Request { target, action }));
         }
     }
 
@@ -191,20 +180,16 @@ impl Store {
     /// Returns the schema of a custom kind as its CRD has it, with all descriptions.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
-        let stored = self.shelves.get(DEFINITIONS)?.get(&kind.shelf)?;
-        let object = decode(&stored.bytes);
-        let version = object
-            .pointer("/spec/versions")?
-            .as_array()?
-            .iter()
-            .find(|version| version.get("name") == Some(&json!(kind.version)))?;
+        let definition = self.stored_definition(&kind.shelf)?;
+        let mut versions = definition.field("spec").items("versions").iter();
+        let version = versions.find(|version| *version.field("name") == kind.version)?;
         version.pointer("/schema/openAPIV3Schema").cloned()
     }
 
     /// Returns how many objects the store has, over all resources.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.shelves.values().map(Shelf::len).sum()
+        self.collections.values().map(Collection::len).sum()
     }
 
     /// Returns the kind of the resource that a request is for.
@@ -216,20 +201,18 @@ impl Store {
             .registry
             .get(&target.group, &target.version, &target.plural)
             .ok_or_else(|| Refusal::no_resource(&target.group))?;
-        let part = match target.part {
+        if target.namespace.is_some() && !kind.namespaced {
+            return Err(Refusal::no_page());
+        }
+        let has_subresource = match target.part {
             Subresource::Whole => true,
             Subresource::Status => kind.status,
             Subresource::Finalize => kind.is(BuiltIn::Namespace),
         };
-        let placed = target.namespace.is_none() || kind.namespaced;
-        match (placed, part) {
-            (true, true) => Ok(Arc::clone(kind)),
-            (true, false) => Err(Refusal::no_part(
-                kind,
-                target.name.as_deref().unwrap_or_default(),
-            )),
-            (false, _) => Err(Refusal::no_page()),
+        if !has_subresource {
+            return Err(Refusal::no_part(kind, target.name()));
         }
+        Ok(Arc::clone(kind))
     }
 
     /// Carries out one API request, such as a create or a list.
@@ -239,64 +222,60 @@ impl Store {
     pub fn apply(&mut self, at: &At, request: Request) -> Result<Answer, Refusal> {
         let Request { target, action } = request;
         let kind = self.kind(&target)?;
-        if let Action::List(list) = &action {
-            return self.list(&kind, &target, list);
-        }
-        if let Action::DeleteCollection(list, delete) = &action {
-            if kind.namespaced && target.namespace.is_none() {
-                return Err(Refusal::method_not_allowed());
-            }
-            return self.delete_collection(at, &kind, &target, list, delete);
-        }
-        if kind.namespaced && target.namespace.is_none() {
-            return Err(Refusal::method_not_allowed());
-        }
-        if let Action::Create(object, write) = action {
-            if target.name.is_some() || target.part != Subresource::Whole {
-                return Err(Refusal::method_not_allowed());
-            }
-            return self.create(at, &kind, target.namespace.as_deref(), object, &write);
-        }
-        let Some(name) = &target.name else {
-            return Err(Refusal::method_not_allowed());
-        };
+        let lacks_namespace = kind.namespaced && target.namespace.is_none();
         match action {
-            Action::Get(version) => self.get(&kind, target.namespace.as_deref(), name, version),
-            Action::Update(object, write) => self.update(at, &kind, &target, object, write),
-            Action::Patch(patch, write) => self.patch(at, &kind, &target, &patch, write),
-            Action::Delete(delete) => self.delete(at, &kind, &target, &delete),
-            Action::List(_) | Action::Create(..) | Action::DeleteCollection(..) => {
+            Action::List(list) => {
+                let page = self.page(&kind, &target, &list)?.encode(&kind);
+                Ok(Answer::new(200, Body::List(page)))
+            }
+            _ if lacks_namespace => Err(Refusal::method_not_allowed()),
+            Action::DeleteCollection(list, delete) => {
+                self.delete_collection(at, &kind, &target, &list, &delete)
+            }
+            Action::Create(..) if target.name.is_some() || target.part != Subresource::Whole => {
                 Err(Refusal::method_not_allowed())
             }
+            Action::Create(object, write) => {
+                self.create(at, &kind, target.namespace.as_deref(), object, &write)
+            }
+            _ if target.name.is_none() => Err(Refusal::method_not_allowed()),
+            Action::Get(Some(version)) if version > self.revision => {
+                Err(Refusal::too_large(version, self.revision))
+            }
+            Action::Get(_) => {
+                let object = encode_for_client(&kind, self.existing(&kind, &target)?);
+                Ok(Answer::new(200, Body::Object(object)))
+            }
+            Action::Update(object, write) => self.update(at, &kind, &target, object, &write),
+            Action::Patch(patch, write) => self.patch(at, &kind, &target, &patch, &write),
+            Action::Delete(delete) => self.delete(at, &kind, &target, &delete),
         }
     }
 
-    fn get(
-        &self,
-        kind: &Kind,
-        namespace: Option<&str>,
-        name: &str,
-        version: Option<u64>,
-    ) -> Result<Answer, Refusal> {
-        if let Some(version) = version
-            && version > self.revision
-        {
-            return Err(Refusal::too_large(version, self.revision));
-        }
-        let stored = self
-            .stored(kind, &Kind::key(namespace, name))
-            .ok_or_else(|| Refusal::not_found(kind, name))?;
-        Ok(Answer::object(200, shown(kind, stored)))
+    /// Returns the stored object that a request is for, or the refusal 404.
+    fn existing(&self, kind: &Kind, target: &Target) -> Result<&Stored, Refusal> {
+        let stored = self.stored(kind, &target.key());
+        stored.ok_or_else(|| Refusal::not_found(kind, target.name()))
+    }
+
+    /// Returns the keys and objects of a resource whose key begins with `prefix`.
+    fn objects(&self, resource: &str, prefix: &str) -> impl Iterator<Item = (&str, &Stored)> {
+        let collection = self.collections.get(resource).into_iter();
+        collection.flat_map(move |objects| objects.range(prefix, ""))
     }
 
     fn stored(&self, kind: &Kind, key: &str) -> Option<&Stored> {
-        self.shelves.get(&kind.shelf)?.get(key)
+        self.collections.get(&kind.shelf)?.get(key)
+    }
+
+    fn stored_definition(&self, name: &str) -> Option<Value> {
+        Some(decode(&self.collections.get(DEFINITIONS)?.get(name)?.bytes))
     }
 
     /// Gives an object the next `resourceVersion`, and returns it as JSON.
     fn next_version(&mut self, object: &mut Value) -> Bytes {
         self.revision = self.revision.saturating_add(1);
-        meta::set(object, "resourceVersion", json!(self.revision.to_string()));
+        meta::set(object, "resourceVersion", self.revision.to_string());
         encode(object)
     }
 
@@ -314,9 +293,9 @@ impl Store {
             bytes: bytes.clone(),
             epoch,
         };
-        let redefined = &*kind.shelf == DEFINITIONS && self.is_redefined(key, &object);
+        let is_redefined = &*kind.shelf == DEFINITIONS && self.is_redefined(key, &object);
         self.record(&kind.shelf, key, stored, false);
-        if redefined {
+        if is_redefined {
             self.define(&object);
         }
         bytes
@@ -331,19 +310,20 @@ impl Store {
         };
         self.record(&kind.shelf, key, stored, true);
         if &*kind.shelf == DEFINITIONS {
-            self.undefine(&object);
+            self.registry.replace(key, Vec::new());
         }
         bytes
     }
 
-    fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, gone: bool) {
-        let (revision, opened, limits) = (self.revision, self.opened, self.limits);
-        let object = (!gone).then(|| stored.bytes.clone());
+    /// Writes or removes an object, and queues the change for watches and for the disk.
+    fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, is_removed: bool) {
+        let revision = self.revision;
+        let object = (!is_removed).then(|| stored.bytes.clone());
         let for_all = self
-            .shelves
+            .collections
             .entry(Arc::clone(resource))
-            .or_insert_with(|| Shelf::new(opened))
-            .record(revision, key.into(), stored, gone, limits);
+            .or_insert_with(|| Collection::new(self.opened_revision))
+            .record(revision, key.into(), stored, is_removed, self.limits);
         self.changes.push(ObjectChange {
             revision,
             shelf: Arc::clone(resource),
@@ -356,46 +336,23 @@ impl Store {
     /// Returns whether a CRD's spec or conditions have changed. Only then must watches of its kinds end and stored
     /// objects be checked again.
     fn is_redefined(&self, key: &str, object: &Value) -> bool {
-        let before = self
-            .shelves
-            .get(DEFINITIONS)
-            .and_then(|shelf| shelf.get(key));
-        let before = before
-            .map(|stored| decode(&stored.bytes))
-            .unwrap_or_default();
-        ["/spec", "/status/conditions"]
-            .iter()
-            .any(|part| before.pointer(part) != object.pointer(part))
+        let old = self.stored_definition(key).unwrap_or_default();
+        let differs = |pointer: &str| old.pointer(pointer) != object.pointer(pointer);
+        differs("/spec") || differs("/status/conditions")
     }
 
     /// Serves the kinds of a CRD once the CRD is established.
     fn define(&mut self, object: &Value) {
-        let Some(resource) = definition::shelf(object) else {
+        let Some(resource) = definition::resource_name(object) else {
             return;
         };
-        let established = object
-            .pointer("/status/conditions")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .any(|one| {
-                one.get("type") == Some(&json!("Established"))
-                    && one.get("status") == Some(&json!("True"))
-            });
         let epoch = self.registry.next_epoch();
-        let kinds = if established {
-            definition::kinds(object, epoch).unwrap_or_default()
+        let kinds = if definition::is_established(object) {
+            definition::defined_kinds(object, epoch).unwrap_or_default()
         } else {
             Vec::new()
         };
         self.registry.replace(&resource, kinds);
-    }
-
-    fn undefine(&mut self, object: &Value) {
-        let Some(resource) = definition::shelf(object) else {
-            return;
-        };
-        self.registry.replace(&resource, Vec::new());
     }
 }
 
@@ -430,7 +387,7 @@ fn decode(bytes: &Bytes) -> Value {
 }
 
 /// Returns a stored object in its storage version, pruned and defaulted by the current schema.
-fn storage_form(kind: &Kind, stored: &Stored) -> Value {
+fn decode_stored(kind: &Kind, stored: &Stored) -> Value {
     let mut object = decode(&stored.bytes);
     if kind.is_custom() && kind.epoch != stored.epoch {
         kind.schema.prune(&mut object);
@@ -440,14 +397,12 @@ fn storage_form(kind: &Kind, stored: &Stored) -> Value {
 }
 
 /// Returns a stored object in the API version of `kind`.
-fn viewed(kind: &Kind, stored: &Stored) -> Value {
-    let mut object = storage_form(kind, stored);
+fn decode_for_client(kind: &Kind, stored: &Stored) -> Value {
+    let mut object = decode_stored(kind, stored);
     if kind.is(BuiltIn::Event) {
-        strategy::event_to_new(&mut object);
-    } else if kind.version != kind.storage_version
-        && let Some(map) = object.as_object_mut()
-    {
-        map.insert("apiVersion".to_owned(), json!(kind.api_version()));
+        strategy::to_events_group(&mut object);
+    } else if kind.version != kind.storage_version {
+        object.set("apiVersion", kind.api_version());
         kind.schema.prune(&mut object);
         kind.schema.fill_defaults(&mut object);
     }
@@ -455,18 +410,18 @@ fn viewed(kind: &Kind, stored: &Stored) -> Value {
 }
 
 /// Returns whether the given version of a kind shows a stored object exactly as it is stored.
-fn shows_as_stored(kind: &Kind, stored: &Stored) -> bool {
-    let same = kind.epoch == stored.epoch && kind.version == kind.storage_version;
-    same && !kind.is(BuiltIn::Event)
+fn is_served_as_stored(kind: &Kind, stored: &Stored) -> bool {
+    let is_same_schema = kind.epoch == stored.epoch && kind.version == kind.storage_version;
+    is_same_schema && !kind.is(BuiltIn::Event)
 }
 
 /// Returns a stored object as JSON in the API version of `kind`. If the object is stored in exactly this form, the
 /// stored bytes are shared and not copied.
-fn shown(kind: &Kind, stored: &Stored) -> Bytes {
-    if shows_as_stored(kind, stored) {
+fn encode_for_client(kind: &Kind, stored: &Stored) -> Bytes {
+    if is_served_as_stored(kind, stored) {
         stored.bytes.clone()
     } else {
-        encode(&viewed(kind, stored))
+        encode(&decode_for_client(kind, stored))
     }
 }
 

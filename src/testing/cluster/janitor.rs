@@ -9,8 +9,7 @@ use std::{
     io::Write as _,
     os::unix::process::CommandExt as _,
     path::Path,
-    process::{Child, ChildStdin, Command, Stdio},
-    sync::{Mutex, PoisonError},
+    process::{Child, Command, Stdio},
 };
 
 use super::Error;
@@ -38,14 +37,13 @@ rm -rf -- "$1"
 /// A shell that ends a test's programs when the test's process is gone, and the pipe to this shell.
 #[derive(Debug)]
 pub(super) struct Janitor {
-    shell: Mutex<Child>,
-    pipe: Mutex<Option<ChildStdin>>,
+    shell: Child,
 }
 
 impl Janitor {
     /// Starts the shell that removes the folder `dir` and ends the programs when the test's process is gone.
     pub(super) fn start(dir: &Path) -> Result<Self, Error> {
-        let mut shell = Command::new("/bin/sh")
+        let shell = Command::new("/bin/sh")
             .arg("-c")
             .arg(SCRIPT)
             .arg("zen-fabric-test-janitor")
@@ -58,50 +56,34 @@ impl Janitor {
             .process_group(0)
             .spawn()
             .map_err(Error::io("start /bin/sh to clean up after the test bed"))?;
-        let pipe = shell.stdin.take();
-        Ok(Self {
-            shell: Mutex::new(shell),
-            pipe: Mutex::new(pipe),
-        })
+        Ok(Self { shell })
     }
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` runs. The shell ends the
     /// program when the test's process is gone.
-    pub(super) fn runs(&self, pid: u32) -> Result<(), Error> {
+    pub(super) fn register(&self, pid: u32) -> Result<(), Error> {
         self.send_line("run", pid)
     }
 
     /// Tells the shell that cleans up after the test that the program with the id `pid` has ended and is about to
     /// be reaped. Another process may get the same id afterwards, and the shell must not kill that one.
-    pub(super) fn ends(&self, pid: u32) -> Result<(), Error> {
+    pub(super) fn unregister(&self, pid: u32) -> Result<(), Error> {
         self.send_line("end", pid)
     }
 
     fn send_line(&self, verb: &str, pid: u32) -> Result<(), Error> {
-        self.pipe
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .as_mut()
-            .map_or(Ok(()), |pipe| writeln!(pipe, "{verb} {pid}"))
+        // One write for the whole line, so that the lines of several threads don't mix.
+        let line = format!("{verb} {pid}\n");
+        let pipe = self.shell.stdin.as_ref();
+        pipe.map_or(Ok(()), |mut pipe| pipe.write_all(line.as_bytes()))
             .map_err(Error::io("tell the test bed's janitor about a process"))
     }
 }
 
 impl Drop for Janitor {
     fn drop(&mut self) {
-        drop(
-            self.pipe
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
-        // Nothing can be done about a shell that can't be waited for; it works all the same.
-        drop(
-            self.shell
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .wait(),
-        );
+        // Waiting closes the pipe first. A shell that can't be waited for works all the same.
+        drop(self.shell.wait());
     }
 }
 
@@ -120,15 +102,15 @@ mod tests {
     #[test]
     fn closed_pipe_kills_programs_and_removes_folder() {
         let dir = tempfile::tempdir().unwrap().keep();
-        let (mut left, mut ended) = (sleeper(), sleeper());
+        let (mut running, mut ended) = (sleeper(), sleeper());
         let janitor = Janitor::start(&dir).unwrap();
-        janitor.runs(left.id()).unwrap();
-        janitor.runs(ended.id()).unwrap();
-        janitor.ends(ended.id()).unwrap();
+        janitor.register(running.id()).unwrap();
+        janitor.register(ended.id()).unwrap();
+        janitor.unregister(ended.id()).unwrap();
 
         drop(janitor); // closes the pipe, as the kernel does for a process that dies
 
-        assert!(!left.wait().unwrap().success());
+        assert!(!running.wait().unwrap().success());
         assert!(!dir.exists());
         assert_eq!(
             ended.try_wait().unwrap(),

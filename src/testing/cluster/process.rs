@@ -55,11 +55,8 @@ impl Process {
 
     /// Returns the program's file name.
     pub fn name(&self) -> String {
-        self.program
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned()
+        let name = self.program.file_name().unwrap_or_default();
+        name.to_string_lossy().into_owned()
     }
 
     /// Starts the program, unless it runs already. Doesn't wait until the program serves requests:
@@ -87,7 +84,7 @@ impl Process {
             .process_group(0)
             .spawn()
             .map_err(Error::io(format!("start {}", self.program.display())))?;
-        if let Err(error) = self.janitor.runs(started.id()) {
+        if let Err(error) = self.janitor.register(started.id()) {
             drop(started.kill().and_then(|()| started.wait()));
             return Err(error);
         }
@@ -160,10 +157,9 @@ impl Process {
             _ => None,
         };
         let Some(pid) = running else {
-            return Err(Error::Io {
-                attempt: attempt(),
-                source: std::io::Error::other("it does not run"),
-            });
+            return Err(Error::io(attempt())(std::io::Error::other(
+                "it does not run",
+            )));
         };
         kill_process(pid, signal).map_err(|errno| Error::io(attempt())(errno.into()))
     }
@@ -173,7 +169,7 @@ impl Process {
             return Ok(());
         };
         // Told first: once the child is reaped its id may be another's.
-        let notified = self.janitor.ends(ended.id());
+        let notified = self.janitor.unregister(ended.id());
         ended
             .kill()
             .and_then(|()| ended.wait())

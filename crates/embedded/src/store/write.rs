@@ -4,13 +4,14 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, NAMESPACES, Store, Stored, Subresource, Target, Write,
+    Answer, At, Body, NAMESPACES, Store, Stored, Subresource, Target, Write,
     admit::{admit, check},
-    decode, encode,
+    decode, decode_for_client, decode_stored, encode, encode_for_client,
     expiry::EVENTS,
-    shown, shows_as_stored, storage_form, strategy, viewed,
+    is_served_as_stored, strategy,
 };
 use crate::{
+    definition,
     kind::{BuiltIn, Kind},
     meta,
     patch::Patch,
@@ -19,7 +20,7 @@ use crate::{
 
 /// Maximum length of `metadata.generateName` that is kept in a generated name, so that the whole name is a valid
 /// DNS label.
-const GENERATED_BASE: usize = 58;
+const MAX_GENERATED_PREFIX: usize = 58;
 /// The letters of generated names, as in `k8s.io/apimachinery/pkg/util/rand`. There are no vowels,
 /// so that no words result.
 const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
@@ -27,14 +28,15 @@ const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 /// An update of an existing object, before it is checked.
 struct Update<'s> {
     stored: &'s Stored,
-    write: Write,
+    dry_run: bool,
     warnings: Vec<String>,
     /// True if the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not as a
     /// conflict.
-    patched: bool,
+    is_patch: bool,
 }
 
 impl Store {
+    /// Checks and stores a new object, unless it is a dry run.
     pub(super) fn create(
         &mut self,
         at: &At,
@@ -45,25 +47,19 @@ impl Store {
     ) -> Result<Answer, Refusal> {
         let mut warnings = admit(kind, &mut object, namespace, write, None)?;
         if !meta::text(&object, "resourceVersion").is_empty() {
-            return Err(Refusal::plain(
-                500,
-                "",
-                "resourceVersion should not be set on objects to be created",
-            ));
+            let message = "resourceVersion should not be set on objects to be created";
+            return Err(Refusal::plain(500, "", message));
         }
         if let Some(namespace) = namespace {
             self.check_namespace(kind, namespace, meta::text(&object, "name"))?;
         }
-        name_and_stamp(at, kind, namespace, &mut object);
-        if kind.status {
-            strategy::drop_status(&mut object);
-        }
+        set_initial_metadata(at, kind, &mut object);
         strategy::prepare_create(kind, &mut object);
         let name = meta::text(&object, "name").to_owned();
         check(kind, &object, None, &name)?;
         strategy::to_storage(kind, &mut object);
         if kind.is(BuiltIn::Definition) {
-            warnings.extend(self.accept_definition(at, &mut object)?);
+            warnings.extend(self.accept_definition(at, kind, &mut object)?);
         }
         let key = Kind::key(namespace, &name);
         if self.stored(kind, &key).is_some() {
@@ -77,46 +73,38 @@ impl Store {
         Ok(Self::write_answer(kind, 201, stored, warnings))
     }
 
+    /// Carries out a PUT: replaces an object or, for some built-in kinds, creates it.
     pub(super) fn update(
         &mut self,
         at: &At,
         kind: &Kind,
         target: &Target,
         mut object: Value,
-        write: Write,
+        write: &Write,
     ) -> Result<Answer, Refusal> {
-        let namespace = target.namespace.as_deref();
-        let name = target.name.as_deref().unwrap_or_default();
-        let mut warnings = admit(kind, &mut object, namespace, &write, None)?;
-        check_named(&object, name)?;
-        let key = Kind::key(namespace, name);
-        let Some(stored) = self.stored(kind, &key).cloned() else {
+        let (namespace, name) = (target.namespace.as_deref(), target.name());
+        let mut warnings = admit(kind, &mut object, namespace, write, None)?;
+        check_name_matches(&object, name)?;
+        let Some(stored) = self.stored(kind, &target.key()).cloned() else {
             if target.part == Subresource::Whole && strategy::creates_on_update(kind) {
-                let mut answer = self.create(at, kind, namespace, object, &write)?;
+                let mut answer = self.create(at, kind, namespace, object, write)?;
                 answer.warnings.append(&mut warnings);
                 return Ok(answer);
             }
             return Err(Refusal::not_found(kind, name));
         };
         if meta::text(&object, "resourceVersion").is_empty() && strategy::needs_version(kind) {
-            let error = FieldError::invalid_shown(
-                "metadata.resourceVersion",
-                "0",
-                "must be specified for an update",
-            );
-            return Err(Refusal::invalid_as(
-                &kind.qualified(),
-                &kind.group,
-                &kind.plural,
-                name,
-                &[error],
-            ));
+            let why = "must be specified for an update";
+            let error = FieldError::invalid_shown("metadata.resourceVersion", "0", why);
+            let resource = kind.qualified();
+            let refusal = Refusal::invalid_as(&resource, &kind.group, &kind.plural, name, &[error]);
+            return Err(refusal);
         }
         let update = Update {
             stored: &stored,
-            write,
+            dry_run: write.dry_run,
             warnings,
-            patched: false,
+            is_patch: false,
         };
         self.replace(at, kind, target, object, update)
     }
@@ -127,24 +115,20 @@ impl Store {
         kind: &Kind,
         target: &Target,
         patch: &Patch,
-        write: Write,
+        write: &Write,
     ) -> Result<Answer, Refusal> {
-        let namespace = target.namespace.as_deref();
-        let name = target.name.as_deref().unwrap_or_default();
-        let stored = self
-            .stored(kind, &Kind::key(namespace, name))
-            .cloned()
-            .ok_or_else(|| Refusal::not_found(kind, name))?;
-        let mut object = viewed(kind, &stored);
+        let (namespace, name) = (target.namespace.as_deref(), target.name());
+        let stored = self.existing(kind, target)?.clone();
+        let mut object = decode_for_client(kind, &stored);
         patch.apply(kind, &mut object)?;
-        let text = object.to_string();
-        let warnings = admit(kind, &mut object, namespace, &write, Some(&text))?;
-        check_named(&object, name)?;
+        let patched_json = object.to_string();
+        let warnings = admit(kind, &mut object, namespace, write, Some(&patched_json))?;
+        check_name_matches(&object, name)?;
         let update = Update {
             stored: &stored,
-            write,
+            dry_run: write.dry_run,
             warnings,
-            patched: true,
+            is_patch: true,
         };
         self.replace(at, kind, target, object, update)
     }
@@ -156,39 +140,30 @@ impl Store {
         kind: &Kind,
         target: &Target,
         mut object: Value,
-        change: Update<'_>,
+        update: Update<'_>,
     ) -> Result<Answer, Refusal> {
-        let Update {
-            stored,
-            write,
-            mut warnings,
-            patched,
-        } = change;
-        let name = target.name.as_deref().unwrap_or_default();
-        let mut old = viewed(kind, stored);
-        check_identity(kind, name, (&object, &old), patched)?;
+        let mut warnings = update.warnings;
+        let (name, key, stored) = (target.name(), target.key(), update.stored);
+        let mut old = decode_for_client(kind, stored);
+        check_identity(kind, name, &object, &old, update.is_patch)?;
         // Normalize the old object too, so that both are compared in canonical form.
         meta::normalize(kind, &mut old)?;
         strategy::restore_other_subresources(kind, target.part, &mut object, &old);
-        strategy::prepare_update(kind, &mut object, &old);
+        strategy::prepare_write(kind, &mut object);
         strategy::bump_generation(kind, &mut object, &old);
         check(kind, &object, Some(&old), name)?;
         strategy::to_storage(kind, &mut object);
         if kind.is(BuiltIn::Definition) && target.part == Subresource::Whole {
-            warnings.extend(self.accept_definition(at, &mut object)?);
+            warnings.extend(self.accept_definition(at, kind, &mut object)?);
         }
-        let key = Kind::key(target.namespace.as_deref(), name);
-        meta::set(
-            &mut object,
-            "resourceVersion",
-            json!(meta::text(&old, "resourceVersion")),
-        );
-        let unchanged = if shows_as_stored(kind, stored) {
+        let version = meta::text(&old, "resourceVersion");
+        meta::set(&mut object, "resourceVersion", version);
+        let unchanged = if is_served_as_stored(kind, stored) {
             object == old
         } else {
-            object == storage_form(kind, stored)
+            object == decode_stored(kind, stored)
         };
-        if write.dry_run || unchanged {
+        if update.dry_run || unchanged {
             return Ok(Self::write_answer(kind, 200, encode(&object), warnings));
         }
         let bytes = if strategy::is_finished(kind, &object) {
@@ -202,6 +177,7 @@ impl Store {
         Ok(Self::write_answer(kind, 200, bytes, warnings))
     }
 
+    /// Stores an object. For an Event, also starts the time after which it is removed.
     fn write(&mut self, at: &At, kind: &Kind, key: &str, object: Value) -> Bytes {
         let bytes = self.put(kind, key, object);
         if &*kind.shelf == EVENTS {
@@ -217,19 +193,21 @@ impl Store {
             epoch: kind.epoch,
         };
         Answer {
+            code,
+            body: Body::Object(encode_for_client(kind, &stored)),
             warnings,
-            ..Answer::object(code, shown(kind, &stored))
         }
     }
 
+    /// Refuses a new object unless its namespace exists and is not being deleted.
     fn check_namespace(&self, kind: &Kind, namespace: &str, name: &str) -> Result<(), Refusal> {
         let stored = self
-            .shelves
+            .collections
             .get(NAMESPACES)
-            .and_then(|shelf| shelf.get(namespace))
+            .and_then(|objects| objects.get(namespace))
             .ok_or_else(|| Refusal::no_namespace(namespace))?;
         // Decode only terminating namespaces; there are hardly ever any.
-        if self.leaving.contains(namespace) && meta::is_terminating(&decode(&stored.bytes)) {
+        if self.terminating.contains(namespace) && meta::is_terminating(&decode(&stored.bytes)) {
             let why = format!(
                 "unable to create new content in namespace {namespace} because it is being terminated"
             );
@@ -244,20 +222,17 @@ impl Store {
     }
 
     /// Checks a CRD, writes the status that a real server's controllers would write, and returns the warnings.
-    fn accept_definition(&self, at: &At, object: &mut Value) -> Result<Vec<String>, Refusal> {
-        use crate::definition;
-        let name = meta::text(object, "name").to_owned();
-        definition::kinds(object, 0).map_err(|errors| {
-            Refusal::invalid_as(
-                "CustomResourceDefinition.apiextensions.k8s.io",
-                "apiextensions.k8s.io",
-                "CustomResourceDefinition",
-                &name,
-                &errors,
-            )
-        })?;
-        let taken = definition::conflicting_name(object, &self.registry);
-        definition::write_status(object, taken.as_deref(), &strategy::timestamp(at.now));
+    fn accept_definition(
+        &self,
+        at: &At,
+        kind: &Kind,
+        object: &mut Value,
+    ) -> Result<Vec<String>, Refusal> {
+        let name = meta::text(object, "name");
+        definition::defined_kinds(object, 0)
+            .map_err(|errors| Refusal::invalid(kind, name, &errors))?;
+        let conflict = definition::conflicting_name(object, &self.registry);
+        definition::write_status(object, conflict.as_deref(), &strategy::timestamp(at.now));
         Ok(definition::warnings(object))
     }
 }
@@ -267,78 +242,74 @@ impl Store {
 fn check_identity(
     kind: &Kind,
     name: &str,
-    (object, old): (&Value, &Value),
-    patched: bool,
+    object: &Value,
+    old: &Value,
+    is_patch: bool,
 ) -> Result<(), Refusal> {
     let differs = |field: &str| {
-        let (asked, found) = (meta::text(object, field), meta::text(old, field));
-        (!asked.is_empty() && asked != found).then_some((asked, found))
+        let (requested, actual) = (meta::text(object, field), meta::text(old, field));
+        (!requested.is_empty() && requested != actual).then_some((requested, actual))
     };
-    let immutable = |field: &str, asked: &str| {
+    let immutable = |field: &str, requested: &str| {
         let path = format!("metadata.{field}");
-        let error = FieldError::invalid(path, &json!(asked), "field is immutable");
+        let error = FieldError::invalid_text(path, requested, "field is immutable");
         Err(Refusal::invalid(kind, name, &[error]))
     };
     if differs("resourceVersion").is_some() {
         return Err(Refusal::modified(kind, name));
     }
-    if let Some((asked, found)) = differs("uid") {
-        if patched {
-            return immutable("uid", asked);
+    if let Some((requested, actual)) = differs("uid") {
+        if is_patch {
+            return immutable("uid", requested);
         }
         let why = format!(
-            "Precondition failed: UID in precondition: {asked}, UID in object meta: {found}"
+            "Precondition failed: UID in precondition: {requested}, UID in object meta: {actual}"
         );
         return Err(Refusal::conflict(kind, name, &why));
     }
     match differs("deletionTimestamp") {
-        Some((asked, _)) => immutable("deletionTimestamp", asked),
+        Some((requested, _)) => immutable("deletionTimestamp", requested),
         None => Ok(()),
     }
 }
 
-fn check_named(object: &Value, name: &str) -> Result<(), Refusal> {
-    let found = meta::text(object, "name");
-    if found == name {
+fn check_name_matches(object: &Value, name: &str) -> Result<(), Refusal> {
+    let actual = meta::text(object, "name");
+    if actual == name {
         Ok(())
     } else {
         Err(Refusal::bad_request(format!(
-            "the name of the object ({found}) does not match the name on the URL ({name})"
+            "the name of the object ({actual}) does not match the name on the URL ({name})"
         )))
     }
 }
 
-fn name_and_stamp(at: &At, kind: &Kind, namespace: Option<&str>, object: &mut Value) {
-    for field in meta::SYSTEM {
+/// Sets the metadata that the server gives a new object: a generated name, the UID, the time and the generation.
+fn set_initial_metadata(at: &At, kind: &Kind, object: &mut Value) {
+    for field in meta::SERVER_FIELDS {
         meta::clear(object, field);
     }
-    let base = meta::text(object, "generateName").to_owned();
-    if meta::text(object, "name").is_empty() && !base.is_empty() {
-        meta::set(object, "name", json!(generate_name(&base, at.entropy)));
-    }
-    if let Some(namespace) = namespace {
-        meta::set(object, "namespace", json!(namespace));
+    let prefix = meta::text(object, "generateName").to_owned();
+    if meta::text(object, "name").is_empty() && !prefix.is_empty() {
+        meta::set(object, "name", generate_name(&prefix, at.entropy));
     }
     let uid = uuid::Builder::from_random_bytes(at.entropy.to_be_bytes()).into_uuid();
-    meta::set(object, "uid", json!(uid.to_string()));
-    meta::set(
-        object,
-        "creationTimestamp",
-        json!(strategy::timestamp(at.now)),
-    );
+    meta::set(object, "uid", uid.to_string());
+    meta::set(object, "creationTimestamp", strategy::timestamp(at.now));
     if kind.is_custom() || kind.is(BuiltIn::Definition) {
-        meta::set(object, "generation", json!(1));
+        meta::set(object, "generation", 1);
     }
 }
 
-fn generate_name(base: &str, entropy: u128) -> String {
-    let mut name: String = base.chars().take(GENERATED_BASE).collect();
+/// Returns `prefix` with five random letters, for `metadata.generateName`.
+fn generate_name(prefix: &str, entropy: u128) -> String {
+    let mut name: String = prefix.chars().take(MAX_GENERATED_PREFIX).collect();
     let mut rest = entropy;
     for _ in 0..5 {
-        let letters = u128::try_from(GENERATED_LETTERS.len()).unwrap_or(1);
-        let at = usize::try_from(rest % letters).unwrap_or(0);
-        rest /= letters;
-        name.push(GENERATED_LETTERS.get(at).copied().map_or('x', char::from));
+        let letter_count = u128::try_from(GENERATED_LETTERS.len()).unwrap_or(1);
+        let index = usize::try_from(rest % letter_count).unwrap_or(0);
+        rest /= letter_count;
+        name.extend(GENERATED_LETTERS.get(index).copied().map(char::from));
     }
     name
 }
