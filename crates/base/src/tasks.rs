@@ -15,16 +15,16 @@ use tracing::{Instrument as _, error, info_span, warn};
 #[derive(Clone, Debug, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
-    stop: CancellationToken,
-    broken: Arc<Broken>,
+    stop_token: CancellationToken,
+    first_panic: Arc<FirstPanic>,
     /// The runtime on which the tasks run. `None`: the runtime of the caller that spawns them.
-    on: Option<Handle>,
+    runtime: Option<Handle>,
 }
 
 /// Records which task of a group was the first to panic. No other task takes over its work.
 #[derive(Debug, Default)]
-struct Broken {
-    by: OnceLock<&'static str>,
+struct FirstPanic {
+    task_name: OnceLock<&'static str>,
     signal: CancellationToken,
 }
 
@@ -44,7 +44,7 @@ impl Tasks {
     #[must_use]
     pub fn on(runtime: Handle) -> Self {
         Self {
-            on: Some(runtime),
+            runtime: Some(runtime),
             ..Self::default()
         }
     }
@@ -52,7 +52,7 @@ impl Tasks {
     /// Returns a token that is cancelled when the group of tasks is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancellationToken {
-        self.stop.clone()
+        self.stop_token.clone()
     }
 
     /// Runs `task` in this group, in a tracing span with its name. If it panics, this is logged and
@@ -61,10 +61,10 @@ impl Tasks {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let broken = Arc::clone(&self.broken);
-        self.run(name, task, move || {
-            if broken.by.set(name).is_ok() {
-                broken.signal.cancel();
+        let first_panic = Arc::clone(&self.first_panic);
+        self.spawn_tracked(name, task, move || {
+            if first_panic.task_name.set(name).is_ok() {
+                first_panic.signal.cancel();
             }
         });
     }
@@ -75,31 +75,39 @@ impl Tasks {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        self.run(name, task, || {});
+        self.spawn_tracked(name, task, || {});
     }
 
     #[expect(clippy::disallowed_methods, reason = "the one place that spawns")]
-    fn run<F>(&self, name: &'static str, task: F, panicked: impl FnOnce() + Send + 'static)
-    where
+    fn spawn_tracked<F>(
+        &self,
+        name: &'static str,
+        task: F,
+        on_panic: impl FnOnce() + Send + 'static,
+    ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let on = self.on.clone().unwrap_or_else(Handle::current);
-        let inner = on.spawn(task.instrument(info_span!("task", name)));
-        let joined = async move {
-            if let Err(join) = inner.await
-                && join.is_panic()
+        let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
+        let handle = runtime.spawn(task.instrument(info_span!("task", name)));
+        let supervisor = async move {
+            if let Err(failure) = handle.await
+                && failure.is_panic()
             {
                 error!(task = name, "task panicked");
-                panicked();
+                on_panic();
             }
         };
-        self.tracker.spawn_on(joined, &on);
+        self.tracker.spawn_on(supervisor, &runtime);
     }
 
     /// Waits until a task of [`Tasks::spawn`] has panicked, and returns its name.
     pub async fn broken(&self) -> &'static str {
-        self.broken.signal.cancelled().await;
-        self.broken.by.get().copied().unwrap_or_default()
+        self.first_panic.signal.cancelled().await;
+        self.first_panic
+            .task_name
+            .get()
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Asks every task of the group to stop, and waits for at most `grace` until all have ended.
@@ -107,7 +115,7 @@ impl Tasks {
     /// # Errors
     /// Some tasks still run after `grace`. They go on until the runtime ends.
     pub async fn stop(&self, grace: Duration) -> Result<(), Unfinished> {
-        self.stop.cancel();
+        self.stop_token.cancel();
         self.tracker.close();
         if tokio::time::timeout(grace, self.tracker.wait())
             .await

@@ -16,12 +16,12 @@ pub async fn optional<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
     }
 }
 
-/// Sleeps until the time `until` of this `clock`; `None`: sleeps for ever.
-pub async fn sleep_until(clock: &dyn Clock, until: Option<Instant>) {
-    match until {
-        Some(until) => {
-            let left = until.saturating_duration_since(clock.instant());
-            tokio::time::sleep(left).await;
+/// Sleeps until the time `deadline` of this `clock`; `None`: sleeps for ever.
+pub async fn sleep_until(clock: &dyn Clock, deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => {
+            let remaining = deadline.saturating_duration_since(clock.instant());
+            tokio::time::sleep(remaining).await;
         }
         None => std::future::pending().await,
     }

@@ -238,19 +238,19 @@ pub const LETTERS: &[(&str, Case)] = cases! { Subject::Journal:
 };
 
 /// Test cases for all parts of a journal.
-pub const CASES: &[(&str, Case)] = &joined::<
+pub const CASES: &[(&str, Case)] = &concat::<
     { LOG_OF_A_JOURNAL.len() + ENDPOINTS.len() + INTAKE.len() + LETTERS.len() },
 >([LOG_OF_A_JOURNAL, ENDPOINTS, INTAKE, LETTERS]);
 
-const fn joined<const N: usize>(parts: [&[(&'static str, Case)]; 4]) -> [(&'static str, Case); N] {
+const fn concat<const N: usize>(parts: [&[(&'static str, Case)]; 4]) -> [(&'static str, Case); N] {
     let mut all = [parts[0][0]; N];
-    let (mut part, mut at, mut next) = (0, 0, 0);
+    let (mut part, mut index, mut next) = (0, 0, 0);
     while part < parts.len() {
-        if at == parts[part].len() {
-            (part, at) = (part + 1, 0);
+        if index == parts[part].len() {
+            (part, index) = (part + 1, 0);
         } else {
-            all[next] = parts[part][at];
-            (at, next) = (at + 1, next + 1);
+            all[next] = parts[part][index];
+            (index, next) = (index + 1, next + 1);
         }
     }
     all

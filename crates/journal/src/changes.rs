@@ -35,12 +35,12 @@ pub enum Since<K> {
 }
 
 impl<K> Since<K> {
-    /// Converts each changed key with the function `with`, such as an Ingestor's UID into the UID with the
+    /// Converts each changed key with the function `convert`, such as an Ingestor's UID into the UID with the
     /// Ingestor's new state. `All` stays as it is.
-    pub fn map<T>(self, with: impl FnMut(K) -> T) -> Since<T> {
+    pub fn map<T>(self, convert: impl FnMut(K) -> T) -> Since<T> {
         match self {
             Self::All => Since::All,
-            Self::These(keys) => Since::These(keys.into_iter().map(with).collect()),
+            Self::These(keys) => Since::These(keys.into_iter().map(convert).collect()),
         }
     }
 }
@@ -57,9 +57,9 @@ pub struct Changes<K> {
     last_read: u64,
     /// Number of the latest change whose key isn't remembered any more. A reader that last looked before that
     /// change must look at the whole table.
-    floor: u64,
-    last: HashMap<K, u64>,
-    order: BTreeMap<u64, K>,
+    newest_forgotten: u64,
+    number_by_key: HashMap<K, u64>,
+    key_by_number: BTreeMap<u64, K>,
 }
 
 impl<K> Default for Changes<K> {
@@ -68,9 +68,9 @@ impl<K> Default for Changes<K> {
             // Above the cursor of a new reader, which has to look at everything.
             latest: 1,
             last_read: 1,
-            floor: 1,
-            last: HashMap::new(),
-            order: BTreeMap::new(),
+            newest_forgotten: 1,
+            number_by_key: HashMap::new(),
+            key_by_number: BTreeMap::new(),
         }
     }
 }
@@ -78,44 +78,44 @@ impl<K> Default for Changes<K> {
 impl<K: Clone + Eq + Hash> Changes<K> {
     /// Records that the value of a key was changed, added or removed.
     pub fn note(&mut self, key: &K) {
-        if let Some(last) = self.last.get_mut(key) {
-            if *last > self.last_read {
+        if let Some(number) = self.number_by_key.get_mut(key) {
+            if *number > self.last_read {
                 return;
             }
-            self.order.remove(last);
+            self.key_by_number.remove(number);
             self.latest += 1;
-            *last = self.latest;
+            *number = self.latest;
         } else {
             self.latest += 1;
-            self.last.insert(key.clone(), self.latest);
+            self.number_by_key.insert(key.clone(), self.latest);
         }
-        self.order.insert(self.latest, key.clone());
-        if self.order.len() > MAX_REMEMBERED
-            && let Some((at, oldest)) = self.order.pop_first()
+        self.key_by_number.insert(self.latest, key.clone());
+        if self.key_by_number.len() > MAX_REMEMBERED
+            && let Some((forgotten, oldest)) = self.key_by_number.pop_first()
         {
-            self.last.remove(&oldest);
-            self.floor = at;
+            self.number_by_key.remove(&oldest);
+            self.newest_forgotten = forgotten;
         }
     }
 
     /// Records that any value in the table may have changed, so that every reader looks at the whole table.
     pub fn note_all(&mut self) {
         self.latest += 1;
-        self.floor = self.latest;
-        self.last.clear();
-        self.order.clear();
+        self.newest_forgotten = self.latest;
+        self.number_by_key.clear();
+        self.key_by_number.clear();
     }
 
     /// Returns the keys whose values changed since `cursor` was given, and the next cursor.
     pub fn since(&mut self, cursor: Cursor) -> (Cursor, Since<K>) {
         self.last_read = self.latest;
-        let since = if cursor.0 < self.floor {
+        let keys = if cursor.0 < self.newest_forgotten {
             Since::All
         } else {
-            let changed = self.order.range(cursor.0.saturating_add(1)..);
+            let changed = self.key_by_number.range(cursor.0.saturating_add(1)..);
             Since::These(changed.map(|(_, key)| key.clone()).collect())
         };
-        (Cursor(self.latest), since)
+        (Cursor(self.latest), keys)
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
         changes.note(&MAX_REMEMBERED);
         assert_eq!(changes.since(cursor).1, Since::All);
         assert_eq!(changes.since(late).1, Since::These(vec![MAX_REMEMBERED]));
-        assert_eq!(changes.order.len(), MAX_REMEMBERED);
-        assert_eq!(changes.last.len(), MAX_REMEMBERED);
+        assert_eq!(changes.key_by_number.len(), MAX_REMEMBERED);
+        assert_eq!(changes.number_by_key.len(), MAX_REMEMBERED);
     }
 }

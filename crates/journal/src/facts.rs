@@ -59,16 +59,16 @@ impl fmt::Display for SecretState {
 
 impl SecretState {
     /// Combines the reasons why entries of an Ingestor's `auth` have no usable keys into one text. If the endpoint
-    /// is `closed`, because no entry has any, the first reason is returned alone and unchanged. The Ingestor's
+    /// is `is_closed`, because no entry has any, the first reason is returned alone and unchanged. The Ingestor's
     /// condition can then give programs a precise reason, such as `SecretMissing`.
     #[must_use]
-    pub fn of_all(mut unusable: Vec<Self>, closed: bool) -> Self {
-        if closed {
+    pub fn of_all(mut unusable: Vec<Self>, is_closed: bool) -> Self {
+        if is_closed {
             unusable.truncate(1);
         }
         if unusable.len() > 1 {
-            let all: Vec<_> = unusable.iter().map(ToString::to_string).collect();
-            let why = all.join("; ");
+            let reasons: Vec<_> = unusable.iter().map(ToString::to_string).collect();
+            let why = reasons.join("; ");
             return Self::NoKeys { why };
         }
         unusable.pop().unwrap_or_default()

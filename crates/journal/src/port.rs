@@ -201,8 +201,8 @@ pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
 
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) changed since an earlier call.
-    /// `heard` is the mark that the earlier call returned.
-    fn news(&self, heard: NewsCursor) -> News;
+    /// `cursor` is the mark that the earlier call returned.
+    fn news(&self, cursor: NewsCursor) -> News;
 
     /// Returns a counter that rises whenever the gateway's [`Facts`] of an Ingestor change.
     fn changes(&self) -> watch::Receiver<u64>;

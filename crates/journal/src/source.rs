@@ -222,9 +222,9 @@ impl IngestorStates for Local {
         self.facts.all()
     }
 
-    fn news(&self, heard: NewsCursor) -> News {
-        let (tallies, changed_tallies) = self.journal.tallies_since(heard.tallies);
-        let (facts, changed_facts) = self.facts.since(heard.facts);
+    fn news(&self, cursor: NewsCursor) -> News {
+        let (tallies, changed_tallies) = self.journal.tallies_since(cursor.tallies);
+        let (facts, changed_facts) = self.facts.since(cursor.facts);
         News {
             heard: NewsCursor { tallies, facts },
             tallies: changed_tallies,
@@ -262,14 +262,14 @@ impl Intake for Local {
                 return Err(NotSent::Closing);
             }
             // Without events, the log only looks whether the bucket is still the holder's.
-            let question = Batch {
+            let ownership_check = Batch {
                 ingestor: sending.destination.clone(),
                 holder: sending.holder.clone(),
                 epoch: sending.epoch,
                 accepted_at: Millis(0),
                 events: Vec::new(),
             };
-            match self.journal.append_all(question).await {
+            match self.journal.append_all(ownership_check).await {
                 Err(NotTaken::Fenced(fenced)) => Err(fenced.into()),
                 Err(NotTaken::Closing) => Err(NotSent::Closing),
                 _ => sender.send(sending).await,

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
-pub fn add(sum: &mut Tally, one: &Tally) {
+pub fn add(sum: &mut Tally, tally: &Tally) {
     let Tally {
         requests,
         replays,
@@ -20,7 +20,7 @@ pub fn add(sum: &mut Tally, one: &Tally) {
         backlog,
         backlog_bytes,
         last_accepted_at,
-    } = one;
+    } = tally;
     let pairs = [
         (&mut sum.requests, requests),
         (&mut sum.replays, replays),
@@ -36,8 +36,8 @@ pub fn add(sum: &mut Tally, one: &Tally) {
         (&mut sum.backlog, backlog),
         (&mut sum.backlog_bytes, backlog_bytes),
     ];
-    for (into, count) in pairs {
-        *into = into.saturating_add(*count);
+    for (total, count) in pairs {
+        *total = total.saturating_add(*count);
     }
     sum.last_accepted_at = sum.last_accepted_at.max(*last_accepted_at);
 }
@@ -47,25 +47,25 @@ pub fn add(sum: &mut Tally, one: &Tally) {
 /// The Ingestor is served if any gateway serves it, and the generation is the lowest of all. What
 /// stands in a sender's way at one gateway is kept: the worst state of a Secret, a full share of
 /// the journal, a refusal.
-pub fn merge(all: impl IntoIterator<Item = Facts>) -> Option<Facts> {
-    all.into_iter().reduce(|mut merged, one| {
-        merged.generation = merged.generation.min(one.generation);
-        merged.serving |= one.serving;
-        merged.share_full |= one.share_full;
-        merged.single |= one.single;
-        merged.endpoint = merged.endpoint.or(one.endpoint);
-        merged.refused = merged.refused.or(one.refused);
-        if one.unused.len() > merged.unused.len() {
-            merged.unused = one.unused;
+pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
+    per_gateway.into_iter().reduce(|mut merged, facts| {
+        merged.generation = merged.generation.min(facts.generation);
+        merged.serving |= facts.serving;
+        merged.share_full |= facts.share_full;
+        merged.single |= facts.single;
+        merged.endpoint = merged.endpoint.or(facts.endpoint);
+        merged.refused = merged.refused.or(facts.refused);
+        if facts.unused.len() > merged.unused.len() {
+            merged.unused = facts.unused;
         }
-        if one.keys.len() > merged.keys.len() {
-            merged.keys = one.keys;
+        if facts.keys.len() > merged.keys.len() {
+            merged.keys = facts.keys;
         }
-        if severity(&one.secret) > severity(&merged.secret) {
-            merged.secret = one.secret;
+        if secret_severity(&facts.secret) > secret_severity(&merged.secret) {
+            merged.secret = facts.secret;
         }
-        for requests in one.refused_requests {
-            add_refused(&mut merged.refused_requests, requests);
+        for requests in facts.refused_requests {
+            add_refused_requests(&mut merged.refused_requests, requests);
         }
         merged
     })
@@ -73,20 +73,23 @@ pub fn merge(all: impl IntoIterator<Item = Facts>) -> Option<Facts> {
 
 /// Adds `one`, the requests that one gateway refused for one reason, to `sum`, the totals of all gateways by
 /// reason. The details of the latest refused request are kept.
-fn add_refused(sum: &mut Vec<RefusedRequests>, one: RefusedRequests) {
-    let Some(known) = sum.iter_mut().find(|known| known.reason == one.reason) else {
-        return sum.push(one);
+fn add_refused_requests(totals: &mut Vec<RefusedRequests>, requests: RefusedRequests) {
+    let Some(total) = totals
+        .iter_mut()
+        .find(|total| total.reason == requests.reason)
+    else {
+        return totals.push(requests);
     };
-    let count = known.count.saturating_add(one.count);
-    if one.last_at > known.last_at {
-        *known = one;
+    let count = total.count.saturating_add(requests.count);
+    if requests.last_at > total.last_at {
+        *total = requests;
     }
-    known.count = count;
+    total.count = count;
 }
 
 /// Returns a number that is higher the worse the state of an Ingestor's Secret is. A missing Secret is worse than
 /// one that the gateway may not read, because the unreadable one may be all right.
-const fn severity(secret: &SecretState) -> u8 {
+const fn secret_severity(secret: &SecretState) -> u8 {
     match secret {
         SecretState::Usable => 0,
         SecretState::Forbidden { .. } => 1,

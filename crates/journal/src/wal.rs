@@ -110,12 +110,12 @@ impl Wal {
     ) -> Result<Arc<Self>, OpenError> {
         options.validate()?;
         let disk = Arc::new(RealDisk::open(dir)?);
-        let fresh = (LogId(rand::random()), rand::random());
+        let new_identity = (LogId(rand::random()), rand::random());
         Self::start(Engine::new(
             Arc::<RealDisk>::clone(&disk) as Arc<dyn Disk>,
             options.clone(),
             Arc::clone(&clock),
-            recover::recover(disk.as_ref(), &options, clock.now(), fresh)?,
+            recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?,
         ))
     }
 
@@ -162,12 +162,12 @@ impl Wal {
     ) -> Result<Engine, OpenError> {
         options.validate()?;
         // The log's id is the seed's low half. The salt only has to follow from the seed.
-        let fresh = (
+        let new_identity = (
             LogId(u32::try_from(seed & u64::from(u32::MAX)).unwrap_or_default()),
             seed ^ 0x5eed_5eed_5eed_5eed,
         );
-        let found = recover::recover(disk.as_ref(), &options, clock.now(), fresh)?;
-        Ok(Engine::new(disk, options, clock, found))
+        let recovered = recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?;
+        Ok(Engine::new(disk, options, clock, recovered))
     }
 
     /// Writes and syncs everything that callers wait for, in one group commit. Returns false when nothing is left
@@ -204,13 +204,13 @@ impl Wal {
     /// Subscriptions that still exist find the journal closed.
     fn stop(&self) {
         let mut state = self.engine.state();
-        state.closing = true;
-        for subscriber in state.subscribers.all.values() {
+        state.is_closing = true;
+        for subscriber in state.subscribers.by_id.values() {
             subscriber.notify.notify_waiters();
         }
         // Dropping the senders tells those who wait for an end that none will come.
         state.waiters.clear();
-        self.engine.wake(&mut state);
+        self.engine.wake_committer(&mut state);
         drop(state);
         let committer = self
             .committer
@@ -250,11 +250,14 @@ impl Wal {
                     commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
-                Admission::After(commit) => {
+                Admission::RetryAfter(commit) => {
                     // Whether that commit failed or not, the next try sees what became of the key.
                     drop(commit.wait().await);
                 }
-                Admission::Known { slot, same } => {
+                Admission::KnownKey {
+                    slot,
+                    is_same_payload: same,
+                } => {
                     if let Some(earlier) = self
                         .read_earlier_delivery(slot.position, slot.location())
                         .await?
@@ -278,7 +281,7 @@ impl Wal {
         position: u64,
         location: format::EntryLocation,
     ) -> Result<Option<EarlierDelivery>, AppendError> {
-        let source = self.engine.state().source(location);
+        let source = self.engine.state().entry_source(location);
         let entry = read_off_thread(vec![source], self.engine.seed).await.pop();
         let record = RecordId {
             log: self.engine.log,
@@ -296,7 +299,7 @@ impl Wal {
                         .by_position(position)
                         .is_some_and(|key| key.location() == location);
                     if still {
-                        state.index.lose_key(position);
+                        state.index.forget_key(position);
                     }
                 }
                 Ok(earlier)
@@ -322,7 +325,7 @@ impl Wal {
             let mut state = self.engine.state();
             state.check_accepting()?;
             if state
-                .in_force(&ingestor)
+                .spec_in_force(&ingestor)
                 .is_some_and(|spec| spec.digest == digest)
             {
                 return Ok(digest);
@@ -357,7 +360,7 @@ impl Wal {
             if state
                 .index
                 .ingestor(number)
-                .is_none_or(|ingestor| ingestor.forgotten)
+                .is_none_or(|ingestor| ingestor.is_deleted)
             {
                 return Ok(());
             }

@@ -50,7 +50,7 @@ pub enum ConnectError {
 #[derive(Debug)]
 pub struct Remote {
     shared: Arc<Shared>,
-    ended: Arc<DropGuard>,
+    stop_guard: Arc<DropGuard>,
 }
 
 #[derive(Debug)]
@@ -60,8 +60,8 @@ struct Shared {
     /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
     gateway: Option<Arc<str>>,
     table: Mutex<Table>,
-    changes: watch::Sender<u64>,
-    reached: watch::Sender<bool>,
+    fact_changes: watch::Sender<u64>,
+    is_reachable: watch::Sender<bool>,
     /// Cancelled when this client and its subscriptions are dropped, or when the gateway has restarted with another
     /// journal, for example on a new disk. It ends the connection.
     stop: CancellationToken,
@@ -80,7 +80,7 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         .max_decoding_message_size(ANSWER)
         .max_encoding_message_size(MESSAGE);
     let mut watching = client.clone();
-    let first = async {
+    let snapshot = async {
         let mut updates = watching.watch(pb::WatchRequest {}).await?.into_inner();
         let mut table = Table::default();
         let mut gateway = None;
@@ -95,8 +95,8 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         };
         Ok((log, gateway, table, updates))
     };
-    let first = tokio::time::timeout(CALL_TIMEOUT, first).await;
-    let (log, gateway, table, updates) = first
+    let snapshot = tokio::time::timeout(CALL_TIMEOUT, snapshot).await;
+    let (log, gateway, table, updates) = snapshot
         .map_err(|_elapsed| ConnectError::Silent)?
         .map_err(ConnectError::Refused)?;
     let stop = tasks.token().child_token();
@@ -105,8 +105,8 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         log,
         gateway,
         table: Mutex::new(table),
-        changes: watch::Sender::new(0),
-        reached: watch::Sender::new(true),
+        fact_changes: watch::Sender::new(0),
+        is_reachable: watch::Sender::new(true),
         stop: stop.clone(),
         successor: OnceLock::new(),
         tasks: tasks.clone(),
@@ -119,12 +119,12 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
     });
     Ok(Arc::new(Remote {
         shared,
-        ended: Arc::new(stop.drop_guard()),
+        stop_guard: Arc::new(stop.drop_guard()),
     }))
 }
 
 /// Creates the error of a call that comes after this client has ended.
-fn stopped() -> SubscriptionError {
+fn stopped_error() -> SubscriptionError {
     SubscriptionError::Unreachable("the source is over".to_owned())
 }
 
@@ -144,14 +144,14 @@ fn unreachable(status: &Status) -> SubscriptionError {
 impl Shared {
     /// Receives the event counts and states of the gateway's Ingestors, and connects again after each break. Ends
     /// when the gateway has restarted with another journal, for example on a new disk.
-    async fn watch_states(&self, first: tonic::Streaming<pb::Standing>) {
-        let mut updates = Some(first);
+    async fn watch_states(&self, first_stream: tonic::Streaming<pb::Standing>) {
+        let mut updates = Some(first_stream);
         let mut backoff = Backoff::default();
         loop {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
-            let ended = match updates.take() {
+            let reason = match updates.take() {
                 Some(updates) => self.receive_states(updates, None).await,
-                None => match self.watch_again().await {
+                None => match self.reopen_watch().await {
                     Ok(updates) => {
                         backoff = Backoff::default();
                         self.receive_states(updates, Some(Table::default())).await
@@ -162,14 +162,14 @@ impl Shared {
             if self.stop.is_cancelled() {
                 return;
             }
-            if self.reached.send_replace(false) {
-                warn!(log = %self.log, status = %ended, "a gateway can't be reached; it is tried again");
+            if self.is_reachable.send_replace(false) {
+                warn!(log = %self.log, status = %reason, "a gateway can't be reached; it is tried again");
             }
             pause.await;
         }
     }
 
-    async fn watch_again(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
+    async fn reopen_watch(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
         let mut client = self.client.clone();
         let watching = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
         let watching = watching.map_err(|_elapsed| Status::deadline_exceeded("no answer"))??;
@@ -195,21 +195,21 @@ impl Shared {
                 return Status::unavailable("the gateway has another log");
             }
             let changes_facts = snapshot.is_some() || Table::changes_facts(&update);
-            let taken = match &mut snapshot {
+            let is_complete = match &mut snapshot {
                 Some(table) => table.apply(update),
                 None => self.table.lock().apply(update),
             };
-            match taken {
+            match is_complete {
                 Err(error) => return malformed(error),
                 Ok(false) => {}
                 Ok(true) => {
                     if let Some(table) = snapshot.take() {
                         self.table.lock().replace(table);
-                        self.reached.send_replace(true);
+                        self.is_reachable.send_replace(true);
                         info!(log = %self.log, "a gateway can be reached again");
                     }
                     if changes_facts {
-                        self.changes.send_modify(|count| *count += 1);
+                        self.fact_changes.send_modify(|count| *count += 1);
                     }
                 }
             }
@@ -226,7 +226,7 @@ impl Shared {
 
     fn ensure_running(&self) -> Result<(), SubscriptionError> {
         if self.stop.is_cancelled() {
-            return Err(stopped());
+            return Err(stopped_error());
         }
         Ok(())
     }
@@ -236,7 +236,7 @@ impl Remote {
     /// Returns a channel that always has the current answer to whether the gateway can be reached.
     #[must_use]
     pub fn reached(&self) -> watch::Receiver<bool> {
-        self.shared.reached.subscribe()
+        self.shared.is_reachable.subscribe()
     }
 
     /// Waits until the gateway has another journal, for example after a restart with a new disk, and returns the id
@@ -262,9 +262,12 @@ impl Queues for Remote {
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
         async move {
             self.shared.ensure_running()?;
-            let link =
-                RemoteSubscription::open(Arc::clone(&self.shared), Arc::clone(&self.ended), holder)
-                    .await?;
+            let link = RemoteSubscription::open(
+                Arc::clone(&self.shared),
+                Arc::clone(&self.stop_guard),
+                holder,
+            )
+            .await?;
             Ok(link as Arc<dyn Subscription>)
         }
         .boxed()
@@ -316,9 +319,9 @@ impl IngestorStates for Remote {
         facts.into_iter().collect()
     }
 
-    fn news(&self, heard: NewsCursor) -> News {
+    fn news(&self, since: NewsCursor) -> News {
         let mut table = self.shared.table.lock();
-        let (cursor, changed) = table.changes.since(heard.tallies);
+        let (cursor, changed) = table.changes.since(since.tallies);
         let tallies = changed.clone().map(|uid| {
             let tally = table.tallies.get(&uid).copied();
             (uid, tally)
@@ -338,7 +341,7 @@ impl IngestorStates for Remote {
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.shared.changes.subscribe()
+        self.shared.fact_changes.subscribe()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
@@ -364,11 +367,11 @@ impl Intake for Remote {
     fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let mut client = self.shared.client.clone();
         async move {
-            let all = batch.events.len();
+            let count_before = batch.events.len();
             batch
                 .events
                 .retain(|event| event.body.len() <= codec::MOST_BODY);
-            let left_out = u64::try_from(all - batch.events.len()).unwrap_or(u64::MAX);
+            let too_large = u64::try_from(count_before - batch.events.len()).unwrap_or(u64::MAX);
             let unreachable = |why: String| NotTaken::Unreachable(why);
             self.shared
                 .ensure_running()
@@ -377,9 +380,9 @@ impl Intake for Remote {
             let answer = tokio::time::timeout(CALL_TIMEOUT, client.append(messages)).await;
             let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
             match answer {
-                Ok(response) => codec::outcome(response.into_inner()).map(|taken| BatchCounts {
-                    too_large: taken.too_large.saturating_add(left_out),
-                    ..taken
+                Ok(response) => codec::outcome(response.into_inner()).map(|counts| BatchCounts {
+                    too_large: counts.too_large.saturating_add(too_large),
+                    ..counts
                 }),
                 Err(status) if status.code() == tonic::Code::Unimplemented => {
                     Err(NotTaken::Unsupported)

@@ -12,7 +12,7 @@ use base::{BUCKETS, Bucket, Epoch, Holder, IngestorUid, Letter, Position, SpecDi
 use coordination::names::{self, MOST};
 use journal::{Claim, End, Ended, Fenced, FetchLimit, Items, SubscriptionError};
 
-use super::{FETCH_BYTES, FETCH_RECORDS, PIECE, pb};
+use super::{FETCH_BYTES, FETCH_RECORDS, PIECE_BYTES, pb};
 
 pub use batch::{Incoming, MOST_BODY, batch, from_batch, from_outcome, outcome};
 pub use event::{from_record, record};
@@ -38,8 +38,8 @@ pub fn ingestor(text: String) -> Result<IngestorUid, Malformed> {
 
 /// Parses the name of a Pod; `None` for text that can't be one.
 pub fn pod(text: &str) -> Option<Arc<str>> {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    let is_name = (1..=253).contains(&text.len()) && text.bytes().all(plain);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    let is_name = (1..=253).contains(&text.len()) && text.bytes().all(is_allowed);
     is_name.then(|| text.into())
 }
 
@@ -97,13 +97,13 @@ pub fn claims(claims: Vec<pb::Claim>) -> Result<Vec<Claim>, Malformed> {
     if claims.len() > usize::from(BUCKETS) {
         return Err(Malformed("more claims than there are buckets"));
     }
-    let read = |claim: pb::Claim| {
+    let parse = |claim: pb::Claim| {
         Ok(Claim {
             bucket: bucket(claim.bucket)?,
             epoch: claim.epoch.map(epoch).transpose()?,
         })
     };
-    claims.into_iter().map(read).collect()
+    claims.into_iter().map(parse).collect()
 }
 
 #[must_use]
@@ -213,11 +213,11 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
 /// error texts are cut to equal lengths, but the reasons stay complete.
 #[must_use]
 pub fn from_ended(ended: Ended) -> pb::Ended {
-    let share = PIECE / ended.letters.len().max(1);
+    let max_message = PIECE_BYTES / ended.letters.len().max(1);
     let letter = |letter: Letter| pb::Letter {
         index: letter.index,
         reason: letter.reason.as_ref().to_owned(),
-        message: truncated(letter.message, share),
+        message: truncated(letter.message, max_message),
     };
     pb::Ended {
         position: ended.position.0,
@@ -228,8 +228,8 @@ pub fn from_ended(ended: Ended) -> pb::Ended {
     }
 }
 
-fn truncated(mut text: String, longest: usize) -> String {
-    text.truncate(text.floor_char_boundary(longest));
+fn truncated(mut text: String, max_bytes: usize) -> String {
+    text.truncate(text.floor_char_boundary(max_bytes));
     text
 }
 
@@ -241,9 +241,9 @@ fn truncated(mut text: String, longest: usize) -> String {
 pub fn from_error(error: SubscriptionError) -> Option<pb::failed::Why> {
     match error {
         SubscriptionError::Fenced(fenced) => Some(pb::failed::Why::Fenced(from_fenced(&fenced))),
-        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(truncated(why, PIECE))),
+        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(truncated(why, PIECE_BYTES))),
         SubscriptionError::Unreachable(why) => {
-            Some(pb::failed::Why::Unreachable(truncated(why, PIECE)))
+            Some(pb::failed::Why::Unreachable(truncated(why, PIECE_BYTES)))
         }
         SubscriptionError::Closing => None,
     }
@@ -251,7 +251,7 @@ pub fn from_error(error: SubscriptionError) -> Option<pb::failed::Why> {
 
 pub fn error(why: Option<pb::failed::Why>) -> Result<SubscriptionError, Malformed> {
     match why {
-        Some(pb::failed::Why::Fenced(held)) => Ok(fenced(held)?.into()),
+        Some(pb::failed::Why::Fenced(owner)) => Ok(fenced(owner)?.into()),
         Some(pb::failed::Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
         Some(pb::failed::Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
         None => Err(Malformed("a failure says why")),

@@ -32,7 +32,7 @@ use proto::journal as pb;
 use journal::Source;
 
 /// Maximum size of a message from a core to a gateway, in bytes. Each connection can make the gateway hold one such
-/// message in memory before the request counts towards the limit `CALLS`.
+/// message in memory before the request counts towards the limit `MAX_CALLS`.
 pub const MESSAGE: usize = 1024 * 1024;
 
 /// Maximum size of a message from a gateway to a core, in bytes. The largest content is a decision spec, the text
@@ -41,20 +41,20 @@ pub const ANSWER: usize = 2 * 1024 * 1024;
 
 /// Maximum size of a decision spec (the text of an Ingestor's rules for its events) that a gateway sends to a core,
 /// in bytes. It is above the 1.5 MiB that the API server stores.
-const SPEC: usize = 1792 * 1024;
+const MAX_SPEC: usize = 1792 * 1024;
 
 /// Size in bytes of the pieces into which large answers are split. The overhead of a message is small compared with
 /// it, and other answers need not wait long.
-const PIECE: usize = 256 * 1024;
+const PIECE_BYTES: usize = 256 * 1024;
 
 /// Maximum number of requests for events that one core has in progress at a gateway. This is enough to keep the
 /// connection busy, and it limits the memory: each answer holds 4 MiB of events, or 32 MiB if a single event is
 /// that large.
-const FETCHES: usize = 8;
+const MAX_FETCHES: usize = 8;
 
 /// Maximum number of requests that one core has in progress at a gateway. A core works on about a hundred Ingestors
 /// at a time, and the gateway stores the results for all of them by one disk write.
-const CALLS: usize = 128;
+const MAX_CALLS: usize = 128;
 
 /// Maximum size of all event bodies in one answer to a core, in bytes. A core that asks for more gets only this
 /// much.
@@ -65,4 +65,4 @@ const FETCH_RECORDS: u32 = 4_096;
 
 /// Maximum size of an event's body that cores and gateways exchange, in bytes. It is above the limit of the
 /// journal.
-const BODY: usize = 32 * 1024 * 1024;
+const MAX_BODY: usize = 32 * 1024 * 1024;

@@ -95,7 +95,7 @@ pub fn follow(
     network: Arc<dyn Network>,
     tasks: &Tasks,
 ) -> mpsc::Receiver<JournalChange> {
-    let (changes, taken) = mpsc::channel(CHANGE_QUEUE_LENGTH);
+    let (changes, receiver) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let resolver = Resolver {
         entries,
@@ -104,28 +104,28 @@ pub fn follow(
         changes,
         addresses: ResolvedAddresses::default(),
         roster: Roster::default(),
-        failing: BTreeSet::new(),
+        failing_entries: BTreeSet::new(),
         gateways: BTreeMap::new(),
         pending: FuturesUnordered::new(),
     };
     tasks.spawn("gateways", async move {
         stop.run_until_cancelled(resolver.run()).await;
     });
-    taken
+    receiver
 }
 
 /// Connection to a gateway, if there is one. Cancelling `left` ends the attempts to connect, because the address is
 /// no longer a gateway's.
 struct Gateway {
-    left: CancellationToken,
+    removed: CancellationToken,
     source: Option<Arc<Remote>>,
 }
 
 enum Outcome {
-    Met(Arc<Remote>),
+    Connected(Arc<Remote>),
     /// The gateway has restarted with another journal, the successor of the one that this client reads.
-    Succeeded,
-    Left,
+    JournalReplaced,
+    AddressRemoved,
 }
 
 struct Resolver {
@@ -136,7 +136,7 @@ struct Resolver {
     addresses: ResolvedAddresses,
     roster: Roster,
     /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
-    failing: BTreeSet<String>,
+    failing_entries: BTreeSet<String>,
     gateways: BTreeMap<SocketAddr, Gateway>,
     pending: FuturesUnordered<BoxFuture<'static, (SocketAddr, Outcome)>>,
 }
@@ -160,18 +160,18 @@ impl Resolver {
     async fn resolve_addresses(&mut self) {
         let network = &self.network;
         let lookups = self.entries.iter().map(|entry| async move {
-            let looked = tokio::time::timeout(LOOKUP_TIMEOUT, network.look_up(entry)).await;
-            looked.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
+            let result = tokio::time::timeout(LOOKUP_TIMEOUT, network.look_up(entry)).await;
+            result.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
         });
-        let looked = join_all(lookups).await;
-        let answers = self.entries.iter().zip(looked).map(|(entry, looked)| {
-            match looked {
+        let result = join_all(lookups).await;
+        let answers = self.entries.iter().zip(result).map(|(entry, result)| {
+            match result {
                 Ok(addresses) => {
-                    self.failing.remove(entry);
+                    self.failing_entries.remove(entry);
                     Some(addresses)
                 }
                 Err(error) => {
-                    if self.failing.insert(entry.clone()) {
+                    if self.failing_entries.insert(entry.clone()) {
                         warn!(%entry, %error, "a gateway's name can't be looked up; what it stood for stays");
                     }
                     None
@@ -180,19 +180,19 @@ impl Resolver {
         });
         let answers = answers.collect();
         let diff = self.addresses.update(answers);
-        for address in diff.left {
+        for address in diff.removed {
             info!(%address, "a gateway's address is gone");
             if let Some(gateway) = self.gateways.remove(&address) {
-                gateway.left.cancel();
+                gateway.removed.cancel();
             }
             let steps = self.roster.remove_address(address);
             self.publish(steps).await;
         }
-        for address in diff.appeared {
+        for address in diff.added {
             info!(%address, "a gateway's address appeared");
-            let left = CancellationToken::new();
+            let removed = CancellationToken::new();
             let source = None;
-            self.gateways.insert(address, Gateway { left, source });
+            self.gateways.insert(address, Gateway { removed, source });
             self.start_connecting(address);
         }
         let gateways = &self.gateways;
@@ -210,10 +210,10 @@ impl Resolver {
         let Some(gateway) = self.gateways.get(&address) else {
             return;
         };
-        let left = gateway.left.clone();
+        let removed = gateway.removed.clone();
         let channel = self.network.channel(address);
         let tasks = self.tasks.clone();
-        let reaching = async move {
+        let connecting = async move {
             let mut is_logged = false;
             loop {
                 match client::connect(channel.clone(), &tasks).await {
@@ -227,13 +227,13 @@ impl Resolver {
                 tokio::time::sleep(RECONNECT_DELAY).await;
             }
         };
-        let reached = async move {
+        let outcome = async move {
             tokio::select! {
-                () = left.cancelled() => (address, Outcome::Left),
-                source = reaching => (address, Outcome::Met(source)),
+                () = removed.cancelled() => (address, Outcome::AddressRemoved),
+                source = connecting => (address, Outcome::Connected(source)),
             }
         };
-        self.pending.push(reached.boxed());
+        self.pending.push(outcome.boxed());
     }
 
     async fn handle_outcome(&mut self, address: SocketAddr, outcome: Outcome) {
@@ -242,23 +242,23 @@ impl Resolver {
         };
         match outcome {
             // The address left and appeared again meanwhile; the newer attempt goes on.
-            Outcome::Left => {}
-            Outcome::Met(source) => {
+            Outcome::AddressRemoved => {}
+            Outcome::Connected(source) => {
                 let log = source.log();
                 info!(%address, %log, "a gateway is reached");
                 gateway.source = Some(Arc::clone(&source));
-                let left = gateway.left.clone();
+                let removed = gateway.removed.clone();
                 let watching = async move {
                     tokio::select! {
-                        () = left.cancelled() => (address, Outcome::Left),
-                        _ = source.succeeded() => (address, Outcome::Succeeded),
+                        () = removed.cancelled() => (address, Outcome::AddressRemoved),
+                        _ = source.succeeded() => (address, Outcome::JournalReplaced),
                     }
                 };
                 self.pending.push(watching.boxed());
                 let step = self.roster.add_address(address, log);
                 self.publish(step.into_iter().collect()).await;
             }
-            Outcome::Succeeded => {
+            Outcome::JournalReplaced => {
                 gateway.source = None;
                 let steps = self.roster.remove_address(address);
                 self.publish(steps).await;

@@ -1,7 +1,7 @@
 //! Serves a gateway's journal to the cores of the fleet.
 //!
-//! Whatever a core sends, the gateway holds no more for it than one decoded message, `CALLS` calls,
-//! the records of `FETCHES` fetches, and the few messages that wait to be sent. A core that takes
+//! Whatever a core sends, the gateway holds no more for it than one decoded message, `MAX_CALLS` calls,
+//! the records of `MAX_FETCHES` fetches, and the few messages that wait to be sent. A core that takes
 //! nothing for half a minute is disconnected.
 
 mod append;
@@ -51,11 +51,11 @@ struct Shared {
     map: Arc<dyn MapView>,
     state_feed: StateFeed,
     sessions: Sessions,
-    watchers: Arc<tokio::sync::Semaphore>,
+    watcher_permits: Arc<tokio::sync::Semaphore>,
     /// Limits how many events from sources inside the cluster the cores may store in the journal.
     limit: Arc<dyn SourceLimit>,
     /// Limits how many batches of events from cores are stored at once.
-    batches: tokio::sync::Semaphore,
+    batch_permits: tokio::sync::Semaphore,
     metrics: Metrics,
     tasks: Tasks,
 }
@@ -94,8 +94,8 @@ pub fn service_within(
             map,
             limit,
             sessions: Sessions::default(),
-            watchers: Arc::new(tokio::sync::Semaphore::new(MAX_WATCHERS)),
-            batches: tokio::sync::Semaphore::new(append::MAX_BATCHES),
+            watcher_permits: Arc::new(tokio::sync::Semaphore::new(MAX_WATCHERS)),
+            batch_permits: tokio::sync::Semaphore::new(append::MAX_BATCHES),
             metrics,
             tasks: tasks.clone(),
         }),
@@ -136,22 +136,22 @@ impl pb::journal_server::Journal for Served {
         request: Request<Streaming<pb::Ask>>,
     ) -> Result<Response<Self::FollowStream>, Status> {
         let peer = peer_identity(&request)?;
-        let asks = request.into_inner();
+        let requests = request.into_inner();
         let (sender, messages) = mpsc::channel(SEND_QUEUE_LENGTH);
         let shared = Arc::clone(&self.shared);
         let stop = self.shared.tasks.token();
         self.shared
             .tasks
             .spawn_contained("journal subscription", async move {
-                let out = Outbox::new(sender);
-                let ended = tokio::select! {
+                let outbox = Outbox::new(sender);
+                let result = tokio::select! {
                     () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
-                    () = out.closed() => Ok(()),
-                    ended = session::run(&shared, &peer, asks, &out) => ended,
+                    () = outbox.closed() => Ok(()),
+                    result = session::run(&shared, &peer, requests, &outbox) => result,
                 };
-                if let Err(status) = ended {
+                if let Err(status) = result {
                     debug!(%peer, %status, "a subscription ends");
-                    out.end(status);
+                    outbox.end(status);
                 }
             });
         Ok(Response::new(into_stream(messages)))
@@ -162,7 +162,7 @@ impl pb::journal_server::Journal for Served {
         request: Request<pb::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         peer_identity(&request)?;
-        let permit = Arc::clone(&self.shared.watchers).try_acquire_owned();
+        let permit = Arc::clone(&self.shared.watcher_permits).try_acquire_owned();
         let permit = permit.map_err(|_full| Status::resource_exhausted("too many watch"))?;
         let (sender, messages) = mpsc::channel(1);
         let shared = Arc::clone(&self.shared);
@@ -171,13 +171,13 @@ impl pb::journal_server::Journal for Served {
             .tasks
             .spawn_contained("journal watch", async move {
                 let _permit = permit;
-                let out = Outbox::new(sender);
+                let outbox = Outbox::new(sender);
                 tokio::select! {
                     () = stop.cancelled() => {}
-                    () = out.closed() => {}
-                    ended = shared.state_feed.send_updates(&out) => {
-                        if let Err(status) = ended {
-                            out.end(status);
+                    () = outbox.closed() => {}
+                    result = shared.state_feed.send_updates(&outbox) => {
+                        if let Err(status) = result {
+                            outbox.end(status);
                         }
                     }
                 }
@@ -212,8 +212,8 @@ impl pb::journal_server::Journal for Served {
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<pb::AppendResponse>, Status> {
         let peer = peer_identity(&request)?;
-        let taken = append::run(&self.shared, &peer, request.into_inner()).await?;
-        Ok(Response::new(taken))
+        let response = append::run(&self.shared, &peer, request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
     async fn report_stored(
@@ -252,8 +252,8 @@ impl Shared {
     fn check_holder(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
         let pod = holder.0.split('#').next().unwrap_or_default();
         match &peer.pod {
-            Some(of_certificate) if **of_certificate != *pod => {
-                let why = format!("the certificate is of pod {of_certificate}, not of {pod}");
+            Some(certified_pod) if **certified_pod != *pod => {
+                let why = format!("the certificate is of pod {certified_pod}, not of {pod}");
                 self.metrics.refuse(peer, RefusalReason::Holder, &why);
                 Err(Status::permission_denied(why))
             }

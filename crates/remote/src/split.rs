@@ -3,7 +3,7 @@
 
 use prost::Message as _;
 
-use super::{PIECE, codec, pb};
+use super::{PIECE_BYTES, codec, pb};
 use base::IngestorUid;
 use journal::{Ended, Fetched};
 
@@ -12,15 +12,15 @@ pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> 
     let mut pieces = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);
     for record in fetched.records {
-        let (head, mut rest) = codec::from_record(record, PIECE);
+        let (head, mut body_rest) = codec::from_record(record, PIECE_BYTES);
         size += head.encoded_len();
         batch.push(head);
-        if size >= PIECE {
+        if size >= PIECE_BYTES {
             pieces.push(records_message(call, std::mem::take(&mut batch)));
             size = 0;
         }
-        while !rest.is_empty() {
-            let body = rest.split_to(rest.len().min(PIECE));
+        while !body_rest.is_empty() {
+            let body = body_rest.split_to(body_rest.len().min(PIECE_BYTES));
             pieces.push(pb::tell::What::Part(pb::Part {
                 call,
                 body,
@@ -66,24 +66,24 @@ pub(super) fn split_uids(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
     )
 }
 
-/// Cuts elements into lists of at most [`PIECE`] bytes; an element that is larger gets
+/// Cuts elements into lists of at most [`PIECE_BYTES`] bytes; an element that is larger gets
 /// a list of its own.
 pub(super) fn split_by_size<T>(
-    all: impl Iterator<Item = T>,
+    elements: impl Iterator<Item = T>,
     size: impl Fn(&T) -> usize,
 ) -> Vec<Vec<T>> {
     // The bytes of an element's tag and length in the encoded message.
     const OVERHEAD: usize = 8;
     let mut lists = Vec::new();
     let (mut list, mut total) = (Vec::new(), 0);
-    for one in all {
-        let size = size(&one) + OVERHEAD;
-        if total + size > PIECE && !list.is_empty() {
+    for element in elements {
+        let size = size(&element) + OVERHEAD;
+        if total + size > PIECE_BYTES && !list.is_empty() {
             lists.push(std::mem::take(&mut list));
             total = 0;
         }
         total += size;
-        list.push(one);
+        list.push(element);
     }
     if !list.is_empty() {
         lists.push(list);

@@ -50,16 +50,16 @@ impl MapView for NoMap {
 /// or the map is older than `epoch`, the version that assigned the bucket to `holder`.
 #[must_use]
 pub fn refusal(
-    named: Option<Named>,
+    owner: Option<Named>,
     holder: &Holder,
     bucket: Bucket,
     epoch: Epoch,
 ) -> Option<Fenced> {
-    let named = named?;
-    (named.version >= epoch.0 && named.holder != *holder).then_some(Fenced {
+    let owner = owner?;
+    (owner.version >= epoch.0 && owner.holder != *holder).then_some(Fenced {
         bucket,
-        epoch: named.epoch,
-        holder: named.holder,
+        epoch: owner.epoch,
+        holder: owner.holder,
     })
 }
 

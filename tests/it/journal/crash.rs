@@ -48,10 +48,10 @@ enum Operation {
     /// Sends an event with the idempotency key of an earlier event, whose number is the first value here. The
     /// second value says whether the payload is the same too. If it is, the journal must recognize a repeated
     /// delivery; if not, it must refuse the event.
-    Again(usize, bool),
+    Redeliver(usize, bool),
     Commit(Vec<usize>),
     Replay(usize, LetterId),
-    Nothing,
+    PutSpec,
 }
 
 enum Answer {
@@ -62,7 +62,7 @@ enum Answer {
 }
 
 impl Answer {
-    fn is_good(&self) -> bool {
+    fn is_ok(&self) -> bool {
         match self {
             Self::Append(result) => result.is_ok(),
             Self::Commit(result) => result.is_ok(),
@@ -73,14 +73,14 @@ impl Answer {
 }
 
 struct History {
-    choices: Seeded,
+    random: Seeded,
     disk: SimDisk,
     clock: ManualClock,
     options: Options,
     model: Model,
     wal: Option<Arc<Wal>>,
     subscription: Option<Arc<dyn Subscription>>,
-    asked: Vec<PendingCall>,
+    pending: Vec<PendingCall>,
     seed: u64,
 }
 
@@ -110,25 +110,25 @@ fn poll<T>(future: &mut BoxFuture<'static, T>) -> Option<T> {
 
 impl History {
     fn new(seed: u64, mutant: Option<Mutant>) -> Self {
-        let mut choices = Seeded::new(seed);
+        let mut random = Seeded::new(seed);
         let options = Options {
-            segment_bytes: 4096 << choices.below(3),
+            segment_bytes: 4096 << random.below(3),
             total_bytes: 1 << 20,
             share_bytes: 1 << 20,
             letter_bytes: 1 << 19,
-            cache_bytes: if choices.chance(50) { 0 } else { 8192 },
+            cache_bytes: if random.chance(50) { 0 } else { 8192 },
             mutant,
             ..Options::default()
         };
         Self {
-            disk: SimDisk::new(choices.bits()),
+            disk: SimDisk::new(random.bits()),
             clock: ManualClock::at(Millis(1_790_000_000_000)),
-            choices,
+            random,
             options,
             model: Model::default(),
             wal: None,
             subscription: None,
-            asked: Vec::new(),
+            pending: Vec::new(),
             seed,
         }
     }
@@ -139,36 +139,36 @@ impl History {
 
     fn run(&mut self) {
         for life in 0..4 {
-            self.model.life = life;
+            self.model.run = life;
             if !self.open() {
                 continue;
             }
             let faults = Faults {
-                crash_after: Some(self.choices.below(120)),
+                crash_after: Some(self.random.below(120)),
                 // With 50, a failed sync is often followed by a segment that can't be begun either.
-                sync: match self.choices.below(100) {
+                sync: match self.random.below(100) {
                     0..10 => 50,
                     10..40 => 10,
                     _ => 0,
                 },
-                write: if self.choices.chance(20) { 5 } else { 0 },
-                create: if self.choices.chance(10) { 20 } else { 0 },
+                write: if self.random.chance(20) { 5 } else { 0 },
+                create: if self.random.chance(10) { 20 } else { 0 },
                 ..Faults::default()
             };
             self.disk.set_faults(faults);
             for _ in 0..150 {
-                self.act();
+                self.random_step();
                 if self.disk.is_down() {
                     break;
                 }
             }
-            if self.choices.chance(30) {
+            if self.random.chance(30) {
                 self.kill();
             } else {
                 self.power_cut();
             }
         }
-        self.model.life += 1;
+        self.model.run += 1;
         assert!((0..50).any(|_| self.open()), "it opens in the end");
     }
 
@@ -186,7 +186,7 @@ impl History {
         };
         self.disk.set_faults(faults);
         self.subscription = None;
-        self.asked.clear();
+        self.pending.clear();
         self.wal = None;
         self.disk.set_faults(Faults::default());
     }
@@ -195,9 +195,9 @@ impl History {
     /// crash interrupted the opening, which must then be tried again.
     fn open(&mut self) -> bool {
         // Some crashes come while a log is read.
-        if self.choices.chance(20) {
+        if self.random.chance(20) {
             let faults = Faults {
-                crash_after: Some(self.choices.below(12)),
+                crash_after: Some(self.random.below(12)),
                 ..Faults::default()
             };
             self.disk.set_faults(faults);
@@ -224,7 +224,7 @@ impl History {
                 wal.put_spec(&uid(ingestor), spec_text(ingestor).into())
                     .await
             };
-            self.finish(put.boxed()).expect("a spec is put");
+            self.drive(put.boxed()).expect("a spec is put");
         }
         self.subscribe();
         for ingestor in 0..INGESTORS {
@@ -234,7 +234,7 @@ impl History {
     }
 
     /// Lets the journal work step by step until the future has a result.
-    fn finish<T>(&mut self, mut future: BoxFuture<'static, T>) -> T {
+    fn drive<T>(&mut self, mut future: BoxFuture<'static, T>) -> T {
         for _ in 0..100 {
             if let Some(value) = poll(&mut future) {
                 return value;
@@ -250,7 +250,7 @@ impl History {
         let claims = subscriber::claims(buckets);
         let wal = self.wal();
         let subscribe = async move { subscriber::subscribe(wal.as_ref(), "core#1", claims).await };
-        let subscription = self.finish(subscribe.boxed());
+        let subscription = self.drive(subscribe.boxed());
         if let Ok(subscription) = subscription {
             let epoch = subscription.epoch(Bucket::of(&uid(0))).unwrap().0;
             assert!(epoch > self.model.epoch, "an epoch came twice");
@@ -258,7 +258,7 @@ impl History {
             if let Some(old) = self.subscription.replace(subscription) {
                 let late = ended(0, Position(1));
                 let fenced = async move { old.commit(&uid(0), vec![late]).await };
-                let fenced = self.finish(fenced.boxed());
+                let fenced = self.drive(fenced.boxed());
                 assert_matches!(fenced, Err(SubscriptionError::Fenced(_)));
             }
         }
@@ -280,7 +280,7 @@ impl History {
                 }
             }
         };
-        self.finish(all.boxed())
+        self.drive(all.boxed())
     }
 
     /// Checks that the journal has the events and counters of an Ingestor that the test's model of the journal
@@ -288,11 +288,12 @@ impl History {
     /// mark as processed without getting an answer: the journal has then done so.
     fn compare(&mut self, ingestor: usize, settled: bool) {
         let records = self.fetch(ingestor).expect("a disk without faults");
-        self.model.served(ingestor, INGESTORS, &records, settled);
+        self.model
+            .check_served(ingestor, INGESTORS, &records, settled);
         for record in &records {
             let subscription = Arc::clone(self.subscription.as_ref().unwrap());
             let digest = record.event.spec;
-            let spec = self.finish(async move { subscription.spec(digest).await }.boxed());
+            let spec = self.drive(async move { subscription.spec(digest).await }.boxed());
             assert_eq!(
                 spec.unwrap().as_deref(),
                 Some(spec_text(ingestor).as_str()),
@@ -330,11 +331,11 @@ impl History {
             let (Fate::Stored(id), true) = (sent.fate, sent.event.key.is_some()) else {
                 continue;
             };
-            if !self.choices.chance(20) {
+            if !self.random.chance(20) {
                 continue;
             }
             let wal = self.wal();
-            let again = self.finish(async move { wal.append(sent.event).await }.boxed());
+            let again = self.drive(async move { wal.append(sent.event).await }.boxed());
             assert!(
                 matches!(&again, Ok(Appended::Replayed(seen)) if seen.record == id),
                 "event {n}: {again:?}"
@@ -344,7 +345,7 @@ impl History {
 
     fn compare_letters(&mut self, ingestor: usize) {
         let wal = self.wal();
-        let all = self.finish(async move { wal.letters(None, 10_000).await }.boxed());
+        let all = self.drive(async move { wal.letters(None, 10_000).await }.boxed());
         let letters: BTreeMap<RecordId, _> = all
             .into_iter()
             .map(|letter| (letter.id.record, letter))
@@ -354,12 +355,12 @@ impl History {
             let Fate::Stored(id) = sent.fate else {
                 continue;
             };
-            let expected = sent.ended && end_of(n) == End::DeadLettered;
+            let expected = sent.is_committed && end_of(n) == End::DeadLettered;
             let letter = letters.get(&id);
             assert_eq!(letter.is_some(), expected, "the dead letter of event {n}");
             if let Some(letter) = letter {
                 let (wal, id) = (self.wal(), letter.id);
-                let whole = self.finish(async move { wal.letter(id).await }.boxed());
+                let whole = self.drive(async move { wal.letter(id).await }.boxed());
                 let whole = whole.expect("a letter that is listed can be read");
                 assert_eq!(whole.event, sent.event);
                 assert_eq!(whole.summary(), *letter);
@@ -372,17 +373,17 @@ impl History {
         }
     }
 
-    fn act(&mut self) {
-        match self.choices.below(20) {
+    fn random_step(&mut self) {
+        match self.random.below(20) {
             0..=7 => self.append(),
-            8 => self.again(),
+            8 => self.redeliver(),
             9..=12 => self.commit(),
             13 => self.replay(),
-            14 if self.choices.chance(30) => self.subscribe(),
+            14 if self.random.chance(30) => self.subscribe(),
             15 => self
                 .clock
-                .advance(Duration::from_millis(self.choices.below(2000))),
-            16 if self.choices.chance(20) => self.put_spec_again(),
+                .advance(Duration::from_millis(self.random.below(2000))),
+            16 if self.random.chance(20) => self.put_spec_again(),
             _ => {
                 self.wal().step();
                 self.collect_answers();
@@ -392,17 +393,17 @@ impl History {
 
     fn event(&mut self, n: usize) -> Event {
         let ingestor = n % INGESTORS;
-        let size = if self.choices.chance(5) {
+        let size = if self.random.chance(5) {
             3000
         } else {
-            self.choices.index(400)
+            self.random.index(400)
         };
         let body = vec![u8::try_from(n % 251).unwrap(); size];
         let spec = SpecDigest::of(&spec_text(ingestor));
         Event {
             event_id: format!("event-{n}").into(),
             key: self
-                .choices
+                .random
                 .chance(60)
                 .then(|| delivery_key(format!("key {n}"))),
             headers: vec![("x".into(), n.to_string().into())],
@@ -410,28 +411,28 @@ impl History {
         }
     }
 
-    fn ask(&mut self, operation: Operation, answer: BoxFuture<'static, Answer>) {
-        let mut asked = PendingCall { answer, operation };
+    fn start_call(&mut self, operation: Operation, answer: BoxFuture<'static, Answer>) {
+        let mut call = PendingCall { answer, operation };
         // The first poll stages the call, unless that is answered at once.
-        match poll(&mut asked.answer) {
-            Some(answer) => self.answered(asked.operation, answer),
-            None => self.asked.push(asked),
+        match poll(&mut call.answer) {
+            Some(answer) => self.record_answer(call.operation, answer),
+            None => self.pending.push(call),
         }
     }
 
     fn append(&mut self) {
         let n = self.model.sent.len();
         let event = self.event(n);
-        assert_eq!(self.model.send(event.clone()), n);
+        assert_eq!(self.model.record_sent(event.clone()), n);
         let wal = self.wal();
-        self.ask(
+        self.start_call(
             Operation::Append(n),
             async move { Answer::Append(wal.append(event).await) }.boxed(),
         );
     }
 
-    fn again(&mut self) {
-        let n = self.choices.index(self.model.sent.len());
+    fn redeliver(&mut self) {
+        let n = self.random.index(self.model.sent.len());
         let Some(sent) = self
             .model
             .sent
@@ -444,13 +445,13 @@ impl History {
             return;
         }
         let mut event = sent.event.clone();
-        let same = self.choices.chance(70);
+        let same = self.random.chance(70);
         if !same {
             event.payload = PayloadDigest([9; 32]);
         }
         let wal = self.wal();
-        self.ask(
-            Operation::Again(n, same),
+        self.start_call(
+            Operation::Redeliver(n, same),
             async move { Answer::Append(wal.append(event).await) }.boxed(),
         );
     }
@@ -462,38 +463,38 @@ impl History {
             drop(wal.put_spec(&uid(0), spec_text(0).into()).await);
             Answer::Spec
         };
-        self.ask(Operation::Nothing, put.boxed());
+        self.start_call(Operation::PutSpec, put.boxed());
     }
 
     fn commit(&mut self) {
-        let ingestor = self.choices.index(INGESTORS);
+        let ingestor = self.random.index(INGESTORS);
         let Some(subscription) = self.subscription.clone() else {
             return;
         };
         let queue = subscription.clone();
         let fetched =
-            self.finish(async move { queue.fetch(&uid(ingestor), None, limit()).await }.boxed());
+            self.drive(async move { queue.fetch(&uid(ingestor), None, limit()).await }.boxed());
         let Ok(fetched) = fetched else { return };
         let mut chosen = Vec::new();
         let mut ends = Vec::new();
         for record in fetched.records {
             let n = number_of(&record);
             assert_eq!(record.event, self.model.sent[n].event, "event {n}");
-            self.model.served_early(n, record.id);
-            if self.choices.chance(70) {
-                self.model.sent[n].tried = true;
+            self.model.record_stored(n, record.id);
+            if self.random.chance(70) {
+                self.model.sent[n].is_commit_tried = true;
                 chosen.push(n);
                 ends.push(ended(n, record.id.position));
             }
         }
         let commit = async move { Answer::Commit(subscription.commit(&uid(ingestor), ends).await) };
-        self.ask(Operation::Commit(chosen), commit.boxed());
+        self.start_call(Operation::Commit(chosen), commit.boxed());
     }
 
     fn replay(&mut self) {
         let wal = self.wal();
-        let letters = self.finish(async move { wal.letters(None, 100).await }.boxed());
-        let Some(letter) = letters.get(self.choices.index(letters.len())) else {
+        let letters = self.drive(async move { wal.letters(None, 100).await }.boxed());
+        let Some(letter) = letters.get(self.random.index(letters.len())) else {
             return;
         };
         // An event's number determines its Ingestor, so the letter must belong to the same one.
@@ -502,7 +503,7 @@ impl History {
             return;
         }
         let (wal, id) = (self.wal(), letter.id);
-        let letter = self.finish(async move { wal.letter(id).await }.boxed());
+        let letter = self.drive(async move { wal.letter(id).await }.boxed());
         // Reading the letter fails if the disk does.
         let Some(letter) = letter else { return };
         let event = Event {
@@ -511,9 +512,9 @@ impl History {
             key: None,
             ..letter.event
         };
-        self.model.send(event.clone());
+        self.model.record_sent(event.clone());
         let wal = self.wal();
-        self.ask(
+        self.start_call(
             Operation::Replay(n, id),
             async move { Answer::Replay(wal.replay(event, false).await) }.boxed(),
         );
@@ -522,29 +523,29 @@ impl History {
     /// Takes the answers that the journal has given to earlier calls, and notes them in the test's model of the
     /// journal. Successes are noted first, because they may belong to older calls than the failures.
     fn collect_answers(&mut self) {
-        let (mut good, mut bad) = (Vec::new(), Vec::new());
-        for mut asked in std::mem::take(&mut self.asked) {
-            match poll(&mut asked.answer) {
-                Some(answer) if answer.is_good() => good.push((asked.operation, answer)),
-                Some(answer) => bad.push((asked.operation, answer)),
-                None => self.asked.push(asked),
+        let (mut successes, mut failures) = (Vec::new(), Vec::new());
+        for mut call in std::mem::take(&mut self.pending) {
+            match poll(&mut call.answer) {
+                Some(answer) if answer.is_ok() => successes.push((call.operation, answer)),
+                Some(answer) => failures.push((call.operation, answer)),
+                None => self.pending.push(call),
             }
         }
-        for (operation, answer) in good.into_iter().chain(bad) {
-            self.answered(operation, answer);
+        for (operation, answer) in successes.into_iter().chain(failures) {
+            self.record_answer(operation, answer);
         }
     }
 
-    fn answered(&mut self, operation: Operation, answer: Answer) {
+    fn record_answer(&mut self, operation: Operation, answer: Answer) {
         match (operation, answer) {
             (Operation::Append(n), Answer::Append(Ok(Appended::Accepted(id))))
             | (Operation::Replay(n, _), Answer::Replay(Ok(id)))
                 if matches!(self.model.sent[n].event.origin, Origin::Request) =>
             {
-                self.model.acknowledged(n, id);
+                self.model.record_acknowledged(n, id);
             }
             (Operation::Replay(n, letter), Answer::Replay(Ok(id))) => {
-                self.model.acknowledged(n, id);
+                self.model.record_acknowledged(n, id);
                 self.model.replayed.push(letter);
             }
             (
@@ -560,7 +561,7 @@ impl History {
             (Operation::Replay(n, _), Answer::Replay(Err(AppendError::AlreadyReplayed))) => {
                 self.model.sent[n].fate = Fate::Dead;
             }
-            (Operation::Again(n, same), Answer::Append(result)) => {
+            (Operation::Redeliver(n, same), Answer::Append(result)) => {
                 let Fate::Stored(id) = self.model.sent[n].fate else {
                     return;
                 };
@@ -578,13 +579,13 @@ impl History {
                     // All of these have ends now, whether this commit wrote them or
                     // an earlier one did.
                     for n in chosen {
-                        self.model.sent[n].ended = true;
+                        self.model.sent[n].is_committed = true;
                     }
                 }
                 Err(SubscriptionError::Disk(_) | SubscriptionError::Fenced(_)) => {}
                 Err(error) => panic!("{error:?}"),
             },
-            (Operation::Nothing, _) => {}
+            (Operation::PutSpec, _) => {}
             (_, Answer::Append(result)) => panic!("{result:?}"),
             (_, Answer::Replay(result)) => panic!("{result:?}"),
             (_, Answer::Commit(_) | Answer::Spec) => unreachable!(),
@@ -614,7 +615,7 @@ fn ended(n: usize, position: Position) -> Ended {
 
 /// Runs one random sequence of writes and crashes on a journal. Returns an error that says which check failed, if
 /// one did. `mutant` is a deliberate mistake in the journal's code, which the checks must find.
-fn history(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
+fn run_history(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let run = catch_unwind(AssertUnwindSafe(|| History::new(seed, mutant).run()));
     run.map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
@@ -623,7 +624,7 @@ fn history(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     })
 }
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::vars()
         .find(|(key, _)| key == name)
         .and_then(|(_, value)| value.parse().ok())
@@ -631,14 +632,14 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn acknowledged_events_survive_crashes() {
-    if let Some(seed) = number("ZEN_JOURNAL_SEED") {
+    if let Some(seed) = env_number("ZEN_JOURNAL_SEED") {
         History::new(seed, None).run();
         return;
     }
     // Each history cuts the power or kills the process four times: thousands of crash points.
-    let seeds = number("ZEN_JOURNAL_SEEDS").unwrap_or(200);
+    let seeds = env_number("ZEN_JOURNAL_SEEDS").unwrap_or(200);
     for seed in 0..seeds {
-        if let Err(error) = history(seed, None) {
+        if let Err(error) = run_history(seed, None) {
             panic!("{error}\nreplay it with ZEN_JOURNAL_SEED={seed}");
         }
     }
@@ -654,7 +655,7 @@ const MUTANTS: [(Mutant, u64); 4] = [
 ];
 
 /// Deliberate mistakes in the journal's code that only long test runs find (`make journal-crash`).
-const HIDDEN: [(Mutant, u64); 3] = [
+const RARE_MUTANTS: [(Mutant, u64); 3] = [
     (Mutant::KeepHeaderAfterFailedSync, 1000),
     (Mutant::TrustCleanPages, 300),
     (Mutant::UnorderedRemovals, 300),
@@ -662,19 +663,22 @@ const HIDDEN: [(Mutant, u64); 3] = [
 
 #[test]
 fn planted_mistakes_are_found() {
-    find(&MUTANTS);
+    assert_found(&MUTANTS);
 }
 
 #[test]
 #[ignore = "minutes: `make journal-crash`"]
 fn planted_mistakes_that_hide_are_found() {
-    find(&HIDDEN);
+    assert_found(&RARE_MUTANTS);
 }
 
-fn find(mutants: &[(Mutant, u64)]) {
+fn assert_found(mutants: &[(Mutant, u64)]) {
     for &(mutant, within) in mutants {
-        let found = (0..within)
-            .find_map(|seed| history(seed, Some(mutant)).err().map(|error| (seed, error)));
+        let found = (0..within).find_map(|seed| {
+            run_history(seed, Some(mutant))
+                .err()
+                .map(|error| (seed, error))
+        });
         let (seed, error) =
             found.unwrap_or_else(|| panic!("{mutant:?} was not found in {within} histories"));
         println!("{mutant:?}: found by history {seed}: {error}");

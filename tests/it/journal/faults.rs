@@ -81,7 +81,7 @@ fn counts(journal: &Wal) -> (u64, u64, u64, u64) {
 
 /// Creates a journal with `records` events, three of which are processed, and closes it. Its newest file contains
 /// no events, only a summary of the state. Returns the simulated disk and the clock.
-async fn log(records: usize) -> (SimDisk, ManualClock) {
+async fn filled_disk(records: usize) -> (SimDisk, ManualClock) {
     let (disk, clock) = (SimDisk::new(1), ManualClock::at(NOW));
     let journal = open(&disk, &clock).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
@@ -99,7 +99,7 @@ async fn log(records: usize) -> (SimDisk, ManualClock) {
 
 #[tokio::test]
 async fn failed_read_is_no_queue_end() {
-    let (disk, clock) = log(40).await;
+    let (disk, clock) = filled_disk(40).await;
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
     let reads = |reads| {
@@ -125,7 +125,7 @@ async fn failed_read_is_no_queue_end() {
 
 #[tokio::test]
 async fn blank_read_loses_nothing() {
-    let (disk, clock) = log(40).await;
+    let (disk, clock) = filled_disk(40).await;
     let journal = open(&disk, &clock).unwrap();
     let subscription = subscribe(&journal).await;
     let all = served(&subscription).await;
@@ -155,7 +155,7 @@ async fn blank_read_loses_nothing() {
 
 #[tokio::test]
 async fn damaged_record_is_skipped() {
-    let (disk, clock) = log(40).await;
+    let (disk, clock) = filled_disk(40).await;
     let (name, offset) = disk
         .files()
         .into_iter()
@@ -197,7 +197,7 @@ async fn damaged_record_is_skipped() {
 
 #[tokio::test]
 async fn missing_segment_stops_the_start() {
-    let (disk, clock) = log(120).await;
+    let (disk, clock) = filled_disk(120).await;
     let names: Vec<String> = disk.files().into_iter().map(|(name, _)| name).collect();
     assert!(names.len() >= 5, "{names:?}");
     let (older, missing) = (&names[1], &names[2]);
@@ -227,7 +227,7 @@ async fn missing_segment_stops_the_start() {
 
 #[tokio::test]
 async fn bit_flips_keep_the_sums() {
-    let (disk, clock) = log(40).await;
+    let (disk, clock) = filled_disk(40).await;
     let files: Vec<(String, usize)> = disk.files();
     let mut damaged = 0;
     for (name, _) in &files {

@@ -24,12 +24,12 @@ pub(crate) struct Sent {
     pub(crate) event: Event,
     pub(crate) fate: Fate,
     /// True if the test has tried to mark the event as processed.
-    pub(crate) tried: bool,
+    pub(crate) is_commit_tried: bool,
     /// True if the journal has confirmed that the event is marked as processed.
-    pub(crate) ended: bool,
+    pub(crate) is_committed: bool,
     /// Number of the journal's run in which the test sent the event. Each crash ends a run, and the first one has
     /// the number 0.
-    pub(crate) life: u32,
+    pub(crate) run: u32,
 }
 
 /// Returns the result, such as "filtered", with which the tests mark event number `n` as processed. It depends only
@@ -58,23 +58,23 @@ pub(crate) struct Model {
     pub(crate) epoch: u64,
     /// Dead letters (events that could not be processed) that the test has successfully sent again.
     pub(crate) replayed: Vec<LetterId>,
-    pub(crate) life: u32,
+    pub(crate) run: u32,
 }
 
 impl Model {
-    pub(crate) fn send(&mut self, event: Event) -> usize {
+    pub(crate) fn record_sent(&mut self, event: Event) -> usize {
         self.sent.push(Sent {
             event,
             fate: Fate::Open,
-            tried: false,
-            ended: false,
-            life: self.life,
+            is_commit_tried: false,
+            is_committed: false,
+            run: self.run,
         });
         self.sent.len() - 1
     }
 
     /// Notes in the model that the journal has confirmed event number `n`, and under which id the event is stored.
-    pub(crate) fn acknowledged(&mut self, n: usize, id: RecordId) {
+    pub(crate) fn record_acknowledged(&mut self, n: usize, id: RecordId) {
         if let Some(other) = self.positions.insert(id.position, n) {
             assert_eq!(other, n, "{id} was given twice");
         }
@@ -84,7 +84,7 @@ impl Model {
 
     /// Notes in the model that the journal returns event number `n` to a core, although it has not confirmed the
     /// event to the sender.
-    pub(crate) fn served_early(&mut self, n: usize, id: RecordId) {
+    pub(crate) fn record_stored(&mut self, n: usize, id: RecordId) {
         assert_ne!(
             self.sent[n].fate,
             Fate::Dead,
@@ -110,7 +110,7 @@ impl Model {
 
     /// Checks the events that the journal returns for one Ingestor against the model. `settled`: no call is under
     /// way, so a missing event is processed or was never stored.
-    pub(crate) fn served(
+    pub(crate) fn check_served(
         &mut self,
         ingestor: usize,
         per: usize,
@@ -121,7 +121,7 @@ impl Model {
             records.is_sorted_by(|a, b| a.id.position < b.id.position),
             "out of order"
         );
-        let mut there = BTreeMap::new();
+        let mut served = BTreeMap::new();
         for record in records {
             let n = number_of(record);
             assert_eq!(record.event, self.sent[n].event, "event {n}");
@@ -131,16 +131,16 @@ impl Model {
                 "event {n} is served, though it was refused and cut off"
             );
             assert!(
-                !self.sent[n].ended,
+                !self.sent[n].is_committed,
                 "event {n} is served, though it has its end"
             );
             if let Fate::Stored(id) = self.sent[n].fate {
                 assert_eq!(id, record.id, "event {n} changed its identity");
             } else {
-                self.served_early(n, record.id);
+                self.record_stored(n, record.id);
             }
             assert!(
-                there.insert(n, record.id).is_none(),
+                served.insert(n, record.id).is_none(),
                 "event {n} is served twice"
             );
         }
@@ -151,13 +151,16 @@ impl Model {
             .filter(|(n, _)| n % per == ingestor)
         {
             match sent.fate {
-                Fate::Stored(id) if !sent.ended && !there.contains_key(&n) => {
-                    assert!(sent.tried, "event {n}, {id}, was acknowledged and is lost");
+                Fate::Stored(id) if !sent.is_committed && !served.contains_key(&n) => {
+                    assert!(
+                        sent.is_commit_tried,
+                        "event {n}, {id}, was acknowledged and is lost"
+                    );
                     assert!(settled, "an end that nobody answered");
                     // The commit had succeeded although it was not answered.
-                    sent.ended = true;
+                    sent.is_committed = true;
                 }
-                Fate::Open | Fate::Failed if settled && sent.life < self.life => {
+                Fate::Open | Fate::Failed if settled && sent.run < self.run => {
                     sent.fate = Fate::Dead
                 }
                 _ => {}
@@ -180,7 +183,7 @@ impl Model {
                 zen_fabric::journal::Origin::Request => tally.requests += 1,
                 zen_fabric::journal::Origin::Replay { .. } => tally.replays += 1,
             }
-            if !sent.ended {
+            if !sent.is_committed {
                 tally.backlog += 1;
                 continue;
             }

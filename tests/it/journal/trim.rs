@@ -40,7 +40,7 @@ fn event(n: u64, ingestor: &IngestorUid, now: Millis) -> Event {
     }
 }
 
-async fn finish(subscription: &Arc<dyn Subscription>, ingestor: &IngestorUid) -> usize {
+async fn process_all(subscription: &Arc<dyn Subscription>, ingestor: &IngestorUid) -> usize {
     let mut finished = 0;
     loop {
         let records = fetch_all(subscription, ingestor).await;
@@ -54,7 +54,7 @@ async fn finish(subscription: &Arc<dyn Subscription>, ingestor: &IngestorUid) ->
 }
 
 /// Returns the size in bytes of the journal's files on disk. Files that are removed meanwhile count as zero.
-fn on_disk(dir: &Path) -> u64 {
+fn disk_bytes(dir: &Path) -> u64 {
     let files = std::fs::read_dir(dir).unwrap();
     let size = |entry: std::io::Result<std::fs::DirEntry>| entry.ok()?.metadata().ok();
     // Blocks have 512 bytes and include what is allocated but not written.
@@ -64,7 +64,7 @@ fn on_disk(dir: &Path) -> u64 {
 /// Sizes of the journal at the time when its files came closest to their size limit, or exceeded it the most.
 #[derive(Debug)]
 struct Peak {
-    over: i64,
+    excess: i64,
     disk: u64,
     stats: Stats,
 }
@@ -73,22 +73,26 @@ fn measure_disk(dir: &Path, journal: &Wal, options: &Options, peak: &mut Option<
     // Take the higher value of before and after, because what a commit frees in between is trimmed
     // only in the next round.
     let stats = journal.stats();
-    let disk = on_disk(dir);
+    let disk = disk_bytes(dir);
     let live = stats.live_bytes.max(journal.stats().live_bytes);
     let bound = 2 * live + 2 * options.segment_bytes;
-    let over = i64::try_from(disk).unwrap() - i64::try_from(bound).unwrap();
-    if peak.as_ref().is_none_or(|peak| over > peak.over) {
-        *peak = Some(Peak { over, disk, stats });
+    let excess = i64::try_from(disk).unwrap() - i64::try_from(bound).unwrap();
+    if peak.as_ref().is_none_or(|peak| excess > peak.excess) {
+        *peak = Some(Peak {
+            excess,
+            disk,
+            stats,
+        });
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_ingestor_keeps_only_its_records() {
-    let full = std::env::vars().find(|(name, _)| name == "ZEN_JOURNAL_RECORDS");
-    let records: u64 = full
+    let full_size = std::env::vars().find(|(name, _)| name == "ZEN_JOURNAL_RECORDS");
+    let records: u64 = full_size
         .as_ref()
         .map_or(30_000, |(_, records)| records.parse().unwrap());
-    let options = if full.is_some() {
+    let options = if full_size.is_some() {
         Options {
             share_bytes: 8 << 30,
             total_bytes: 16 << 30,
@@ -111,7 +115,7 @@ async fn paused_ingestor_keeps_only_its_records() {
     }
     let subscription = subscribe_all(&*journal).await;
     let now = clock.now();
-    let (mut kept, mut peak) = (0, None);
+    let (mut paused_count, mut peak) = (0, None);
     for batch in 0..records / BATCH {
         let appends = (0..BATCH).map(|n| {
             let n = batch * BATCH + n;
@@ -120,14 +124,18 @@ async fn paused_ingestor_keeps_only_its_records() {
         for appended in futures::future::join_all(appends).await {
             appended.unwrap();
         }
-        kept += usize::try_from(BATCH / 10).unwrap();
+        paused_count += usize::try_from(BATCH / 10).unwrap();
         measure_disk(dir.path(), &journal, &options, &mut peak);
-        finish(&subscription, &busy).await;
+        process_all(&subscription, &busy).await;
         measure_disk(dir.path(), &journal, &options, &mut peak);
     }
-    let Peak { over, disk, stats } = peak.unwrap();
-    println!("{disk} on disk, {over} above the bound, at the worst: {stats:?}");
-    assert!(over <= 0, "{disk} on disk: {stats:?}");
+    let Peak {
+        excess,
+        disk,
+        stats,
+    } = peak.unwrap();
+    println!("{disk} on disk, {excess} above the bound, at the worst: {stats:?}");
+    assert!(excess <= 0, "{disk} on disk: {stats:?}");
     drop(subscription);
     let before = journal.stats();
     journal.close().await;
@@ -140,7 +148,7 @@ async fn paused_ingestor_keeps_only_its_records() {
         "{records} records, restart in {took:?}: {:?}",
         journal.stats()
     );
-    if full.is_some() {
+    if full_size.is_some() {
         assert!(took <= Duration::from_secs(2), "the restart took {took:?}");
     }
     assert_eq!(journal.stats().keys, before.keys);
@@ -151,8 +159,8 @@ async fn paused_ingestor_keeps_only_its_records() {
     );
     let subscription = subscribe_all(&*journal).await;
     assert_eq!(
-        finish(&subscription, &paused).await,
-        kept,
+        process_all(&subscription, &paused).await,
+        paused_count,
         "the paused one lost nothing"
     );
     assert_eq!(journal.tally(&paused).observed, records / 10);

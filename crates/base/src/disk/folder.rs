@@ -13,7 +13,7 @@ use std::{
 /// # Errors
 /// The folder or a parent can't be created or synced, for example because a file has its name.
 pub fn make_dir(dir: &Path) -> io::Result<()> {
-    make(dir, |parent| File::open(parent)?.sync_all())
+    make_dir_with(dir, |parent| File::open(parent)?.sync_all())
 }
 
 /// Writes a file atomically. Only its owner may read it.
@@ -23,9 +23,9 @@ pub fn make_dir(dir: &Path) -> io::Result<()> {
 pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
-    let beside = path.with_file_name(name);
+    let temporary = path.with_file_name(name);
     // A crash may have left this file, with any mode.
-    if let Err(error) = fs::remove_file(&beside)
+    if let Err(error) = fs::remove_file(&temporary)
         && error.kind() != io::ErrorKind::NotFound
     {
         return Err(error);
@@ -34,24 +34,26 @@ pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
         .write(true)
         .create_new(true)
         .mode(0o600)
-        .open(&beside)?;
+        .open(&temporary)?;
     file.write_all(content)?;
     file.sync_all()?;
-    fs::rename(&beside, path)
+    fs::rename(&temporary, path)
 }
 
-fn make(dir: &Path, mut sync: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
+fn make_dir_with(dir: &Path, mut sync: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
     let mut missing: Vec<PathBuf> = Vec::new();
-    let mut at = dir;
-    while !at.as_os_str().is_empty() && !at.is_dir() {
-        missing.push(at.to_owned());
-        let Some(parent) = at.parent() else { break };
-        at = parent;
+    let mut ancestor = dir;
+    while !ancestor.as_os_str().is_empty() && !ancestor.is_dir() {
+        missing.push(ancestor.to_owned());
+        let Some(parent) = ancestor.parent() else {
+            break;
+        };
+        ancestor = parent;
     }
     for level in missing.iter().rev() {
         match fs::DirBuilder::new().mode(0o700).create(level) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && level.is_dir() => {}
-            made => made?,
+            result => result?,
         }
         sync(parent_of(level))?;
     }
@@ -80,7 +82,7 @@ mod tests {
         let base = temporary.path();
         let synced = |dir: &Path| {
             let mut synced = Vec::new();
-            make(dir, |parent| {
+            make_dir_with(dir, |parent| {
                 synced.push(parent.strip_prefix(base).unwrap().to_owned());
                 Ok(())
             })

@@ -17,7 +17,7 @@ use super::{Disk, DiskFile, make_dir};
 #[derive(Debug)]
 pub struct RealDisk {
     dir: PathBuf,
-    handle: File,
+    dir_handle: File,
     /// The open lock file. Closing it releases the lock.
     lock: Mutex<Option<File>>,
 }
@@ -50,14 +50,14 @@ impl RealDisk {
         reason = "opens the directory; the trait's opens a file in it"
     )]
     pub fn open(dir: &Path) -> Result<Self, OpenDirError> {
-        let failed = |source| OpenDirError::Io {
+        let io_error = |source| OpenDirError::Io {
             dir: dir.to_owned(),
             source,
         };
-        make_dir(dir).map_err(failed)?;
-        let lock = private(OpenOptions::new().create(true).truncate(false))
+        make_dir(dir).map_err(io_error)?;
+        let lock = owner_only(OpenOptions::new().create(true).truncate(false))
             .open(dir.join("lock"))
-            .map_err(failed)?;
+            .map_err(io_error)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -65,19 +65,19 @@ impl RealDisk {
                     dir: dir.to_owned(),
                 });
             }
-            Err(TryLockError::Error(source)) => return Err(failed(source)),
+            Err(TryLockError::Error(source)) => return Err(io_error(source)),
         }
-        let handle = File::open(dir).map_err(failed)?;
+        let handle = File::open(dir).map_err(io_error)?;
         Ok(Self {
             dir: dir.to_owned(),
-            handle,
+            dir_handle: handle,
             lock: Mutex::new(Some(lock)),
         })
     }
 }
 
 /// Sets the mode of new files to 0600: they hold events and Secrets.
-fn private(options: &mut OpenOptions) -> &mut OpenOptions {
+fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
     options.read(true).write(true).mode(0o600)
 }
 
@@ -95,7 +95,7 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private(OpenOptions::new().create_new(true)).open(self.dir.join(name))?;
+        let file = owner_only(OpenOptions::new().create_new(true)).open(self.dir.join(name))?;
         if allocate == 0 {
             return Ok(Arc::new(RealFile { file }));
         }
@@ -110,7 +110,7 @@ impl Disk for RealDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private(&mut OpenOptions::new()).open(self.dir.join(name))?;
+        let file = owner_only(&mut OpenOptions::new()).open(self.dir.join(name))?;
         Ok(Arc::new(RealFile { file }))
     }
 
@@ -123,7 +123,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        self.handle.sync_all()
+        self.dir_handle.sync_all()
     }
 
     fn release(&self) {
@@ -142,17 +142,20 @@ impl DiskFile for RealFile {
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        let mut done = 0;
-        while let Some(rest) = into.get_mut(done..).filter(|rest| !rest.is_empty()) {
-            let at = offset + u64::try_from(done).unwrap_or(u64::MAX);
-            match self.file.read_at(rest, at) {
+        let mut filled = 0;
+        while let Some(unfilled) = into
+            .get_mut(filled..)
+            .filter(|unfilled| !unfilled.is_empty())
+        {
+            let position = offset + u64::try_from(filled).unwrap_or(u64::MAX);
+            match self.file.read_at(unfilled, position) {
                 Ok(0) => break,
-                Ok(read) => done += read,
+                Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(done)
+        Ok(filled)
     }
 
     fn sync(&self) -> io::Result<()> {

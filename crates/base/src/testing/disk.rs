@@ -45,29 +45,29 @@ pub struct SimDisk {
 
 #[derive(Clone, Debug)]
 struct Sim {
-    choices: Seeded,
+    random: Seeded,
     faults: Faults,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
-    life: u64,
+    power_cuts: u64,
     /// Number of the file behind each name in the simulated directory, as the process sees it. `durable_names` has
     /// the names that are synced to disk, and `unsynced_names` the changes since then.
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    unsynced_names: Vec<Entry>,
+    unsynced_names: Vec<DirChange>,
     files: BTreeMap<u64, File>,
     next_file: u64,
 }
 
 /// A change of the simulated directory that may not be synced yet.
 #[derive(Clone, Debug)]
-enum Entry {
+enum DirChange {
     Created(String, u64),
     Removed(String),
     Renamed(String, String, u64),
 }
 
-impl Entry {
+impl DirChange {
     fn apply(self, to: &mut BTreeMap<String, u64>) {
         match self {
             Self::Created(name, file) => drop(to.insert(name, file)),
@@ -82,7 +82,7 @@ impl Entry {
 
 #[derive(Clone, Debug, Default)]
 struct File {
-    current: Vec<u8>,
+    visible: Vec<u8>,
     durable: Vec<u8>,
     unsynced: Vec<PendingWrite>,
 }
@@ -101,8 +101,8 @@ impl PendingWrite {
                 if to.len() < end {
                     to.resize(end, 0);
                 }
-                if let Some(place) = to.get_mut(*offset..end) {
-                    place.copy_from_slice(bytes);
+                if let Some(target) = to.get_mut(*offset..end) {
+                    target.copy_from_slice(bytes);
                 }
             }
             Self::Truncate { len } => to.resize(*len, 0),
@@ -111,26 +111,28 @@ impl PendingWrite {
 
     /// Applies this unsynced change to the file content `to` as a power cut would: wholly, not at all, or only in
     /// some sectors.
-    fn survive(&self, choices: &mut Seeded, to: &mut Vec<u8>) {
-        match (self, choices.below(4)) {
+    fn apply_partly(&self, random: &mut Seeded, content: &mut Vec<u8>) {
+        match (self, random.below(4)) {
             (_, 0) => {}
             (Self::Write { offset, bytes }, 1 | 2) => {
-                let mut at = *offset;
+                let mut start = *offset;
                 let end = offset + bytes.len();
-                while at < end {
-                    let next = ((at / SECTOR + 1) * SECTOR).min(end);
-                    let sector = bytes.get(at - offset..next - offset).unwrap_or_default();
-                    if choices.chance(60) {
+                while start < end {
+                    let sector_end = ((start / SECTOR + 1) * SECTOR).min(end);
+                    let sector = bytes
+                        .get(start - offset..sector_end - offset)
+                        .unwrap_or_default();
+                    if random.chance(60) {
                         Self::Write {
-                            offset: at,
+                            offset: start,
                             bytes: sector.to_vec(),
                         }
-                        .apply(to);
+                        .apply(content);
                     }
-                    at = next;
+                    start = sector_end;
                 }
             }
-            _ => self.apply(to),
+            _ => self.apply(content),
         }
     }
 }
@@ -141,10 +143,10 @@ impl SimDisk {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let sim = Sim {
-            choices: Seeded::new(seed),
+            random: Seeded::new(seed),
             faults: Faults::default(),
             operations: 0,
-            life: 0,
+            power_cuts: 0,
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             unsynced_names: Vec::new(),
@@ -185,25 +187,25 @@ impl SimDisk {
     pub fn crash(&self) {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        sim.life += 1;
+        sim.power_cuts += 1;
         sim.faults = Faults::default();
         sim.operations = 0;
         let mut names = sim.durable_names.clone();
         for entry in std::mem::take(&mut sim.unsynced_names) {
-            if sim.choices.chance(50) {
+            if sim.random.chance(50) {
                 entry.apply(&mut names);
             }
         }
         for file in sim.files.values_mut() {
-            let mut left = std::mem::take(&mut file.durable);
+            let mut survived = std::mem::take(&mut file.durable);
             for change in std::mem::take(&mut file.unsynced) {
-                change.survive(&mut sim.choices, &mut left);
+                change.apply_partly(&mut sim.random, &mut survived);
             }
-            file.current.clone_from(&left);
-            file.durable = left;
+            file.visible.clone_from(&survived);
+            file.durable = survived;
         }
         sim.files
-            .retain(|file, _| names.values().any(|kept| kept == file));
+            .retain(|file, _| names.values().any(|named| named == file));
         sim.durable_names.clone_from(&names);
         sim.names = names;
     }
@@ -215,14 +217,14 @@ impl SimDisk {
         let Some(file) = sim.names.get(name).and_then(|file| sim.files.get_mut(file)) else {
             return false;
         };
-        let mut hit = false;
-        for bytes in [&mut file.current, &mut file.durable] {
+        let mut is_damaged = false;
+        for bytes in [&mut file.visible, &mut file.durable] {
             if let Some(byte) = bytes.get_mut(offset) {
                 *byte ^= 0x10;
-                hit = true;
+                is_damaged = true;
             }
         }
-        hit
+        is_damaged
     }
 
     /// Returns the names of the files on the simulated disk, with their lengths in bytes.
@@ -232,7 +234,7 @@ impl SimDisk {
         let files = sim
             .names
             .iter()
-            .filter_map(|(name, file)| Some((name.clone(), sim.files.get(file)?.current.len())));
+            .filter_map(|(name, file)| Some((name.clone(), sim.files.get(file)?.visible.len())));
         files.collect()
     }
 
@@ -241,11 +243,11 @@ impl SimDisk {
     pub fn contents(&self, name: &str) -> Vec<u8> {
         let sim = self.sim.lock();
         let file = sim.names.get(name).and_then(|file| sim.files.get(file));
-        file.map(|file| file.current.clone()).unwrap_or_default()
+        file.map(|file| file.visible.clone()).unwrap_or_default()
     }
 }
 
-fn failed(what: &str) -> io::Error {
+fn simulated_error(what: &str) -> io::Error {
     io::Error::other(format!("simulated: {what}"))
 }
 
@@ -253,29 +255,31 @@ impl Sim {
     /// Begins an operation on the simulated disk; every operation calls this first. Fails while the power is off,
     /// and if a file handle was opened before the last power cut. `life` is the number of power cuts before the
     /// handle was opened.
-    fn enter(&mut self, life: Option<u64>) -> io::Result<()> {
-        if life.is_some_and(|life| life != self.life) {
-            return Err(failed("a handle from before the crash"));
+    fn begin_operation(&mut self, power_cuts_at_open: Option<u64>) -> io::Result<()> {
+        if power_cuts_at_open
+            .is_some_and(|power_cuts_at_open| power_cuts_at_open != self.power_cuts)
+        {
+            return Err(simulated_error("a handle from before the crash"));
         }
         if self
             .faults
             .crash_after
             .is_some_and(|after| self.operations >= after)
         {
-            return Err(failed("no power"));
+            return Err(simulated_error("no power"));
         }
         self.operations += 1;
         Ok(())
     }
 
-    fn used(&self) -> u64 {
-        let bytes = |file: &u64| self.files.get(file).map_or(0, |file| file.current.len());
+    fn used_bytes(&self) -> u64 {
+        let bytes = |file: &u64| self.files.get(file).map_or(0, |file| file.visible.len());
         u64::try_from(self.names.values().map(bytes).sum::<usize>()).unwrap_or(u64::MAX)
     }
 
-    fn room(&self, more: u64) -> io::Result<()> {
+    fn check_room(&self, more_bytes: u64) -> io::Result<()> {
         match self.faults.capacity {
-            Some(capacity) if self.used() + more > capacity => {
+            Some(capacity) if self.used_bytes() + more_bytes > capacity => {
                 Err(io::ErrorKind::StorageFull.into())
             }
             _ => Ok(()),
@@ -283,94 +287,94 @@ impl Sim {
     }
 }
 
-fn size(len: u64) -> usize {
+fn to_usize(len: u64) -> usize {
     usize::try_from(len).unwrap_or(usize::MAX)
 }
 
 impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut sim = self.sim.lock();
-        sim.enter(None)?;
+        sim.begin_operation(None)?;
         Ok(sim.names.keys().cloned().collect())
     }
 
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
-        sim.enter(None)?;
+        sim.begin_operation(None)?;
         if sim.names.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let percent = sim.faults.create;
-        if sim.choices.chance(percent) {
-            return Err(failed("create"));
+        if sim.random.chance(percent) {
+            return Err(simulated_error("create"));
         }
-        sim.room(allocate)?;
+        sim.check_room(allocate)?;
         let id = sim.next_file;
         sim.next_file += 1;
-        let zeros = vec![0; size(allocate)];
+        let zeros = vec![0; to_usize(allocate)];
         sim.files.insert(
             id,
             File {
-                current: zeros.clone(),
+                visible: zeros.clone(),
                 durable: zeros,
                 unsynced: Vec::new(),
             },
         );
         sim.names.insert(name.to_owned(), id);
-        let created = Entry::Created(name.to_owned(), id);
+        let created = DirChange::Created(name.to_owned(), id);
         sim.unsynced_names.push(created);
         Ok(Arc::new(SimFile {
             disk: self.clone(),
             id,
-            life: sim.life,
+            power_cuts_at_open: sim.power_cuts,
         }))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
-        sim.enter(None)?;
+        sim.begin_operation(None)?;
         let id = *sim.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(SimFile {
             disk: self.clone(),
             id,
-            life: sim.life,
+            power_cuts_at_open: sim.power_cuts,
         }))
     }
 
     fn rename(&self, from: &str, name: &str) -> io::Result<()> {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        sim.enter(None)?;
+        sim.begin_operation(None)?;
         let id = sim.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         sim.names.insert(name.to_owned(), id);
-        let renamed = Entry::Renamed(from.to_owned(), name.to_owned(), id);
+        let renamed = DirChange::Renamed(from.to_owned(), name.to_owned(), id);
         sim.unsynced_names.push(renamed);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut sim = self.sim.lock();
-        sim.enter(None)?;
+        sim.begin_operation(None)?;
         sim.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
-        sim.unsynced_names.push(Entry::Removed(name.to_owned()));
+        sim.unsynced_names.push(DirChange::Removed(name.to_owned()));
         Ok(())
     }
 
     fn sync_dir(&self) -> io::Result<()> {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        sim.enter(None)?;
-        let fails = sim.choices.chance(sim.faults.sync);
-        let done = if fails {
-            sim.choices.index(sim.unsynced_names.len() + 1)
+        sim.begin_operation(None)?;
+        let fails = sim.random.chance(sim.faults.sync);
+        let durable_count = if fails {
+            sim.random.index(sim.unsynced_names.len() + 1)
         } else {
             sim.unsynced_names.len()
         };
-        for entry in sim.unsynced_names.drain(..done) {
-            entry.apply(&mut sim.durable_names);
+        for change in sim.unsynced_names.drain(..durable_count) {
+            change.apply(&mut sim.durable_names);
         }
         if fails {
-            Err(failed("sync of the directory"))
+            Err(simulated_error("sync of the directory"))
         } else {
             Ok(())
         }
@@ -381,13 +385,13 @@ impl Disk for SimDisk {
 struct SimFile {
     disk: SimDisk,
     id: u64,
-    life: u64,
+    power_cuts_at_open: u64,
 }
 
 impl SimFile {
-    fn with<T>(&self, work: impl FnOnce(&mut Sim, u64) -> io::Result<T>) -> io::Result<T> {
+    fn operate<T>(&self, work: impl FnOnce(&mut Sim, u64) -> io::Result<T>) -> io::Result<T> {
         let mut sim = self.disk.sim.lock();
-        sim.enter(Some(self.life))?;
+        sim.begin_operation(Some(self.power_cuts_at_open))?;
         work(&mut sim, self.id)
     }
 }
@@ -400,44 +404,46 @@ fn file(sim: &mut Sim, id: u64) -> io::Result<&mut File> {
 
 impl DiskFile for SimFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.with(|sim, id| {
-            let len = u64::try_from(file(sim, id)?.current.len()).unwrap_or(u64::MAX);
+        self.operate(|sim, id| {
+            let len = u64::try_from(file(sim, id)?.visible.len()).unwrap_or(u64::MAX);
             let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             let percent = sim.faults.write;
-            let result = if sim.choices.chance(percent) {
-                Err(failed("write"))
+            let result = if sim.random.chance(percent) {
+                Err(simulated_error("write"))
             } else {
-                sim.room(end.saturating_sub(len))
+                sim.check_room(end.saturating_sub(len))
             };
             let written = if result.is_ok() {
                 bytes.len()
             } else {
-                sim.choices.index(bytes.len())
+                sim.random.index(bytes.len())
             };
             let change = PendingWrite::Write {
-                offset: size(offset),
+                offset: to_usize(offset),
                 bytes: bytes.get(..written).unwrap_or_default().to_vec(),
             };
             let file = file(sim, id)?;
-            change.apply(&mut file.current);
+            change.apply(&mut file.visible);
             file.unsynced.push(change);
             result
         })
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        self.with(|sim, id| {
+        self.operate(|sim, id| {
             if let Some(reads) = &mut sim.faults.reads {
-                *reads = reads.checked_sub(1).ok_or_else(|| failed("read"))?;
+                *reads = reads
+                    .checked_sub(1)
+                    .ok_or_else(|| simulated_error("read"))?;
             }
-            let blank = sim.faults.blank > 0;
+            let is_blank = sim.faults.blank > 0;
             sim.faults.blank = sim.faults.blank.saturating_sub(1);
             let file = file(sim, id)?;
-            let rest = file.current.get(size(offset)..).unwrap_or_default();
-            let len = rest.len().min(into.len());
-            if let (Some(into), Some(from)) = (into.get_mut(..len), rest.get(..len)) {
+            let available = file.visible.get(to_usize(offset)..).unwrap_or_default();
+            let len = available.len().min(into.len());
+            if let (Some(into), Some(from)) = (into.get_mut(..len), available.get(..len)) {
                 into.copy_from_slice(from);
-                if blank {
+                if is_blank {
                     into.fill(0);
                 }
             }
@@ -446,35 +452,39 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.with(|sim, id| {
+        self.operate(|sim, id| {
             let percent = sim.faults.sync;
-            let fails = sim.choices.chance(percent);
-            let mut choices = sim.choices.clone();
+            let fails = sim.random.chance(percent);
+            let mut random = sim.random.clone();
             let file = file(sim, id)?;
             for change in std::mem::take(&mut file.unsynced) {
                 if fails {
-                    change.survive(&mut choices, &mut file.durable);
+                    change.apply_partly(&mut random, &mut file.durable);
                 } else {
                     change.apply(&mut file.durable);
                 }
             }
-            sim.choices = choices;
-            if fails { Err(failed("sync")) } else { Ok(()) }
+            sim.random = random;
+            if fails {
+                Err(simulated_error("sync"))
+            } else {
+                Ok(())
+            }
         })
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.with(|sim, id| {
-            let change = PendingWrite::Truncate { len: size(len) };
+        self.operate(|sim, id| {
+            let change = PendingWrite::Truncate { len: to_usize(len) };
             let file = file(sim, id)?;
-            change.apply(&mut file.current);
+            change.apply(&mut file.visible);
             file.unsynced.push(change);
             Ok(())
         })
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.with(|sim, id| Ok(u64::try_from(file(sim, id)?.current.len()).unwrap_or(u64::MAX)))
+        self.operate(|sim, id| Ok(u64::try_from(file(sim, id)?.visible.len()).unwrap_or(u64::MAX)))
     }
 }
 

@@ -9,14 +9,14 @@ use std::{path::PathBuf, process::Command};
 pub fn find(name: &str) -> Result<PathBuf, String> {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/provide.sh");
     let mut command = Command::new(script);
-    let found = command
+    let output = command
         .args(["--find", name])
         .output()
         .map_err(|error| format!("run {script}: {error}"))?;
     // The output is one line with a name and a path.
-    let line = String::from_utf8_lossy(&found.stdout);
+    let line = String::from_utf8_lossy(&output.stdout);
     match line.trim_end().split_once(' ') {
         Some((_, path)) => Ok(PathBuf::from(path)),
-        None => Err(String::from_utf8_lossy(&found.stderr).trim().to_owned()),
+        None => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
     }
 }

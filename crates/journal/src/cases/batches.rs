@@ -23,13 +23,13 @@ fn sourced(id: &str, body: &str) -> Sourced {
     }
 }
 
-/// Returns a batch of events that the core `by`, as the owner of the bucket, sends to the journal. Each event has
+/// Returns a batch of events that the core `owner`, as the owner of the bucket, sends to the journal. Each event has
 /// its id as its body.
-fn batch(bench: &Bench<'_>, ingestor: &IngestorUid, by: (&str, u64), ids: &[&str]) -> Batch {
+fn batch(bench: &Bench<'_>, ingestor: &IngestorUid, owner: (&str, u64), ids: &[&str]) -> Batch {
     Batch {
         ingestor: ingestor.clone(),
-        holder: Holder(by.0.into()),
-        epoch: Epoch(by.1),
+        holder: Holder(owner.0.into()),
+        epoch: Epoch(owner.1),
         accepted_at: bench.subject.clock().now(),
         events: ids.iter().map(|id| sourced(id, id)).collect(),
     }

@@ -6,7 +6,7 @@ use super::{
     entry::PlainEnd,
     format::EntryLocation,
     index::{Letters, NewRecord},
-    stage::{Effect, Moved, Op, Staged, StagedBatch, State, answer},
+    stage::{Effect, Moved, Op, Staged, StagedBatch, State, send_reply},
 };
 use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
@@ -25,7 +25,7 @@ impl State {
             if record.key.is_some() {
                 self.index.evict_excess_keys(record.ingestor);
             }
-            self.recent.push(record.position, record.ingestor);
+            self.recent_events.push(record.position, record.ingestor);
             self.appended += 1;
             self.mark_queue_dirty(record.ingestor);
         }
@@ -44,11 +44,11 @@ impl State {
             return;
         };
         for id in ids {
-            let Some(subscriber) = self.subscribers.all.get_mut(id) else {
+            let Some(subscriber) = self.subscribers.by_id.get_mut(id) else {
                 continue;
             };
-            subscriber.dirty.insert(number);
-            if !std::mem::replace(&mut subscriber.woken, true) {
+            subscriber.dirty_queues.insert(number);
+            if !std::mem::replace(&mut subscriber.is_wake_queued, true) {
                 self.subscribers.to_wake.push(*id);
             }
         }
@@ -56,8 +56,8 @@ impl State {
 
     pub(super) fn wake_subscribers(&mut self) {
         for id in std::mem::take(&mut self.subscribers.to_wake) {
-            if let Some(subscriber) = self.subscribers.all.get_mut(&id) {
-                subscriber.woken = false;
+            if let Some(subscriber) = self.subscribers.by_id.get_mut(&id) {
+                subscriber.is_wake_queued = false;
                 subscriber.notify.notify_waiters();
             }
         }
@@ -66,7 +66,7 @@ impl State {
     /// Caches the events that were just written, because a core will soon fetch them.
     pub(super) fn cache_events(&mut self, chunk: Option<Chunk>) {
         if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
-            self.spare = buffer;
+            self.spare_buffer = buffer;
         }
     }
 
@@ -79,7 +79,7 @@ impl State {
                     text,
                 } => {
                     self.index.put_spec(ingestor, digest, text, location, now);
-                    self.index.put_in_force(ingestor, Some(digest), now);
+                    self.index.set_in_force(ingestor, Some(digest), now);
                 }
                 Effect::Commit {
                     ingestor,
@@ -94,7 +94,7 @@ impl State {
                             self.apply_end(ingestor, ended);
                         }
                     }
-                    answer(reply, result);
+                    send_reply(reply, result);
                 }
                 Effect::Letter {
                     ingestor,
@@ -109,9 +109,9 @@ impl State {
                     if result.is_ok() {
                         self.apply_letter(ingestor, *ended, replays, (at, location));
                     }
-                    answer(reply, result);
+                    send_reply(reply, result);
                 }
-                Effect::Take {
+                Effect::Claim {
                     subscriber,
                     holder,
                     epoch,
@@ -132,9 +132,9 @@ impl State {
     }
 
     fn may_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
-        let result = self.index.may_commit(ingestor, epoch);
+        let result = self.index.check_commit(ingestor, epoch);
         if result.is_err() {
-            self.claims.commits_refused += 1;
+            self.claim_stats.commits_refused += 1;
         }
         Ok(result?)
     }
@@ -145,14 +145,14 @@ impl State {
             end: ended.end,
             items: ended.items,
         };
-        let first = self.index.end_record(ingestor, &plain);
-        if first && !self.waiters.is_empty() {
+        let is_first_end = self.index.end_record(ingestor, &plain);
+        if is_first_end && !self.waiters.is_empty() {
             for (_, waiter) in self.waiters.remove(&plain.position).unwrap_or_default() {
                 // The caller may have stopped waiting.
                 drop(waiter.send(ended.clone()));
             }
         }
-        first
+        is_first_end
     }
 
     fn apply_letter(
@@ -173,10 +173,10 @@ impl State {
                 position,
                 Letters {
                     location,
-                    at,
+                    failed_at: at,
                     ingestor,
                     items,
-                    replays,
+                    replay_of: replays,
                 },
             );
         }

@@ -21,14 +21,14 @@ use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 /// [`Intake::append_all`](crate::port::Intake::append_all).
 pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, NotTaken> {
     let mut commits = Vec::new();
-    let taken = stage_events(engine, batch, &mut commits).await;
+    let counts = stage_events(engine, batch, &mut commits).await;
     // Also where the rest was refused: the caller that hears of the refusal may count on the beginning.
-    let mut durable = Ok(());
+    let mut synced = Ok(());
     for commit in commits {
-        durable = durable.and(commit.wait().await);
+        synced = synced.and(commit.wait().await);
     }
-    durable.map_err(AppendError::from)?;
-    taken
+    synced.map_err(AppendError::from)?;
+    counts
 }
 
 /// Queues the events for the next group commit, up to the first event that is refused. Adds a handle of each commit
@@ -42,7 +42,7 @@ async fn stage_events(
     if events.is_empty() {
         check_owner(engine, &batch)?;
     }
-    let mut taken = BatchCounts::default();
+    let mut counts = BatchCounts::default();
     for sourced in events {
         let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
         let prepared = match Prepared::new(
@@ -52,7 +52,7 @@ async fn stage_events(
             engine.options.record_bytes,
         ) {
             Err(AppendError::TooLarge { .. }) => {
-                taken.too_large += 1;
+                counts.too_large += 1;
                 continue;
             }
             prepared => prepared?,
@@ -60,7 +60,7 @@ async fn stage_events(
         loop {
             match engine.admit(&prepared)? {
                 Admission::Staged(commit, _) => {
-                    taken.accepted += 1;
+                    counts.accepted += 1;
                     if commits
                         .last()
                         .is_none_or(|last| !Arc::ptr_eq(last, &commit))
@@ -70,22 +70,22 @@ async fn stage_events(
                     break;
                 }
                 // Whether that commit failed or not, the next try sees what became of the key.
-                Admission::After(commit) => drop(commit.wait().await),
-                Admission::Known { .. } => {
-                    taken.known += 1;
+                Admission::RetryAfter(commit) => drop(commit.wait().await),
+                Admission::KnownKey { .. } => {
+                    counts.known += 1;
                     break;
                 }
             }
         }
     }
-    Ok(taken)
+    Ok(counts)
 }
 
 /// Refuses a batch of events unless it comes from the core that owns the Ingestor's bucket.
 fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
     let bucket = Bucket::of(&batch.ingestor).0;
     let index = &engine.state().index;
-    Ok(index.may_claim(&batch.holder, batch.epoch, bucket)?)
+    Ok(index.check_claim(&batch.holder, batch.epoch, bucket)?)
 }
 
 /// Returns the decision spec by which the Ingestor's new events are processed. Fails if the batch, which has events
@@ -93,7 +93,7 @@ fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
 fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
     check_owner(engine, batch)?;
     let state = engine.state();
-    let spec = state.in_force(&batch.ingestor);
+    let spec = state.spec_in_force(&batch.ingestor);
     spec.map(|spec| spec.digest).ok_or(NotTaken::NoSpec)
 }
 

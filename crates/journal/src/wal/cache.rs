@@ -10,7 +10,7 @@ use super::format::{EntryLocation, SegmentId};
 pub(super) struct Chunk {
     pub(super) segment: SegmentId,
     /// Offset of the first byte of this batch of events in the segment, which is a file of the journal.
-    pub(super) start: u32,
+    pub(super) offset: u32,
     pub(super) bytes: Bytes,
 }
 
@@ -19,16 +19,16 @@ pub(super) struct Chunk {
 #[derive(Debug)]
 pub(super) struct Cache {
     chunks: VecDeque<Chunk>,
-    bytes: usize,
-    limit: usize,
+    used_bytes: usize,
+    limit_bytes: usize,
 }
 
 impl Cache {
-    pub(super) fn new(limit: usize) -> Self {
+    pub(super) fn new(limit_bytes: usize) -> Self {
         Self {
             chunks: VecDeque::new(),
-            bytes: 0,
-            limit,
+            used_bytes: 0,
+            limit_bytes,
         }
     }
 
@@ -36,31 +36,31 @@ impl Cache {
     /// empty buffer of a dropped batch that nobody reads any more. The next group commit writes into that buffer,
     /// because memory that is used again has no page faults.
     pub(super) fn push(&mut self, chunk: Chunk) -> Option<Vec<u8>> {
-        self.bytes += chunk.bytes.len();
+        self.used_bytes += chunk.bytes.len();
         self.chunks.push_back(chunk);
-        let mut spare = None;
-        while self.bytes > self.limit
+        let mut spare_buffer = None;
+        while self.used_bytes > self.limit_bytes
             && let Some(mut oldest) = self.chunks.pop_front()
         {
-            self.bytes -= oldest.bytes.len();
+            self.used_bytes -= oldest.bytes.len();
             // Cut first, because the conversion moves each byte that is left.
             oldest.bytes.truncate(1);
             if oldest.bytes.is_unique() {
                 let mut buffer = Vec::from(oldest.bytes);
                 buffer.clear();
-                spare = Some(buffer);
+                spare_buffer = Some(buffer);
             }
         }
-        spare
+        spare_buffer
     }
 
     /// Returns an entry of the journal, with its header and payload, if it is cached.
     pub(super) fn get(&self, location: EntryLocation) -> Option<Bytes> {
-        let after = self.chunks.partition_point(|chunk| {
-            (chunk.segment, chunk.start) <= (location.segment, location.offset)
+        let next_index = self.chunks.partition_point(|chunk| {
+            (chunk.segment, chunk.offset) <= (location.segment, location.offset)
         });
-        let chunk = self.chunks.get(after.checked_sub(1)?)?;
-        let from = usize::try_from(location.offset.checked_sub(chunk.start)?).ok()?;
+        let chunk = self.chunks.get(next_index.checked_sub(1)?)?;
+        let from = usize::try_from(location.offset.checked_sub(chunk.offset)?).ok()?;
         let to = from.checked_add(usize::try_from(location.len).ok()?)?;
         (chunk.segment == location.segment && to <= chunk.bytes.len())
             .then(|| chunk.bytes.slice(from..to))
@@ -68,13 +68,13 @@ impl Cache {
 
     pub(super) fn drop_segment(&mut self, segment: SegmentId) {
         self.chunks.retain(|chunk| chunk.segment != segment);
-        self.bytes = self.chunks.iter().map(|chunk| chunk.bytes.len()).sum();
+        self.used_bytes = self.chunks.iter().map(|chunk| chunk.bytes.len()).sum();
     }
 
     /// Drops all events from the cache. Called when all events of the journal are processed, because no core will
     /// fetch them again.
     pub(super) fn clear(&mut self) {
         self.chunks.clear();
-        self.bytes = 0;
+        self.used_bytes = 0;
     }
 }

@@ -15,8 +15,8 @@ use super::{
     engine::Engine,
     entry,
     format::Kind,
-    index::{FastMap, count},
-    stage::{ClaimReply, Effect, State, answer},
+    index::{FastMap, to_u64},
+    stage::{ClaimReply, Effect, State, send_reply},
 };
 use crate::{Claim, Fenced, SubscriptionError};
 use base::{Bucket, Epoch, Holder};
@@ -27,11 +27,11 @@ pub(super) struct Subscriber {
     /// Buckets that the subscribed core has claimed, each with its epoch.
     buckets: BTreeMap<u16, Epoch>,
     /// Buckets that the subscribed core has lost to another one, and has not been told of yet.
-    lost: VecDeque<Fenced>,
+    lost_buckets: VecDeque<Fenced>,
     /// Ingestors that got new events since `ready` last returned them to the core.
-    pub(super) dirty: BTreeSet<u32>,
+    pub(super) dirty_queues: BTreeSet<u32>,
     pub(super) notify: Arc<Notify>,
-    pub(super) woken: bool,
+    pub(super) is_wake_queued: bool,
 }
 
 impl Subscriber {
@@ -39,8 +39,8 @@ impl Subscriber {
         self.buckets.get(&bucket.0).copied()
     }
 
-    pub(super) fn next_lost(&mut self) -> Option<Fenced> {
-        self.lost.pop_front()
+    pub(super) fn pop_lost_bucket(&mut self) -> Option<Fenced> {
+        self.lost_buckets.pop_front()
     }
 }
 
@@ -48,48 +48,48 @@ impl Subscriber {
 /// bucket: one, or several of the same core if it has connected again.
 #[derive(Debug, Default)]
 pub(super) struct Subscribers {
-    pub(super) all: BTreeMap<u64, Subscriber>,
+    pub(super) by_id: BTreeMap<u64, Subscriber>,
     pub(super) by_bucket: FastMap<u16, Vec<u64>>,
-    next: u64,
+    next_id: u64,
     pub(super) to_wake: Vec<u64>,
 }
 
 impl Subscribers {
     /// Adds a core's subscription without buckets, and returns its number.
-    pub(super) fn open(&mut self, holder: Holder) -> u64 {
-        let id = self.next;
-        self.next += 1;
+    pub(super) fn add(&mut self, holder: Holder) -> u64 {
+        let id = self.next_id;
+        self.next_id += 1;
         let subscriber = Subscriber {
             holder,
             buckets: BTreeMap::new(),
-            lost: VecDeque::new(),
-            dirty: BTreeSet::new(),
+            lost_buckets: VecDeque::new(),
+            dirty_queues: BTreeSet::new(),
             notify: Arc::default(),
-            woken: false,
+            is_wake_queued: false,
         };
-        self.all.insert(id, subscriber);
+        self.by_id.insert(id, subscriber);
         id
     }
 
-    pub(super) fn close(&mut self, id: u64) {
-        if let Some(subscriber) = self.all.remove(&id) {
+    pub(super) fn remove(&mut self, id: u64) {
+        if let Some(subscriber) = self.by_id.remove(&id) {
             for bucket in subscriber.buckets.keys() {
-                self.unlist(*bucket, id);
+                self.remove_from_bucket(*bucket, id);
             }
         }
     }
 
     pub(super) fn release(&mut self, id: u64, bucket: Bucket) {
-        if let Some(subscriber) = self.all.get_mut(&id)
+        if let Some(subscriber) = self.by_id.get_mut(&id)
             && subscriber.buckets.remove(&bucket.0).is_some()
         {
-            self.unlist(bucket.0, id);
+            self.remove_from_bucket(bucket.0, id);
         }
     }
 
-    fn unlist(&mut self, bucket: u16, id: u64) {
+    fn remove_from_bucket(&mut self, bucket: u16, id: u64) {
         if let Some(ids) = self.by_bucket.get_mut(&bucket) {
-            ids.retain(|one| *one != id);
+            ids.retain(|other| *other != id);
             if ids.is_empty() {
                 self.by_bucket.remove(&bucket);
             }
@@ -102,7 +102,7 @@ impl Subscribers {
     fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
         for id in ids.into_iter().filter(|id| *id != except) {
-            let Some(subscriber) = self.all.get_mut(&id) else {
+            let Some(subscriber) = self.by_id.get_mut(&id) else {
                 continue;
             };
             // The same epoch means the same holder, which has connected again.
@@ -110,28 +110,30 @@ impl Subscribers {
                 continue;
             }
             subscriber.buckets.remove(&bucket);
-            subscriber.lost.push_back(Fenced {
+            subscriber.lost_buckets.push_back(Fenced {
                 bucket: Bucket(bucket),
                 epoch,
                 holder: holder.clone(),
             });
             subscriber.notify.notify_waiters();
-            self.unlist(bucket, id);
+            self.remove_from_bucket(bucket, id);
         }
     }
 
     /// Gives a bucket to a core's subscription. Returns whether the subscription did not hold it before.
     fn grant(&mut self, id: u64, bucket: u16, epoch: Epoch) -> bool {
-        let Some(subscriber) = self.all.get_mut(&id) else {
+        let Some(subscriber) = self.by_id.get_mut(&id) else {
             return false;
         };
         // If the subscriber lost the bucket before, that news is outdated now.
-        subscriber.lost.retain(|fenced| fenced.bucket.0 != bucket);
-        let new = subscriber.buckets.insert(bucket, epoch).is_none();
-        if new {
+        subscriber
+            .lost_buckets
+            .retain(|fenced| fenced.bucket.0 != bucket);
+        let is_new = subscriber.buckets.insert(bucket, epoch).is_none();
+        if is_new {
             self.by_bucket.entry(bucket).or_default().push(id);
         }
-        new
+        is_new
     }
 }
 
@@ -146,35 +148,37 @@ impl State {
         reply: Option<ClaimReply>,
     ) {
         let refused = self.index.claim(holder, epoch, buckets);
-        let is_taken = |bucket: &u16| refused.iter().all(|fenced| fenced.bucket.0 != *bucket);
-        let taken: Vec<u16> = buckets.iter().copied().filter(is_taken).collect();
-        self.claims.taken += count(taken.len());
-        self.claims.refused += count(refused.len());
-        self.transfer_buckets(id, holder, epoch, &taken);
-        answer(reply, Ok(refused));
+        let is_granted = |bucket: &u16| refused.iter().all(|fenced| fenced.bucket.0 != *bucket);
+        let granted: Vec<u16> = buckets.iter().copied().filter(is_granted).collect();
+        self.claim_stats.granted += to_u64(granted.len());
+        self.claim_stats.refused += to_u64(refused.len());
+        self.transfer_buckets(id, holder, epoch, &granted);
+        send_reply(reply, Ok(refused));
     }
 
     /// Gives the core `holder` the buckets that it has claimed under `epoch`. Cores that claimed them under a lower
     /// epoch lose them.
     fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
-        let mut new = BTreeSet::new();
+        let mut gained = BTreeSet::new();
         for bucket in buckets {
             self.subscribers
                 .revoke_older_claims(*bucket, epoch, holder, id);
             if self.subscribers.grant(id, *bucket, epoch) {
-                new.insert(*bucket);
+                gained.insert(*bucket);
             }
         }
-        let Some(subscriber) = self.subscribers.all.get_mut(&id) else {
+        let Some(subscriber) = self.subscribers.by_id.get_mut(&id) else {
             return;
         };
-        if new.is_empty() {
+        if gained.is_empty() {
             return;
         }
-        let waiting = (0..)
-            .zip(&self.index.ingestors)
-            .filter(|(_, one)| !one.queue.is_empty() && new.contains(&one.bucket.0));
-        subscriber.dirty.extend(waiting.map(|(number, _)| number));
+        let with_backlog = (0..).zip(&self.index.ingestors).filter(|(_, ingestor)| {
+            !ingestor.queue.is_empty() && gained.contains(&ingestor.bucket.0)
+        });
+        subscriber
+            .dirty_queues
+            .extend(with_backlog.map(|(number, _)| number));
         subscriber.notify.notify_waiters();
     }
 }
@@ -207,8 +211,8 @@ pub(super) async fn claim(
 /// epoch. The core gets a bucket at once if the journal has already stored the same claim.
 fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, SubscriptionError> {
     let mut state = engine.state();
-    let holder = match state.subscribers.all.get(&id) {
-        Some(subscriber) if !state.closing => subscriber.holder.clone(),
+    let holder = match state.subscribers.by_id.get(&id) {
+        Some(subscriber) if !state.is_closing => subscriber.holder.clone(),
         _ => return Err(SubscriptionError::Closing),
     };
     let mut claiming = Claiming {
@@ -219,7 +223,7 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
         let mut unstored = Vec::new();
         let mut stored = Vec::new();
         for bucket in buckets {
-            match state.index.may_claim(&holder, epoch, bucket) {
+            match state.index.check_claim(&holder, epoch, bucket) {
                 Err(fenced) => claiming.refused.push(fenced),
                 Ok(()) if state.index.epoch(bucket).is_some_and(|(e, _)| *e == epoch) => {
                     stored.push(bucket);
@@ -233,7 +237,7 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
             let mut payload = Vec::new();
             entry::put_epochs(&mut payload, &holder, epoch, &unstored);
             let (reply, answer) = oneshot::channel();
-            let effect = Effect::Take {
+            let effect = Effect::Claim {
                 subscriber: id,
                 holder: holder.clone(),
                 epoch,
@@ -244,23 +248,23 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
             claiming.staged.push(answer);
         }
     }
-    state.claims.refused += count(claiming.refused.len());
+    state.claim_stats.refused += to_u64(claiming.refused.len());
     Ok(claiming)
 }
 
 /// Groups the claimed buckets by epoch. A bucket that is claimed several times counts once, under its highest
 /// epoch.
 fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
-    let unnamed = claims.iter().filter(|claim| claim.epoch.is_none());
-    let mut unnamed = unnamed.map(|claim| claim.bucket.0).peekable();
-    let next = match unnamed.peek() {
-        Some(_) => state.next_epoch(unnamed),
+    let without_epoch = claims.iter().filter(|claim| claim.epoch.is_none());
+    let mut without_epoch = without_epoch.map(|claim| claim.bucket.0).peekable();
+    let new_epoch = match without_epoch.peek() {
+        Some(_) => state.next_epoch(without_epoch),
         None => Epoch(0),
     };
     let mut highest: BTreeMap<u16, Epoch> = BTreeMap::new();
     for claim in claims {
         let epoch = highest.entry(claim.bucket.0).or_default();
-        *epoch = (*epoch).max(claim.epoch.unwrap_or(next));
+        *epoch = (*epoch).max(claim.epoch.unwrap_or(new_epoch));
     }
     let mut by_epoch: BTreeMap<Epoch, BTreeSet<u16>> = BTreeMap::new();
     for (bucket, epoch) in highest {

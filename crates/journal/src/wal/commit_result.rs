@@ -17,14 +17,14 @@ pub(super) enum CommitFailure {
 /// allocation for hundreds of them.
 #[derive(Debug, Default)]
 pub(super) struct CommitResult {
-    done: OnceLock<Result<(), CommitFailure>>,
+    result: OnceLock<Result<(), CommitFailure>>,
     notify: Notify,
 }
 
 impl CommitResult {
     pub(super) fn complete(&self, result: Result<(), CommitFailure>) {
         // Only the committer sets the result, and only the first one counts.
-        if self.done.set(result).is_ok() {
+        if self.result.set(result).is_ok() {
             self.notify.notify_waiters();
         }
     }
@@ -33,11 +33,11 @@ impl CommitResult {
         let notified = self.notify.notified();
         tokio::pin!(notified);
         notified.as_mut().enable();
-        if let Some(result) = self.done.get() {
+        if let Some(result) = self.result.get() {
             return result.clone();
         }
         notified.await;
-        self.done
+        self.result
             .get()
             .cloned()
             .unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))

@@ -57,13 +57,13 @@ impl Drop for FailOnPanic {
     fn drop(&mut self) {
         if thread::panicking() {
             for commit in &self.0 {
-                commit.complete(Err(panicked()));
+                commit.complete(Err(panic_failure()));
             }
         }
     }
 }
 
-fn panicked() -> CommitFailure {
+fn panic_failure() -> CommitFailure {
     CommitFailure::Disk("the journal's committer panicked".into())
 }
 
@@ -75,14 +75,14 @@ fn commit_until_closed(engine: &Engine) {
         if !state.staged.is_empty() {
             continue;
         }
-        if state.closing {
+        if state.is_closing {
             return;
         }
         if next == Next::Idle {
             state.committer_idle = true;
             // A timeout or a spurious wake-up does no harm: the loop only looks again.
             let mut woken = engine
-                .work
+                .work_added
                 .wait_timeout(state, idle_wait)
                 .unwrap_or_else(PoisonError::into_inner);
             woken.0.committer_idle = false;
@@ -96,21 +96,21 @@ fn wait_for_siblings<'a>(
     engine: &'a Engine,
     mut state: MutexGuard<'a, State>,
 ) -> MutexGuard<'a, State> {
-    if state.last_events < SIBLINGS {
+    if state.last_commit_events < SIBLINGS {
         return state;
     }
-    let mut seen = state.staged.events.ops.len();
+    let mut staged_before = state.staged.events.ops.len();
     for _ in 0..PAUSES {
-        if state.closing {
+        if state.is_closing {
             break;
         }
-        let woken = engine.work.wait_timeout(state, PAUSE);
+        let woken = engine.work_added.wait_timeout(state, PAUSE);
         state = woken.unwrap_or_else(PoisonError::into_inner).0;
         let staged = state.staged.events.ops.len();
-        if staged == seen {
+        if staged == staged_before {
             break;
         }
-        seen = staged;
+        staged_before = staged;
     }
     state
 }
@@ -120,13 +120,13 @@ impl Engine {
     /// and nothing more is accepted.
     fn close_after_panic(&self) {
         error!("the journal's committer panicked: the journal is closed");
-        let failure = panicked();
+        let failure = panic_failure();
         let mut state = self.state();
-        state.closing = true;
+        state.is_closing = true;
         state.refusal = Some(failure.clone());
         let mut staged = mem::take(&mut state.staged);
-        state.fail(&mut staged, &failure);
-        for subscriber in state.subscribers.all.values() {
+        state.fail_commit(&mut staged, &failure);
+        for subscriber in state.subscribers.by_id.values() {
             subscriber.notify.notify_waiters();
         }
         // Dropping the senders tells those who wait for an end that none will come.

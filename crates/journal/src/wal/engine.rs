@@ -25,7 +25,7 @@ use super::{
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
     format::{BATCH_HEADER, BatchHeader, Seed, SegmentEnd, SegmentId},
-    index::count,
+    index::to_u64,
     options::{Durability, Options},
     recover::Recovered,
     stage::{Staged, State},
@@ -54,7 +54,7 @@ pub(super) struct Engine {
     state: Mutex<State>,
     io: Mutex<Io>,
     /// Wakes the thread that writes the journal when something waits to be written.
-    pub(super) work: Condvar,
+    pub(super) work_added: Condvar,
 }
 
 /// State that only the thread that writes the journal uses.
@@ -62,25 +62,25 @@ pub(super) struct Engine {
 pub(super) struct Io {
     pub(super) active: Option<ActiveSegment>,
     /// Where the newest segment ends, once it is closed. `None` while a segment is open.
-    pub(super) previous: Option<SegmentEnd>,
+    pub(super) previous_end: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
     pub(super) trim: Option<Trim>,
     /// Time at which the journal failed to free disk space, because it could not read or remove a segment. `None`:
     /// it hasn't failed, or may try again.
-    pub(super) trim_failed: Option<Millis>,
+    pub(super) trim_failed_at: Option<Millis>,
     /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
     pub(super) removal_unsynced: bool,
-    last_probe: Option<Millis>,
-    last_sweep: Millis,
+    last_probe_at: Option<Millis>,
+    last_sweep_at: Millis,
     /// Number of bytes that were written, or are no longer needed, since the last attempt to free disk space.
-    pub(super) churn: u64,
-    pub(super) live_before: u64,
+    pub(super) churn_bytes: u64,
+    pub(super) last_live_bytes: u64,
 }
 
 impl Io {
     /// Returns the newest segment, which the header of the next one will name as its predecessor.
-    pub(super) fn newest(&self) -> Option<SegmentId> {
-        let closed = self.previous.map(|cut| cut.segment);
+    pub(super) fn newest_segment(&self) -> Option<SegmentId> {
+        let closed = self.previous_end.map(|end| end.segment);
         self.active.as_ref().map(|active| active.id).or(closed)
     }
 }
@@ -91,7 +91,7 @@ pub(super) struct ActiveSegment {
     pub(super) id: SegmentId,
     pub(super) file: Arc<dyn DiskFile>,
     /// The offset up to which the segment is written and durable.
-    pub(super) used: u64,
+    pub(super) len: u64,
 }
 
 /// Next step after [`Engine::cycle`].
@@ -113,35 +113,35 @@ impl Engine {
         disk: Arc<dyn Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
-        found: Recovered,
+        recovered: Recovered,
     ) -> Self {
         let now = clock.now();
         let engine = Self {
             disk,
             clock,
-            log: found.log,
-            seed: Seed::for_log(found.salt),
-            salt: found.salt,
+            log: recovered.log,
+            seed: Seed::for_log(recovered.salt),
+            salt: recovered.salt,
             io: Mutex::new(Io {
                 active: None,
-                previous: found.previous,
-                next_segment: found.next_segment,
+                previous_end: recovered.previous_end,
+                next_segment: recovered.next_segment,
                 trim: None,
-                trim_failed: None,
+                trim_failed_at: None,
                 removal_unsynced: true,
-                last_probe: None,
-                last_sweep: now,
-                churn: 0,
-                live_before: found.index.live_bytes,
+                last_probe_at: None,
+                last_sweep_at: now,
+                churn_bytes: 0,
+                last_live_bytes: recovered.index.live_bytes,
             }),
             state: Mutex::new(State::new(
-                found.index,
-                found.next_position,
-                found.files,
-                found.torn_bytes,
+                recovered.index,
+                recovered.next_position,
+                recovered.files,
+                recovered.torn_bytes,
                 Cache::new(options.cache_bytes),
             )),
-            work: Condvar::new(),
+            work_added: Condvar::new(),
             options,
         };
         // Without room for a segment the log opens all the same, because it can still
@@ -160,28 +160,35 @@ impl Engine {
         let mut io = lock(&self.io);
         let now = self.clock.now();
         // Also after the clock was set back: a journal that works again is not to wait until it has caught up.
-        let is_over = |since: Millis, wait: i64| now.0.abs_diff(since.0) >= wait.unsigned_abs();
-        if is_over(io.last_sweep, SWEEP_MS) {
-            io.last_sweep = now;
+        let has_elapsed = |since: Millis, wait: i64| now.0.abs_diff(since.0) >= wait.unsigned_abs();
+        if has_elapsed(io.last_sweep_at, SWEEP_MS) {
+            io.last_sweep_at = now;
             self.state().index.expire(now);
         }
-        let refused = io.active.is_none() || self.state().refusal.is_some();
-        if refused && io.last_probe.is_none_or(|last| is_over(last, PROBE_MS)) {
+        let is_refusing = io.active.is_none() || self.state().refusal.is_some();
+        if is_refusing
+            && io
+                .last_probe_at
+                .is_none_or(|last| has_elapsed(last, PROBE_MS))
+        {
             self.probe_disk(&mut io, now);
         }
         // Carry old records first, so that they come first in the log: a commit that is staged from
         // now on lies behind the copy of the record that it ends.
-        if io.trim_failed.is_some_and(|at| is_over(at, PROBE_MS)) {
-            io.trim_failed = None;
+        if io
+            .trim_failed_at
+            .is_some_and(|at| has_elapsed(at, PROBE_MS))
+        {
+            io.trim_failed_at = None;
         }
         let carried = self.trim(&mut io, now);
         let mut staged = self.state().take_staged();
         let _fail_on_panic = FailOnPanic::for_commit(&staged);
-        let idle = staged.is_empty() && carried.is_empty();
-        if !idle {
+        let is_idle = staged.is_empty() && carried.is_empty();
+        if !is_idle {
             self.commit(&mut io, &mut staged, carried, now);
         }
-        if idle && !self.wants_trim(&io) {
+        if is_idle && !self.wants_trim(&io) {
             Next::Idle
         } else {
             Next::Again
@@ -190,7 +197,7 @@ impl Engine {
 
     /// Creates a new segment to see whether the disk works again.
     fn probe_disk(&self, io: &mut Io, now: Millis) {
-        io.last_probe = Some(now);
+        io.last_probe_at = Some(now);
         match self.rotate(io, now) {
             Ok(()) => {
                 if self.state().refusal.take().is_some() {
@@ -211,13 +218,13 @@ impl Engine {
     }
 
     fn commit(&self, io: &mut Io, staged: &mut Staged, mut carried: Staged, now: Millis) {
-        let needed = count(carried.len() + staged.len() + 3 * BATCH_HEADER);
-        let full = |io: &Io, limit: u64| {
+        let needed_bytes = to_u64(carried.len() + staged.len() + 3 * BATCH_HEADER);
+        let would_exceed = |io: &Io, limit: u64| {
             io.active
                 .as_ref()
-                .is_none_or(|active| active.used + needed > limit)
+                .is_none_or(|active| active.len + needed_bytes > limit)
         };
-        if full(io, self.options.append_limit())
+        if would_exceed(io, self.options.append_limit())
             && let Err(error) = self.rotate(io, now)
         {
             let failure = to_failure(&error);
@@ -227,7 +234,7 @@ impl Engine {
             self.state().fail_events(staged, &failure);
             let fits = |io: &Io, bytes: usize| {
                 io.active.as_ref().is_some_and(|active| {
-                    active.used + count(bytes + 2 * BATCH_HEADER) <= self.options.segment_bytes
+                    active.len + to_u64(bytes + 2 * BATCH_HEADER) <= self.options.segment_bytes
                 })
             };
             if !fits(io, carried.len() + staged.len()) {
@@ -235,21 +242,21 @@ impl Engine {
                 io.trim = None;
             }
             if !fits(io, staged.len()) {
-                self.state().fail(staged, &failure);
+                self.state().fail_commit(staged, &failure);
                 return;
             }
         }
         let Some(active) = io.active.clone() else {
             self.state()
-                .fail(staged, &CommitFailure::Disk("no segment is open".into()));
+                .fail_commit(staged, &CommitFailure::Disk("no segment is open".into()));
             return;
         };
-        self.write(io, active, staged, carried, now);
+        self.write_and_apply(io, active, staged, carried, now);
     }
 
     /// Writes up to three batches: old entries that are still needed, then outcomes of events, cores' claims of
     /// buckets and settings of Ingestors, and then new events. Then syncs once and applies them.
-    fn write(
+    fn write_and_apply(
         &self,
         io: &mut Io,
         active: ActiveSegment,
@@ -257,8 +264,8 @@ impl Engine {
         mut carried: Staged,
         now: Millis,
     ) {
-        let durable = active.used;
-        let mut used = active.used;
+        let durable = active.len;
+        let mut end = active.len;
         let mut result = Ok(());
         for batch in [
             &mut carried.control,
@@ -268,39 +275,39 @@ impl Engine {
             if batch.ops.is_empty() {
                 continue;
             }
-            batch.set_written_at(active.id, used);
+            batch.set_written_at(active.id, end);
             let header = BatchHeader {
                 len: u32::try_from(batch.bytes.len() - BATCH_HEADER).unwrap_or(u32::MAX),
                 count: u32::try_from(batch.ops.len()).unwrap_or(u32::MAX),
-                snapshot: false,
-                durable,
+                is_snapshot: false,
+                durable_len: durable,
                 written_at: now.0,
             };
-            if let Some(head) = batch.bytes.first_chunk_mut() {
-                *head = header.encode(self.seed, active.id);
+            if let Some(header_bytes) = batch.bytes.first_chunk_mut() {
+                *header_bytes = header.encode(self.seed, active.id);
             }
-            result = result.and_then(|()| active.file.write_at(used, &batch.bytes));
-            used += count(batch.bytes.len());
+            result = result.and_then(|()| active.file.write_at(end, &batch.bytes));
+            end += to_u64(batch.bytes.len());
         }
         #[cfg(feature = "testing")]
-        if self.options.is(Mutant::AnswerBeforeSync) && result.is_ok() {
+        if self.options.has_mutant(Mutant::AnswerBeforeSync) && result.is_ok() {
             self.apply_in_pieces(staged, carried, now);
             drop(self.sync(&active));
-            self.record_written(io, active, used);
+            self.record_written(io, active, end);
             return;
         }
         let result = result.and_then(|()| self.sync(&active));
         match result {
             Ok(()) => {
-                io.churn += used - durable;
-                self.record_written(io, active, used);
+                io.churn_bytes += end - durable;
+                self.record_written(io, active, end);
                 self.state().syncs += 1;
                 self.apply_in_pieces(staged, carried, now);
             }
             Err(error) => {
                 let failure = to_failure(&error);
                 warn!(%error, segment = active.id, "can't write the journal; its segment is closed");
-                self.close_segment(io, &active, durable, used);
+                self.close_segment(io, &active, durable, end);
                 io.trim = None;
                 self.refuse_appends(&failure);
                 // If a new segment can be opened, its header cuts off the failed write. That must
@@ -308,14 +315,14 @@ impl Engine {
                 if io.active.is_none() {
                     self.probe_disk(io, now);
                 }
-                self.state().fail(staged, &failure);
+                self.state().fail_commit(staged, &failure);
             }
         }
     }
 
     fn sync(&self, active: &ActiveSegment) -> io::Result<()> {
         #[cfg(feature = "testing")]
-        if self.options.is(Mutant::NoDataSync) {
+        if self.options.has_mutant(Mutant::NoDataSync) {
             return Ok(());
         }
         match self.options.durability {
@@ -324,15 +331,15 @@ impl Engine {
         }
     }
 
-    fn record_written(&self, io: &mut Io, active: ActiveSegment, used: u64) {
-        let bytes = used.max(self.options.segment_bytes);
+    fn record_written(&self, io: &mut Io, active: ActiveSegment, len: u64) {
+        let bytes = len.max(self.options.segment_bytes);
         self.state()
             .index
             .segments
             .entry(active.id)
             .or_default()
             .bytes = bytes;
-        io.active = Some(ActiveSegment { used, ..active });
+        io.active = Some(ActiveSegment { len, ..active });
     }
 
     /// Closes a segment after a failure: it ends at its last durable byte, and is
@@ -341,13 +348,13 @@ impl Engine {
         &self,
         io: &mut Io,
         active: &ActiveSegment,
-        durable: u64,
-        written: u64,
+        durable_len: u64,
+        written_len: u64,
     ) {
         #[cfg(feature = "testing")]
-        if self.options.is(Mutant::ReuseAfterFailedSync) {
+        if self.options.has_mutant(Mutant::ReuseAfterFailedSync) {
             io.active = Some(ActiveSegment {
-                used: written,
+                len: written_len,
                 ..active.clone()
             });
             return;
@@ -358,10 +365,10 @@ impl Engine {
             .segments
             .entry(active.id)
             .or_default()
-            .bytes = written.max(self.options.segment_bytes);
-        io.previous = Some(SegmentEnd {
+            .bytes = written_len.max(self.options.segment_bytes);
+        io.previous_end = Some(SegmentEnd {
             segment: active.id,
-            len: durable,
+            len: durable_len,
         });
         io.active = None;
     }
@@ -378,15 +385,15 @@ impl Engine {
         events.bytes.shrink_to(2 * events.bytes.len());
         let mut ops = events.take_ops();
         loop {
-            let rest = ops.split_off(ops.len().min(PIECE));
+            let remaining = ops.split_off(ops.len().min(PIECE));
             let mut state = self.state();
             state.apply_events(&ops);
-            if rest.is_empty() {
+            if remaining.is_empty() {
                 state.cache_events(events.into_chunk());
                 break;
             }
             drop(state);
-            ops = rest;
+            ops = remaining;
         }
         self.state().wake_subscribers();
         staged.events_result.complete(Ok(()));

@@ -135,7 +135,7 @@ pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<PlainEnd>)
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
     let epoch = Epoch(fields.u64()?);
-    let count = fields.count(9)?;
+    let count = fields.list_len(9)?;
     let mut ends = Vec::with_capacity(count);
     for _ in 0..count {
         let position = fields.u64()?;
@@ -174,7 +174,7 @@ pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
     let mut fields = Fields(payload);
     let holder = Holder(Arc::from(fields.text()?));
     let epoch = Epoch(fields.u64()?);
-    let count = fields.count(2)?;
+    let count = fields.list_len(2)?;
     let mut buckets = Vec::with_capacity(count);
     for _ in 0..count {
         buckets.push(fields.u16()?);
@@ -191,7 +191,7 @@ pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,
     pub(super) tally: Tally,
     pub(super) in_force: Option<SpecDigest>,
-    pub(super) forgotten: bool,
+    pub(super) is_deleted: bool,
 }
 
 pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
@@ -219,7 +219,7 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
             .map_or(i64::MIN, |at| at.0)
             .to_le_bytes(),
     );
-    out.push(u8::from(snapshot.forgotten) | if snapshot.in_force.is_some() { 2 } else { 0 });
+    out.push(u8::from(snapshot.is_deleted) | if snapshot.in_force.is_some() { 2 } else { 0 });
     if let Some(digest) = snapshot.in_force {
         out.extend_from_slice(&digest.0);
     }
@@ -259,7 +259,7 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
         ingestor,
         tally,
         in_force,
-        forgotten: flags & 1 != 0,
+        is_deleted: flags & 1 != 0,
     })
 }
 

@@ -73,9 +73,9 @@ pub(super) struct BatchHeader {
     pub(super) len: u32,
     pub(super) count: u32,
     /// True if this batch is the snapshot of all Ingestors' counters with which each segment begins.
-    pub(super) snapshot: bool,
+    pub(super) is_snapshot: bool,
     /// The offset up to which this segment was durable when the batch was written.
-    pub(super) durable: u64,
+    pub(super) durable_len: u64,
     pub(super) written_at: i64,
 }
 
@@ -149,62 +149,62 @@ impl Seed {
     }
 }
 
-fn put<const N: usize>(out: &mut [u8], at: usize, bytes: [u8; N]) {
-    if let Some(slot) = out.get_mut(at..at + N) {
+fn put_at<const N: usize>(out: &mut [u8], offset: usize, bytes: [u8; N]) {
+    if let Some(slot) = out.get_mut(offset..offset + N) {
         slot.copy_from_slice(&bytes);
     }
 }
 
-fn get<const N: usize>(from: &[u8], at: usize) -> Option<[u8; N]> {
-    from.get(at..at + N)?.try_into().ok()
+fn array_at<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
+    bytes.get(offset..offset + N)?.try_into().ok()
 }
 
 impl SegmentHeader {
     pub(super) fn encode(&self) -> [u8; SEGMENT_HEADER] {
         let mut out = [0; SEGMENT_HEADER];
-        put(&mut out, 0, SEGMENT_MAGIC);
-        put(&mut out, 8, self.log.0.to_le_bytes());
-        put(&mut out, 12, self.id.to_le_bytes());
-        put(&mut out, 16, self.salt.to_le_bytes());
+        put_at(&mut out, 0, SEGMENT_MAGIC);
+        put_at(&mut out, 8, self.log.0.to_le_bytes());
+        put_at(&mut out, 12, self.id.to_le_bytes());
+        put_at(&mut out, 16, self.salt.to_le_bytes());
         // Segment 0 never exists, so 0 means that there is no previous segment.
-        put(
+        put_at(
             &mut out,
             24,
             self.previous.map_or(0, |cut| cut.segment).to_le_bytes(),
         );
-        put(
+        put_at(
             &mut out,
             32,
             self.previous.map_or(0, |cut| cut.len).to_le_bytes(),
         );
-        put(&mut out, 40, self.next_position.to_le_bytes());
+        put_at(&mut out, 40, self.next_position.to_le_bytes());
         let crc = crc32c::crc32c(out.get(..60).unwrap_or_default());
-        put(&mut out, 60, crc.to_le_bytes());
+        put_at(&mut out, 60, crc.to_le_bytes());
         out
     }
 
     /// Returns the format version that a segment's header names, also one that this build can't read. `None` if the
     /// header is damaged or not that of a journal.
     pub(super) fn format(bytes: &[u8]) -> Option<u8> {
-        let [z, e, n, w, a, l, zero, format] = get(bytes, 0)?;
-        let crc = u32::from_le_bytes(get(bytes, 60)?);
+        let [z, e, n, w, a, l, zero, format] = array_at(bytes, 0)?;
+        let crc = u32::from_le_bytes(array_at(bytes, 60)?);
         let is_ours = SEGMENT_MAGIC.starts_with(&[z, e, n, w, a, l, zero]);
         (is_ours && crc32c::crc32c(bytes.get(..60)?) == crc).then_some(format)
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let crc = u32::from_le_bytes(get(bytes, 60)?);
-        if get(bytes, 0)? != SEGMENT_MAGIC || crc32c::crc32c(bytes.get(..60)?) != crc {
+        let crc = u32::from_le_bytes(array_at(bytes, 60)?);
+        if array_at(bytes, 0)? != SEGMENT_MAGIC || crc32c::crc32c(bytes.get(..60)?) != crc {
             return None;
         }
-        let segment = u32::from_le_bytes(get(bytes, 24)?);
-        let len = u64::from_le_bytes(get(bytes, 32)?);
+        let segment = u32::from_le_bytes(array_at(bytes, 24)?);
+        let len = u64::from_le_bytes(array_at(bytes, 32)?);
         Some(Self {
-            log: LogId(u32::from_le_bytes(get(bytes, 8)?)),
-            id: u32::from_le_bytes(get(bytes, 12)?),
-            salt: u64::from_le_bytes(get(bytes, 16)?),
+            log: LogId(u32::from_le_bytes(array_at(bytes, 8)?)),
+            id: u32::from_le_bytes(array_at(bytes, 12)?),
+            salt: u64::from_le_bytes(array_at(bytes, 16)?),
             previous: (segment != 0).then_some(SegmentEnd { segment, len }),
-            next_position: u64::from_le_bytes(get(bytes, 40)?),
+            next_position: u64::from_le_bytes(array_at(bytes, 40)?),
         })
     }
 }
@@ -212,32 +212,32 @@ impl SegmentHeader {
 impl BatchHeader {
     pub(super) fn encode(&self, seed: Seed, segment: SegmentId) -> [u8; BATCH_HEADER] {
         let mut out = [0; BATCH_HEADER];
-        put(&mut out, 0, BATCH_MAGIC.to_le_bytes());
-        put(&mut out, 4, self.len.to_le_bytes());
-        put(&mut out, 8, self.count.to_le_bytes());
-        put(&mut out, 12, u32::from(self.snapshot).to_le_bytes());
-        put(&mut out, 16, self.durable.to_le_bytes());
-        put(&mut out, 24, self.written_at.to_le_bytes());
+        put_at(&mut out, 0, BATCH_MAGIC.to_le_bytes());
+        put_at(&mut out, 4, self.len.to_le_bytes());
+        put_at(&mut out, 8, self.count.to_le_bytes());
+        put_at(&mut out, 12, u32::from(self.is_snapshot).to_le_bytes());
+        put_at(&mut out, 16, self.durable_len.to_le_bytes());
+        put_at(&mut out, 24, self.written_at.to_le_bytes());
         let crc =
             crc32c::crc32c_append(seed.for_segment(segment), out.get(..36).unwrap_or_default());
-        put(&mut out, 36, crc.to_le_bytes());
+        put_at(&mut out, 36, crc.to_le_bytes());
         out
     }
 
     pub(super) fn decode(bytes: &[u8], seed: Seed, segment: SegmentId) -> Option<Self> {
-        if get(bytes, 0)? != BATCH_MAGIC.to_le_bytes() {
+        if array_at(bytes, 0)? != BATCH_MAGIC.to_le_bytes() {
             return None;
         }
-        let crc = u32::from_le_bytes(get(bytes, 36)?);
+        let crc = u32::from_le_bytes(array_at(bytes, 36)?);
         if crc32c::crc32c_append(seed.for_segment(segment), bytes.get(..36)?) != crc {
             return None;
         }
         Some(Self {
-            len: u32::from_le_bytes(get(bytes, 4)?),
-            count: u32::from_le_bytes(get(bytes, 8)?),
-            snapshot: u32::from_le_bytes(get(bytes, 12)?) != 0,
-            durable: u64::from_le_bytes(get(bytes, 16)?),
-            written_at: i64::from_le_bytes(get(bytes, 24)?),
+            len: u32::from_le_bytes(array_at(bytes, 4)?),
+            count: u32::from_le_bytes(array_at(bytes, 8)?),
+            is_snapshot: u32::from_le_bytes(array_at(bytes, 12)?) != 0,
+            durable_len: u64::from_le_bytes(array_at(bytes, 16)?),
+            written_at: i64::from_le_bytes(array_at(bytes, 24)?),
         })
     }
 }
@@ -245,26 +245,26 @@ impl BatchHeader {
 impl EntryHeader {
     pub(super) fn encode(&self, seed: Seed) -> [u8; ENTRY_HEADER] {
         let mut out = [0; ENTRY_HEADER];
-        put(&mut out, 0, self.len.to_le_bytes());
-        put(&mut out, 4, [self.kind.code()]);
-        put(&mut out, 8, self.position.to_le_bytes());
-        put(&mut out, 16, self.payload_crc.to_le_bytes());
+        put_at(&mut out, 0, self.len.to_le_bytes());
+        put_at(&mut out, 4, [self.kind.code()]);
+        put_at(&mut out, 8, self.position.to_le_bytes());
+        put_at(&mut out, 16, self.payload_crc.to_le_bytes());
         let crc = crc32c::crc32c_append(seed.0, out.get(..20).unwrap_or_default());
-        put(&mut out, 20, crc.to_le_bytes());
+        put_at(&mut out, 20, crc.to_le_bytes());
         out
     }
 
     pub(super) fn decode(bytes: &[u8], seed: Seed) -> Option<Self> {
-        let crc = u32::from_le_bytes(get(bytes, 20)?);
+        let crc = u32::from_le_bytes(array_at(bytes, 20)?);
         if crc32c::crc32c_append(seed.0, bytes.get(..20)?) != crc {
             return None;
         }
-        let [code] = get(bytes, 4)?;
+        let [code] = array_at(bytes, 4)?;
         Some(Self {
-            len: u32::from_le_bytes(get(bytes, 0)?),
+            len: u32::from_le_bytes(array_at(bytes, 0)?),
             kind: Kind::from_code(code)?,
-            position: u64::from_le_bytes(get(bytes, 8)?),
-            payload_crc: u32::from_le_bytes(get(bytes, 16)?),
+            position: u64::from_le_bytes(array_at(bytes, 8)?),
+            payload_crc: u32::from_le_bytes(array_at(bytes, 16)?),
         })
     }
 }
@@ -320,7 +320,7 @@ mod tests {
             prop_assert_eq!(SegmentHeader::decode(&bytes), None);
 
             let seed = Seed::for_log(salt);
-            let batch = BatchHeader { len, count: 3, snapshot: false, durable: 5, written_at: -1 };
+            let batch = BatchHeader { len, count: 3, is_snapshot: false, durable_len: 5, written_at: -1 };
             let mut bytes = batch.encode(seed, id);
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id), Some(batch));
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id ^ 1), None);

@@ -50,8 +50,8 @@ pub(super) struct Ingestor {
     pub(super) tally: Tally,
     pub(super) queue: Queue,
     pub(super) in_force: Option<u32>,
-    pub(super) forgotten: bool,
-    pub(super) letters: u32,
+    pub(super) is_deleted: bool,
+    pub(super) letter_entries: u32,
 }
 
 /// Text of a decision spec, kept while an Ingestor or an event needs it.
@@ -62,25 +62,25 @@ pub(super) struct Spec {
     pub(super) location: EntryLocation,
     pub(super) ingestor: u32,
     /// Number of unfinished events that must be processed by this decision spec.
-    records: u64,
+    record_count: u64,
     /// Number of Ingestors whose new events are processed by this decision spec. It is 0 once newer settings have
     /// replaced it.
-    in_force: u32,
+    in_force_count: u32,
     /// Time at which this decision spec last applied to new events of an Ingestor.
-    last_used: Millis,
+    last_used_at: Millis,
 }
 
 /// Dead letters of one event: one for each item of the event that could not be processed.
 #[derive(Clone, Debug)]
 pub(super) struct Letters {
     pub(super) location: EntryLocation,
-    pub(super) at: Millis,
+    pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
     /// For each dead letter, the index of the item of the event that could not be processed, and whether the dead
     /// letter was replayed.
     pub(super) items: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.
-    pub(super) replays: Option<u64>,
+    pub(super) replay_of: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,7 +88,7 @@ pub(super) struct Segment {
     /// Size of the segment on disk, in bytes.
     pub(super) bytes: u64,
     /// How many entries in the segment are still needed.
-    pub(super) live: u64,
+    pub(super) live_entries: u64,
 }
 
 /// Fields of a stored event that the journal's index needs.
@@ -103,15 +103,15 @@ pub(super) struct NewRecord {
     pub(super) location: EntryLocation,
     /// True if the event was copied from an old journal file, so that the file can be removed. The event counts
     /// contain such an event already.
-    pub(super) carried: bool,
+    pub(super) is_carried: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordKey {
     pub(super) hash: base::KeyHash,
-    pub(super) window: u64,
+    pub(super) window_ms: u64,
     pub(super) payload: [u8; 16],
-    pub(super) size: u32,
+    pub(super) compact_bytes: u32,
 }
 
 #[derive(Debug)]
@@ -120,7 +120,7 @@ pub(super) struct Index {
     pub(super) ingestors: Vec<Ingestor>,
     numbers: FastMap<IngestorUid, u32>,
     /// Ingestors whose event counts may have changed, by their indexes in `ingestors`.
-    changed: Changes<u32>,
+    changed_tallies: Changes<u32>,
     pub(super) specs: Vec<Option<Spec>>,
     /// Indexes of the free places in `specs`. New decision specs are put there first.
     free_specs: Vec<u32>,
@@ -137,8 +137,8 @@ pub(super) struct Index {
     pub(super) live_bytes: u64,
     pub(super) backlog: u64,
     pub(super) damaged: u64,
-    letter_limit: u64,
-    letter_age: i64,
+    letter_bytes_limit: u64,
+    letter_age_ms: i64,
 }
 
 impl Index {
@@ -147,7 +147,7 @@ impl Index {
             log,
             ingestors: Vec::new(),
             numbers: FastMap::default(),
-            changed: Changes::default(),
+            changed_tallies: Changes::default(),
             specs: Vec::new(),
             free_specs: Vec::new(),
             spec_numbers: FastMap::default(),
@@ -163,8 +163,8 @@ impl Index {
             live_bytes: 0,
             backlog: 0,
             damaged: 0,
-            letter_limit: options.letter_bytes,
-            letter_age: i64::try_from(options.letter_age.as_millis()).unwrap_or(i64::MAX),
+            letter_bytes_limit: options.letter_bytes,
+            letter_age_ms: i64::try_from(options.letter_age.as_millis()).unwrap_or(i64::MAX),
         }
     }
 
@@ -186,8 +186,8 @@ impl Index {
             tally: Tally::default(),
             queue: Queue::default(),
             in_force: None,
-            forgotten: false,
-            letters: 0,
+            is_deleted: false,
+            letter_entries: 0,
         });
         self.numbers.insert(uid.clone(), number);
         number
@@ -205,7 +205,7 @@ impl Index {
     /// Ingestor must go through this function.
     pub(super) fn ingestor_mut(&mut self, number: u32) -> Option<&mut Ingestor> {
         let ingestor = self.ingestors.get_mut(usize::try_from(number).ok()?)?;
-        self.changed.note(&number);
+        self.changed_tallies.note(&number);
         Some(ingestor)
     }
 
@@ -213,61 +213,64 @@ impl Index {
 
     fn add_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
-        self.segments.entry(segment).or_default().live += 1;
+        self.segments.entry(segment).or_default().live_entries += 1;
     }
 
     fn remove_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
         if let Some(segment) = self.segments.get_mut(&segment) {
-            segment.live = segment.live.saturating_sub(1);
+            segment.live_entries = segment.live_entries.saturating_sub(1);
         }
     }
 
     // === Events ===
 
-    pub(super) fn add_record(&mut self, new: &NewRecord) {
+    pub(super) fn add_record(&mut self, record: &NewRecord) {
         let known = self
-            .ingestor(new.ingestor)
-            .and_then(|ingestor| ingestor.queue.get(new.position).copied());
+            .ingestor(record.ingestor)
+            .and_then(|ingestor| ingestor.queue.get(record.position).copied());
         if let Some(slot) = known {
             // Trimming wrote the record again, and its old segment still exists.
-            self.relocate_record(new.ingestor, new.position, &slot, new.location);
+            self.relocate_record(record.ingestor, record.position, &slot, record.location);
             return;
         }
-        let spec = self.reference_spec(new.spec);
-        let location = new.location;
-        let Some(ingestor) = self.ingestor_mut(new.ingestor) else {
+        let spec = self.reference_spec(record.spec);
+        let location = record.location;
+        let Some(ingestor) = self.ingestor_mut(record.ingestor) else {
             return;
         };
-        ingestor
-            .queue
-            .push(Slot::new(new.position, new.accepted_at, location, spec));
+        ingestor.queue.push(Slot::new(
+            record.position,
+            record.accepted_at,
+            location,
+            spec,
+        ));
         let tally = &mut ingestor.tally;
         tally.backlog_bytes += u64::from(location.len);
-        if !new.carried {
-            match new.origin {
+        if !record.is_carried {
+            match record.origin {
                 StoredOrigin::Request => {
                     tally.requests += 1;
-                    tally.last_accepted_at = tally.last_accepted_at.max(Some(new.accepted_at));
+                    tally.last_accepted_at = tally.last_accepted_at.max(Some(record.accepted_at));
                 }
                 StoredOrigin::Replay(_) => tally.replays += 1,
             }
         }
         self.backlog += 1;
         self.add_live(location.segment, location.len);
-        if let StoredOrigin::Replay(letter) = new.origin {
+        if let StoredOrigin::Replay(letter) = record.origin {
             self.mark_replayed(letter);
         }
-        if let Some(key) = &new.key {
+        if let Some(key) = &record.key {
             self.add_key(&NewKey {
                 hash: key.hash,
                 payload: key.payload,
-                position: new.position,
-                accepted_at: new.accepted_at,
-                window: key.window,
-                ingestor: new.ingestor,
+                position: record.position,
+                accepted_at: record.accepted_at,
+                window_ms: key.window_ms,
+                ingestor: record.ingestor,
                 location,
-                size: key.size,
+                compact_bytes: key.compact_bytes,
                 end: None,
             });
         }
@@ -325,7 +328,7 @@ impl Index {
             .is_some_and(|key| !key.is_ended())
             && let Some(key) = self.keys.set_end(position, end, items)
         {
-            self.add_live(key.location().segment, key.size);
+            self.add_live(key.location().segment, key.compact_bytes);
         }
     }
 
@@ -339,12 +342,12 @@ impl Index {
             ingestor.tally.damaged += 1;
         }
         // If the key stayed, repeated deliveries would be answered with a record that is lost.
-        self.lose_key(position);
+        self.forget_key(position);
     }
 
     fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
         let ingestor = self.ingestor_mut(number)?;
-        let slot = ingestor.queue.end(position)?;
+        let slot = ingestor.queue.finish(position)?;
         let location = slot.location();
         ingestor.tally.backlog_bytes = ingestor
             .tally
@@ -353,7 +356,7 @@ impl Index {
         self.backlog = self.backlog.saturating_sub(1);
         self.remove_live(location.segment, location.len);
         if let Some(spec) = self.spec_mut(slot.spec) {
-            spec.records = spec.records.saturating_sub(1);
+            spec.record_count = spec.record_count.saturating_sub(1);
         }
         Some(slot)
     }
@@ -362,28 +365,28 @@ impl Index {
 
     /// Remembers an idempotency key, dropping an expired one with the same hash.
     pub(super) fn add_key(&mut self, key: &NewKey) {
-        if let Some(known) = self.keys.by_position(key.position).copied() {
+        if let Some(existing) = self.keys.by_position(key.position).copied() {
             // Trimming wrote the key again.
-            if known.is_ended() {
-                self.remove_live(known.location().segment, known.size);
-                self.add_live(key.location.segment, known.size);
+            if existing.is_ended() {
+                self.remove_live(existing.location().segment, existing.compact_bytes);
+                self.add_live(key.location.segment, existing.compact_bytes);
             } else if let Some((end, items)) = key.end {
                 self.keys.set_end(key.position, end, items);
-                self.add_live(key.location.segment, known.size);
+                self.add_live(key.location.segment, existing.compact_bytes);
             }
             self.keys.relocate(key.position, key.location);
             return;
         }
-        if let Some(left) = self.keys.insert(key) {
-            self.release_key(&left);
+        if let Some(replaced) = self.keys.insert(key) {
+            self.release_key(&replaced);
         }
         if key.end.is_some() && self.keys.by_position(key.position).is_some() {
-            self.add_live(key.location.segment, key.size);
+            self.add_live(key.location.segment, key.compact_bytes);
         }
     }
 
     /// Forgets an idempotency key whose entry on disk can't be read.
-    pub(super) fn lose_key(&mut self, position: u64) {
+    pub(super) fn forget_key(&mut self, position: u64) {
         if let Some(key) = self.keys.forget(position) {
             self.release_key(&key);
         }
@@ -391,15 +394,15 @@ impl Index {
 
     fn release_key(&mut self, key: &KeySlot) {
         if key.is_ended() {
-            self.remove_live(key.location().segment, key.size);
+            self.remove_live(key.location().segment, key.compact_bytes);
         }
     }
 
     /// Drops the oldest idempotency keys while there are too many. Not called while the journal is read at start,
     /// because their order isn't known then.
     pub(super) fn evict_excess_keys(&mut self, number: u32) {
-        while let Some(left) = self.keys.evict(number, &self.tenants) {
-            self.release_key(&left);
+        while let Some(evicted) = self.keys.pop_excess(number, &self.tenants) {
+            self.release_key(&evicted);
         }
     }
 
@@ -414,7 +417,7 @@ impl Index {
             ingestors.get(index).is_some_and(|it| !Self::is_gone(it))
         });
         for holder in self.keys.ingestors() {
-            while let Some(left) = self.keys.expire(holder, now) {
+            while let Some(left) = self.keys.pop_expired(holder, now) {
                 self.release_key(&left);
             }
         }
@@ -425,9 +428,9 @@ impl Index {
                 .get(index)
                 .and_then(Option::as_ref)
                 .filter(|spec| {
-                    spec.records == 0
-                        && spec.in_force == 0
-                        && now.0.saturating_sub(spec.last_used.0) > SPEC_GRACE_MS
+                    spec.record_count == 0
+                        && spec.in_force_count == 0
+                        && now.0.saturating_sub(spec.last_used_at.0) > SPEC_GRACE_MS
                 });
             let Some((digest, location)) = location.map(|spec| (spec.digest, spec.location)) else {
                 continue;
@@ -449,7 +452,7 @@ impl Index {
     }
 }
 
-pub(super) fn count(len: usize) -> u64 {
+pub(super) fn to_u64(len: usize) -> u64 {
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 

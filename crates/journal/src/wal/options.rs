@@ -190,7 +190,7 @@ impl Options {
     }
 
     #[cfg(feature = "testing")]
-    pub(super) fn is(&self, mutant: Mutant) -> bool {
+    pub(super) fn has_mutant(&self, mutant: Mutant) -> bool {
         self.mutant == Some(mutant)
     }
 }

@@ -39,7 +39,7 @@ impl Log for Wal {
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
-        self.engine.state().in_force(ingestor)
+        self.engine.state().spec_in_force(ingestor)
     }
 
     fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>> {
@@ -100,8 +100,8 @@ impl Log for Wal {
             let engine = Arc::clone(&self.engine);
             let committer = {
                 let mut state = self.engine.state();
-                state.closing = true;
-                self.engine.wake(&mut state);
+                state.is_closing = true;
+                self.engine.wake_committer(&mut state);
                 drop(state);
                 self.committer
                     .lock()
@@ -154,10 +154,10 @@ impl Endpoints for Wal {
             return Share { used: 0, limit };
         };
         let used = state.used_share(number);
-        let full = engine.is_reserved_for_others(&state, number, engine.room(&state));
+        let is_full = engine.is_reserved_for_others(&state, number, engine.room_bytes(&state));
         Share {
             used,
-            limit: if full { used } else { limit },
+            limit: if is_full { used } else { limit },
         }
     }
 }
@@ -195,7 +195,7 @@ impl Letters for Wal {
             let event = Event { key: None, ..event };
             match self.append_event(event, force).await? {
                 Appended::Accepted(id) => Ok(id),
-                Appended::Replayed(seen) => Ok(seen.record),
+                Appended::Replayed(earlier) => Ok(earlier.record),
             }
         }
         .boxed()

@@ -18,7 +18,7 @@ use base::{IngestorUid, LetterId, RecordId};
 
 /// Largest gap in bytes between two entries of the journal that are read in one go: the disk reads about as much
 /// anyway.
-const GAP: u32 = 16 * 1024;
+const MAX_GAP: u32 = 16 * 1024;
 
 /// Maximum number of bytes of a segment that are read in one go.
 const READ_MAX: u64 = 1024 * 1024;
@@ -32,7 +32,7 @@ pub(super) enum Source {
 }
 
 impl State {
-    pub(super) fn source(&self, location: EntryLocation) -> Source {
+    pub(super) fn entry_source(&self, location: EntryLocation) -> Source {
         if let Some(bytes) = self.cache.get(location) {
             return Source::Memory(bytes);
         }
@@ -66,22 +66,22 @@ fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
 /// entries that the journal has written again, so that it could delete an old file, are out of order.
 pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
     let mut entries = Vec::with_capacity(sources.len());
-    let mut rest = sources;
-    while let Some((source, after)) = rest.split_first() {
+    let mut remaining = sources;
+    while let Some((source, following)) = remaining.split_first() {
         match source {
             Source::Memory(bytes) => {
                 entries.push(verify_entry(bytes, seed));
-                rest = after;
+                remaining = following;
             }
             Source::Gone => {
                 entries.push(Entry::Damaged);
-                rest = after;
+                remaining = following;
             }
             Source::File(file, location) => {
-                let run = run_length(*location, after);
-                let (batch, after) = rest.split_at(run);
+                let run = run_length(*location, following);
+                let (batch, following) = remaining.split_at(run);
                 read_run(file.as_ref(), *location, batch, seed, &mut entries);
-                rest = after;
+                remaining = following;
             }
         }
     }
@@ -89,19 +89,19 @@ pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
 }
 
 /// Returns how many entries of the journal, counted from `first`, are read in one go.
-fn run_length(first: EntryLocation, after: &[Source]) -> usize {
+fn run_length(first: EntryLocation, following: &[Source]) -> usize {
     let mut end = first.offset.saturating_add(first.len);
     let mut run = 1;
-    for source in after {
+    for source in following {
         let Source::File(_, location) = source else {
             break;
         };
-        let near = location.segment == first.segment
+        let is_near = location.segment == first.segment
             && location.offset >= end
-            && location.offset - end <= GAP;
-        let total =
+            && location.offset - end <= MAX_GAP;
+        let span =
             u64::from(location.offset.saturating_sub(first.offset)) + u64::from(location.len);
-        if !near || total > READ_MAX {
+        if !is_near || span > READ_MAX {
             break;
         }
         end = location.offset.saturating_add(location.len);
@@ -170,10 +170,10 @@ pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Ent
     {
         return read_all(&sources, seed);
     }
-    let asked = sources.len();
+    let count = sources.len();
     let failed = || Entry::Failed(std::io::Error::other("the reader was stopped"));
     let entries = off_thread(move || read_all(&sources, seed)).await;
-    entries.unwrap_or_else(|| std::iter::repeat_with(failed).take(asked).collect())
+    entries.unwrap_or_else(|| std::iter::repeat_with(failed).take(count).collect())
 }
 
 impl Engine {
@@ -186,18 +186,18 @@ impl Engine {
             .ingestor(number)
             .and_then(|ingestor| ingestor.queue.get(position).copied());
         let Some(slot) = still else { return true };
-        let again = read_all(&[state.source(slot.location())], self.seed);
+        let reread = read_all(&[state.entry_source(slot.location())], self.seed);
         // Trimming may have moved the record since, or the disk may have recovered.
-        let lost = match again.first() {
+        let is_damaged = match reread.first() {
             Some(Entry::Payload(_, payload)) => entry::read_event(payload).is_none(),
             Some(Entry::Failed(_)) => false,
             Some(Entry::Damaged) | None => true,
         };
-        if lost {
+        if is_damaged {
             warn!(position, "a record of the journal is damaged");
             state.index.mark_damaged(number, position);
         }
-        lost
+        is_damaged
     }
 
     /// Returns what the journal remembers of the first delivery with an idempotency key, such as the event's id.
@@ -243,8 +243,9 @@ impl Engine {
                 .as_ref()
                 .and_then(StoredLetters::summaries)
                 .unwrap_or_default();
-            let behind = |letter: &LetterSummary| after.is_none_or(|after| letter.id > after);
-            letters.extend(summaries.into_iter().filter(behind));
+            let is_after_cursor =
+                |letter: &LetterSummary| after.is_none_or(|after| letter.id > after);
+            letters.extend(summaries.into_iter().filter(is_after_cursor));
             from = position.saturating_add(1);
         }
         letters.truncate(limit);
@@ -269,7 +270,7 @@ impl Engine {
         let (source, items) = {
             let state = self.state();
             let letters = state.index.letters.get(&position)?;
-            (state.source(letters.location), letters.items.clone())
+            (state.entry_source(letters.location), letters.items.clone())
         };
         match read_all(&[source], self.seed).pop() {
             Some(Entry::Payload(_, payload)) => Some(StoredLetters {
@@ -295,14 +296,14 @@ struct StoredLetters {
 }
 
 impl StoredLetters {
-    fn id(&self, index: u32) -> LetterId {
+    fn letter_id(&self, index: u32) -> LetterId {
         LetterId {
             record: self.record,
             index,
         }
     }
 
-    fn replayed(&self, index: u32) -> bool {
+    fn is_replayed(&self, index: u32) -> bool {
         self.items.contains(&(index, true))
     }
 
@@ -312,10 +313,10 @@ impl StoredLetters {
         let ingestor = IngestorUid(head.ingestor.into());
         let event_id: Arc<str> = head.event_id.into();
         let summaries = entry.letters.into_iter().map(|(letter, _)| LetterSummary {
-            id: self.id(letter.index),
-            replayed: self.replayed(letter.index),
+            id: self.letter_id(letter.index),
+            replayed: self.is_replayed(letter.index),
             letter,
-            at: entry.at,
+            at: entry.failed_at,
             ingestor: ingestor.clone(),
             event_id: Arc::clone(&event_id),
             accepted_at: head.accepted_at,
@@ -330,9 +331,9 @@ impl StoredLetters {
         let (letter, _) = letters.find(|(letter, _)| letter.index == id.index)?;
         Some(DeadLetter {
             id,
-            replayed: self.replayed(id.index),
+            replayed: self.is_replayed(id.index),
             letter,
-            at: entry.at,
+            at: entry.failed_at,
             event: entry::read_event(entry.event)?,
         })
     }

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use super::{
     disk::{Disk, DiskFile},
     format::{self, FORMAT, SEGMENT_HEADER, Seed, SegmentEnd, SegmentHeader, SegmentId},
-    index::{Index, Segment, count},
+    index::{Index, Segment, to_u64},
     options::Options,
     scan::{Item, Scanner, durable_mark, holds_entries},
 };
@@ -76,7 +76,7 @@ pub(super) struct Recovered {
     pub(super) next_position: u64,
     pub(super) next_segment: SegmentId,
     /// Where the newest segment ends; `None` if there was no segment.
-    pub(super) previous: Option<SegmentEnd>,
+    pub(super) previous_end: Option<SegmentEnd>,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
     pub(super) torn_bytes: u64,
 }
@@ -91,7 +91,7 @@ struct ChainedSegment {
     id: SegmentId,
     file: Arc<dyn DiskFile>,
     next_position: u64,
-    cut: Option<u64>,
+    closed_len: Option<u64>,
 }
 
 fn disk_error(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverError {
@@ -99,13 +99,13 @@ fn disk_error(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverEr
     move |source| RecoverError::Disk { attempt, source }
 }
 
-/// Reads the journal at start, or begins a new one if there is none. `fresh` has the id for a new journal and its
+/// Reads the journal at start, or begins a new one if there is none. `new_identity` has the id for a new journal and its
 /// salt: a random number that goes into the checksums, so that nobody can send a body that looks like journal data.
 pub(super) fn recover(
     disk: &dyn Disk,
     options: &Options,
     now: Millis,
-    fresh: (LogId, u64),
+    new_identity: (LogId, u64),
 ) -> Result<Recovered, RecoverError> {
     let candidates = open_segments(disk)?;
     let next_segment = candidates.keys().next_back().map_or(1, |last| last + 1);
@@ -114,7 +114,7 @@ pub(super) fn recover(
         .rev()
         .find_map(|candidate| candidate.header);
     let Some(newest) = newest else {
-        return recover_empty(disk, options, candidates, next_segment, fresh);
+        return recover_empty(disk, options, candidates, next_segment, new_identity);
     };
     let seed = Seed::for_log(newest.salt);
     check_single_log(&candidates, newest.log)?;
@@ -128,19 +128,19 @@ pub(super) fn recover(
     let mut previous = None;
     let mut files = BTreeMap::new();
     let mut tails = Vec::new();
-    for link in &chain {
-        let read = reader.read(link).map_err(disk_error(format!(
+    for segment in &chain {
+        let extent = reader.read_segment(segment).map_err(disk_error(format!(
             "reading {}",
-            format::file_name(link.id)
+            format::file_name(segment.id)
         )))?;
-        if let Some(from) = read.unsure_from {
-            tails.push((link, from, read.end));
+        if let Some(from) = extent.unsynced_from {
+            tails.push((segment, from, extent.end));
         }
         previous = Some(SegmentEnd {
-            segment: link.id,
-            len: read.end,
+            segment: segment.id,
+            len: extent.end,
         });
-        files.insert(link.id, Arc::clone(&link.file));
+        files.insert(segment.id, Arc::clone(&segment.file));
     }
     reader.index.finish_recovery(now);
     make_tails_durable(options, tails)?;
@@ -172,7 +172,7 @@ pub(super) fn recover(
         salt: newest.salt,
         next_position: reader.next_position,
         next_segment,
-        previous,
+        previous_end: previous,
         files,
         torn_bytes: reader.torn_bytes,
     })
@@ -183,8 +183,12 @@ fn check_single_log(
     candidates: &BTreeMap<SegmentId, Candidate>,
     log: LogId,
 ) -> Result<(), RecoverError> {
-    let foreign = |candidate: &Candidate| candidate.header.is_some_and(|header| header.log != log);
-    match candidates.iter().find(|(_, candidate)| foreign(candidate)) {
+    let is_foreign =
+        |candidate: &Candidate| candidate.header.is_some_and(|header| header.log != log);
+    match candidates
+        .iter()
+        .find(|(_, candidate)| is_foreign(candidate))
+    {
         Some((id, _)) => Err(RecoverError::Mixed {
             file: format::file_name(*id),
         }),
@@ -229,11 +233,11 @@ fn recover_empty(
     for (id, candidate) in candidates {
         let file = format::file_name(id);
         let mut bytes = [0; 4096];
-        let read = candidate
+        let count = candidate
             .file
-            .read_at(count(SEGMENT_HEADER), &mut bytes)
+            .read_at(to_u64(SEGMENT_HEADER), &mut bytes)
             .map_err(disk_error(format!("reading {file}")))?;
-        if bytes.iter().take(read).any(|byte| *byte != 0) {
+        if bytes.iter().take(count).any(|byte| *byte != 0) {
             return Err(RecoverError::Unreadable { file });
         }
         disk.remove(&file)
@@ -245,7 +249,7 @@ fn recover_empty(
         salt,
         next_position: 1,
         next_segment,
-        previous: None,
+        previous_end: None,
         files: BTreeMap::new(),
         torn_bytes: 0,
     })
@@ -269,12 +273,12 @@ fn segment_chain(
                 id: *id,
                 file: Arc::clone(&candidate.file),
                 next_position: 0,
-                cut: None,
+                closed_len: None,
             });
         }
     }
     let mut next = Some((newest.id, None));
-    while let Some((id, cut)) = next {
+    while let Some((id, closed_len)) = next {
         let Some(candidate) = candidates.get(&id) else {
             check_no_gap(candidates, id, seed)?;
             break;
@@ -283,14 +287,16 @@ fn segment_chain(
             id,
             file: Arc::clone(&candidate.file),
             next_position: candidate.header.map_or(0, |header| header.next_position),
-            cut,
+            closed_len,
         });
         next = match candidate.header {
-            Some(header) => header.previous.map(|cut| (cut.segment, Some(cut.len))),
+            Some(header) => header
+                .previous
+                .map(|closed_len| (closed_len.segment, Some(closed_len.len))),
             None => candidates
                 .range(..id)
                 .next_back()
-                .map(|(before, _)| (*before, None)),
+                .map(|(older, _)| (*older, None)),
         };
     }
     chain.reverse();
@@ -307,9 +313,9 @@ fn check_no_gap(
 ) -> Result<(), RecoverError> {
     for (id, candidate) in candidates.range(..missing).rev() {
         let older = format::file_name(*id);
-        let holds = holds_entries(candidate.file.as_ref(), seed, *id)
+        let has_entries = holds_entries(candidate.file.as_ref(), seed, *id)
             .map_err(disk_error(format!("reading {older}")))?;
-        if holds {
+        if has_entries {
             return Err(RecoverError::Missing {
                 file: format::file_name(missing),
                 older,
@@ -328,16 +334,16 @@ fn make_tails_durable(
     options: &Options,
     tails: Vec<(&ChainedSegment, u64, u64)>,
 ) -> Result<(), RecoverError> {
-    for (link, from, end) in tails {
+    for (segment, from, end) in tails {
         #[cfg(feature = "testing")]
-        let from = if options.is(Mutant::TrustCleanPages) {
+        let from = if options.has_mutant(Mutant::TrustCleanPages) {
             end
         } else {
             from
         };
-        make_durable(link.file.as_ref(), from, end).map_err(disk_error(format!(
+        make_durable(segment.file.as_ref(), from, end).map_err(disk_error(format!(
             "making {} durable",
-            format::file_name(link.id)
+            format::file_name(segment.id)
         )))?;
     }
     Ok(())
@@ -349,15 +355,15 @@ fn make_tails_durable(
 fn make_durable(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
     const CHUNK: usize = 256 * 1024;
     let mut bytes = vec![0; CHUNK];
-    let mut at = from;
-    while at < end {
-        let most = usize::try_from(end - at).map_or(CHUNK, |left| left.min(CHUNK));
-        let read = file.read_at(at, bytes.get_mut(..most).unwrap_or_default())?;
-        if read == 0 {
+    let mut offset = from;
+    while offset < end {
+        let len = usize::try_from(end - offset).map_or(CHUNK, |remaining| remaining.min(CHUNK));
+        let count = file.read_at(offset, bytes.get_mut(..len).unwrap_or_default())?;
+        if count == 0 {
             break;
         }
-        file.write_at(at, bytes.get(..read).unwrap_or_default())?;
-        at += count(read);
+        file.write_at(offset, bytes.get(..count).unwrap_or_default())?;
+        offset += to_u64(count);
     }
     file.sync()
 }
@@ -367,7 +373,7 @@ struct SegmentExtent {
     end: u64,
     /// Offset from which on a crash may have left the segment unsynced. `None`: the next segment says where this
     /// one ends, so all of it was synced.
-    unsure_from: Option<u64>,
+    unsynced_from: Option<u64>,
 }
 
 struct LogReader {
@@ -379,18 +385,18 @@ struct LogReader {
 
 impl LogReader {
     /// Reads one segment into the index, and returns where it ends.
-    fn read(&mut self, link: &ChainedSegment) -> io::Result<SegmentExtent> {
-        self.next_position = self.next_position.max(link.next_position);
-        let file = link.file.as_ref();
+    fn read_segment(&mut self, segment: &ChainedSegment) -> io::Result<SegmentExtent> {
+        self.next_position = self.next_position.max(segment.next_position);
+        let file = segment.file.as_ref();
         let len = file.len()?;
-        let (end, durable) = match link.cut {
-            Some(cut) => (cut.min(len), cut),
-            None => (len, durable_mark(file, self.seed, link.id)?.unwrap_or(0)),
+        let (end, durable) = match segment.closed_len {
+            Some(closed_len) => (closed_len.min(len), closed_len),
+            None => (len, durable_mark(file, self.seed, segment.id)?.unwrap_or(0)),
         };
-        self.index.segments.entry(link.id).or_default();
-        let mut scanner = Scanner::new(file, self.seed, link.id, end, durable);
+        self.index.segments.entry(segment.id).or_default();
+        let mut scanner = Scanner::new(file, self.seed, segment.id, end, durable);
         let mut written_at = Millis(0);
-        let mut read_to = count(SEGMENT_HEADER);
+        let mut read_to = to_u64(SEGMENT_HEADER);
         let mut damaged = 0_u64;
         loop {
             match scanner.next()? {
@@ -416,34 +422,35 @@ impl LogReader {
         }
         if damaged > 0 {
             warn!(
-                segment = link.id,
+                segment = segment.id,
                 places = damaged,
                 "a segment of the journal is damaged; the rest was read"
             );
         }
-        let end = link
-            .cut
-            .map_or_else(|| read_to.max(durable.min(len)), |cut| cut.min(len));
+        let end = segment.closed_len.map_or_else(
+            || read_to.max(durable.min(len)),
+            |closed_len| closed_len.min(len),
+        );
         self.index.segments.insert(
-            link.id,
+            segment.id,
             Segment {
                 bytes: end,
                 ..self
                     .index
                     .segments
-                    .get(&link.id)
+                    .get(&segment.id)
                     .copied()
                     .unwrap_or_default()
             },
         );
         // If only the header is marked as durable, not even that is sure: the first batch, which
         // makes the mark, is written with the header before anything is synced.
-        let sure = if durable > count(SEGMENT_HEADER) {
+        let synced_len = if durable > to_u64(SEGMENT_HEADER) {
             durable
         } else {
             0
         };
-        let unsure_from = link.cut.is_none().then_some(sure);
-        Ok(SegmentExtent { end, unsure_from })
+        let unsynced_from = segment.closed_len.is_none().then_some(synced_len);
+        Ok(SegmentExtent { end, unsynced_from })
     }
 }

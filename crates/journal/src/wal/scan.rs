@@ -8,7 +8,7 @@ use super::{
         BATCH_HEADER, BatchHeader, ENTRY_HEADER, EntryHeader, EntryLocation, SEGMENT_HEADER, Seed,
         SegmentId,
     },
-    index::count,
+    index::to_u64,
 };
 
 /// How many bytes of a segment are read at once: enough for full disk speed, little beside the memory of the
@@ -43,12 +43,12 @@ pub(super) struct Scanner<'f> {
     end: u64,
     /// Offset up to which the segment was surely synced. Invalid data before it is damage; behind it, it is a torn
     /// write.
-    durable: u64,
+    durable_len: u64,
     offset: u64,
     /// Offset at which the current batch of entries ends. If `offset` has reached it, the header of the next batch
     /// follows.
     batch_end: u64,
-    done: bool,
+    is_done: bool,
 }
 
 /// The part of the segment file that is in memory.
@@ -80,12 +80,12 @@ impl<'f> Window<'f> {
     }
 
     /// Returns `len` bytes of the file at `offset`, or fewer at the end of the file.
-    fn at(&mut self, offset: u64, len: usize) -> io::Result<&[u8]> {
-        let inside = offset
+    fn read(&mut self, offset: u64, len: usize) -> io::Result<&[u8]> {
+        let buffered = offset
             .checked_sub(self.start)
             .and_then(|skip| usize::try_from(skip).ok())
             .filter(|skip| skip.checked_add(len).is_some_and(|end| end <= self.filled));
-        let skip = if let Some(skip) = inside {
+        let skip = if let Some(skip) = buffered {
             skip
         } else {
             (self.start, self.filled) = (offset, 0);
@@ -113,16 +113,16 @@ impl<'f> Scanner<'f> {
             seed,
             segment,
             end,
-            durable,
-            offset: count(SEGMENT_HEADER),
+            durable_len: durable,
+            offset: to_u64(SEGMENT_HEADER),
             batch_end: 0,
-            done: false,
+            is_done: false,
         }
     }
 
-    /// Continues where another scanner of the same segment stopped. `at` comes from the other scanner's `progress`.
-    pub(super) fn resume(mut self, at: (u64, u64)) -> Self {
-        (self.offset, self.batch_end) = at;
+    /// Continues where another scanner of the same segment stopped. `progress` comes from the other scanner's `progress`.
+    pub(super) fn resume(mut self, progress: (u64, u64)) -> Self {
+        (self.offset, self.batch_end) = progress;
         self
     }
 
@@ -132,7 +132,7 @@ impl<'f> Scanner<'f> {
 
     /// Returns the next batch header, entry or damage, or `None` at the end of the segment.
     pub(super) fn next(&mut self) -> io::Result<Option<Item<'_>>> {
-        if self.done {
+        if self.is_done {
             return Ok(None);
         }
         if self.offset >= self.batch_end {
@@ -143,12 +143,12 @@ impl<'f> Scanner<'f> {
     }
 
     fn next_batch(&mut self) -> io::Result<Option<Item<'_>>> {
-        let at = self.offset;
-        let header = if at + count(BATCH_HEADER) <= self.end {
-            let bytes = self.window.at(at, BATCH_HEADER)?;
+        let offset = self.offset;
+        let header = if offset + to_u64(BATCH_HEADER) <= self.end {
+            let bytes = self.window.read(offset, BATCH_HEADER)?;
             match BatchHeader::decode(bytes, self.seed, self.segment) {
-                None if at >= self.durable && bytes.iter().all(|byte| *byte == 0) => {
-                    self.done = true;
+                None if offset >= self.durable_len && bytes.iter().all(|byte| *byte == 0) => {
+                    self.is_done = true;
                     return Ok(None);
                 }
                 header => header,
@@ -157,51 +157,60 @@ impl<'f> Scanner<'f> {
             None
         };
         if let Some(header) = header {
-            self.offset = at + count(BATCH_HEADER);
+            self.offset = offset + to_u64(BATCH_HEADER);
             self.batch_end = (self.offset + u64::from(header.len)).min(self.end);
             return Ok(Some(Item::Batch(header)));
         }
-        if at >= self.durable {
-            self.done = true;
-            let bytes = self.end.saturating_sub(at).min(count(BATCH_HEADER));
-            return Ok((bytes > 0).then_some(Item::Torn { at, bytes }));
+        if offset >= self.durable_len {
+            self.is_done = true;
+            let bytes = self.end.saturating_sub(offset).min(to_u64(BATCH_HEADER));
+            return Ok((bytes > 0).then_some(Item::Torn { at: offset, bytes }));
         }
-        let next = find_batch(&mut self.window, self.seed, self.segment, at + 1, self.end)?;
+        let next = find_batch(
+            &mut self.window,
+            self.seed,
+            self.segment,
+            offset + 1,
+            self.end,
+        )?;
         (self.offset, self.batch_end) = (next.unwrap_or(self.end), 0);
-        self.done = next.is_none();
+        self.is_done = next.is_none();
         Ok(Some(Item::Damage))
     }
 
     fn next_entry(&mut self) -> io::Result<Option<Item<'_>>> {
-        let at = self.offset;
-        let room = usize::try_from(self.batch_end - at).unwrap_or(usize::MAX);
-        let header = EntryHeader::decode(self.window.at(at, ENTRY_HEADER.min(room))?, self.seed);
+        let offset = self.offset;
+        let batch_rest = usize::try_from(self.batch_end - offset).unwrap_or(usize::MAX);
+        let header = EntryHeader::decode(
+            self.window.read(offset, ENTRY_HEADER.min(batch_rest))?,
+            self.seed,
+        );
         let Some(header) = header else {
             return self.skip_bad_entry(None);
         };
         let len = ENTRY_HEADER + usize::try_from(header.len).unwrap_or(usize::MAX - ENTRY_HEADER);
-        if len > room {
+        if len > batch_rest {
             return self.skip_bad_entry(None);
         }
-        let after = at + count(len);
+        let entry_end = offset + to_u64(len);
         let payload = self
             .window
-            .at(at, len)?
+            .read(offset, len)?
             .get(ENTRY_HEADER..)
             .unwrap_or_default();
         if crc32c::crc32c(payload) != header.payload_crc || payload.len() + ENTRY_HEADER != len {
-            return self.skip_bad_entry(Some(after));
+            return self.skip_bad_entry(Some(entry_end));
         }
         let location = EntryLocation {
             segment: self.segment,
-            offset: u32::try_from(at).unwrap_or(u32::MAX),
+            offset: u32::try_from(offset).unwrap_or(u32::MAX),
             len: u32::try_from(len).unwrap_or(u32::MAX),
         };
-        self.offset = after;
+        self.offset = entry_end;
         // Fetch the payload again, because changing `self.offset` ended the borrow above.
         let payload = self
             .window
-            .at(at, len)?
+            .read(offset, len)?
             .get(ENTRY_HEADER..)
             .unwrap_or_default();
         Ok(Some(Item::Entry {
@@ -211,30 +220,30 @@ impl<'f> Scanner<'f> {
         }))
     }
 
-    /// Reports an invalid entry of the journal and skips it. `next` is where the following entry begins, if the
+    /// Reports an invalid entry of the journal and skips it. `next_entry` is where the following entry begins, if the
     /// header could be read.
-    fn skip_bad_entry(&mut self, next: Option<u64>) -> io::Result<Option<Item<'_>>> {
-        let at = self.offset;
-        if at >= self.durable {
-            self.done = true;
+    fn skip_bad_entry(&mut self, next_entry: Option<u64>) -> io::Result<Option<Item<'_>>> {
+        let offset = self.offset;
+        if offset >= self.durable_len {
+            self.is_done = true;
             return Ok(Some(Item::Torn {
-                at,
-                bytes: self.batch_end - at,
+                at: offset,
+                bytes: self.batch_end - offset,
             }));
         }
-        self.offset = match next {
-            Some(next) => next,
-            None => self.find_entry(at + 1)?,
+        self.offset = match next_entry {
+            Some(next_entry) => next_entry,
+            None => self.find_entry(offset + 1)?,
         };
         Ok(Some(Item::Damage))
     }
 
     /// Returns the offset of the next valid entry header in this batch, or the end of the batch.
     fn find_entry(&mut self, from: u64) -> io::Result<u64> {
-        for at in from..self.batch_end {
-            let bytes = self.window.at(at, ENTRY_HEADER)?;
+        for offset in from..self.batch_end {
+            let bytes = self.window.read(offset, ENTRY_HEADER)?;
             if EntryHeader::decode(bytes, self.seed).is_some() {
-                return Ok(at);
+                return Ok(offset);
             }
         }
         Ok(self.batch_end)
@@ -249,8 +258,8 @@ pub(super) fn durable_mark(
     segment: SegmentId,
 ) -> io::Result<Option<u64>> {
     let mut mark = None;
-    each_batch(file, seed, segment, |header| {
-        mark = mark.max(Some(header.durable));
+    visit_batches(file, seed, segment, |header| {
+        mark = mark.max(Some(header.durable_len));
         true
     })?;
     Ok(mark)
@@ -262,31 +271,31 @@ pub(super) fn holds_entries(
     seed: Seed,
     segment: SegmentId,
 ) -> io::Result<bool> {
-    let mut found = false;
-    each_batch(file, seed, segment, |header| {
-        found = !header.snapshot;
-        !found
+    let mut has_entries = false;
+    visit_batches(file, seed, segment, |header| {
+        has_entries = !header.is_snapshot;
+        !has_entries
     })?;
-    Ok(found)
+    Ok(has_entries)
 }
 
 /// Passes the headers of a segment's batches to `more`, also those behind damage,
 /// until it returns false.
-fn each_batch(
+fn visit_batches(
     file: &dyn DiskFile,
     seed: Seed,
     segment: SegmentId,
-    mut more: impl FnMut(&BatchHeader) -> bool,
+    mut visit: impl FnMut(&BatchHeader) -> bool,
 ) -> io::Result<()> {
     let end = file.len()?;
     let mut window = Window::new(file);
-    let mut at = count(SEGMENT_HEADER);
-    while let Some(found) = find_batch(&mut window, seed, segment, at, end)? {
-        let header = BatchHeader::decode(window.at(found, BATCH_HEADER)?, seed, segment);
-        let Some(header) = header.filter(&mut more) else {
+    let mut from = to_u64(SEGMENT_HEADER);
+    while let Some(offset) = find_batch(&mut window, seed, segment, from, end)? {
+        let header = BatchHeader::decode(window.read(offset, BATCH_HEADER)?, seed, segment);
+        let Some(header) = header.filter(&mut visit) else {
             break;
         };
-        at = found + count(BATCH_HEADER) + u64::from(header.len);
+        from = offset + to_u64(BATCH_HEADER) + u64::from(header.len);
     }
     Ok(())
 }
@@ -301,20 +310,20 @@ fn find_batch(
 ) -> io::Result<Option<u64>> {
     const BLOCK: usize = 4096;
     const ZEROS: [u8; BLOCK] = [0; BLOCK];
-    let mut at = from;
-    while at + count(BATCH_HEADER) <= end {
+    let mut offset = from;
+    while offset + to_u64(BATCH_HEADER) <= end {
         // Most of what is searched was never written and is all zeros, so skip it by blocks.
-        let block = window.at(at, BLOCK)?;
+        let block = window.read(offset, BLOCK)?;
         if block == ZEROS.get(..block.len()).unwrap_or_default() {
             // No header can begin in this block, because it would not be all zeros.
-            at += count(block.len().max(1));
+            offset += to_u64(block.len().max(1));
             continue;
         }
-        let bytes = window.at(at, BATCH_HEADER)?;
+        let bytes = window.read(offset, BATCH_HEADER)?;
         if BatchHeader::decode(bytes, seed, segment).is_some() {
-            return Ok(Some(at));
+            return Ok(Some(offset));
         }
-        at += 1;
+        offset += 1;
     }
     Ok(None)
 }

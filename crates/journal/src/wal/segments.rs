@@ -9,7 +9,7 @@ use super::{
     engine::{ActiveSegment, Engine, Io},
     entry::{self, IngestorSnapshot},
     format::{self, BatchHeader, Kind, SegmentEnd, SegmentHeader, SegmentId},
-    index::{Index, Segment, count},
+    index::{Index, Segment, to_u64},
 };
 use base::Millis;
 
@@ -22,13 +22,13 @@ impl Engine {
     pub(super) fn rotate(&self, io: &mut Io, now: Millis) -> io::Result<()> {
         let id = io.next_segment;
         io.next_segment = id.saturating_add(1);
-        let previous = io.active.as_ref().map_or(io.previous, |active| {
+        let previous = io.active.as_ref().map_or(io.previous_end, |active| {
             Some(SegmentEnd {
                 segment: active.id,
-                len: active.used,
+                len: active.len,
             })
         });
-        let (snapshot, entries, next_position) = self.snapshot();
+        let (snapshot, entries, next_position) = self.encode_snapshot();
         let header = SegmentHeader {
             log: self.log,
             salt: self.salt,
@@ -41,8 +41,8 @@ impl Engine {
             let batch = BatchHeader {
                 len: u32::try_from(snapshot.len()).unwrap_or(u32::MAX),
                 count: entries,
-                snapshot: true,
-                durable: count(bytes.len()),
+                is_snapshot: true,
+                durable_len: to_u64(bytes.len()),
                 written_at: now.0,
             };
             bytes.extend_from_slice(&batch.encode(self.seed, id));
@@ -51,41 +51,41 @@ impl Engine {
         let name = format::file_name(id);
         let file = self
             .disk
-            .create(&name, self.options.segment_bytes.max(count(bytes.len())))?;
+            .create(&name, self.options.segment_bytes.max(to_u64(bytes.len())))?;
         if let Err(error) = self.write_header(file.as_ref(), &bytes) {
             self.discard_failed_segment(io, &name, file.as_ref(), previous);
             return Err(error);
         }
         // The directory was synced for the new file, which made all earlier removals durable too.
         io.removal_unsynced = false;
-        let used = count(bytes.len());
+        let len = to_u64(bytes.len());
         {
             let mut state = self.state();
             state.files.insert(id, Arc::clone(&file));
-            state.snapshot_bytes = count(snapshot.len());
+            state.snapshot_bytes = to_u64(snapshot.len());
             state.index.segments.insert(
                 id,
                 Segment {
-                    bytes: used.max(self.options.segment_bytes),
-                    live: 0,
+                    bytes: len.max(self.options.segment_bytes),
+                    live_entries: 0,
                 },
             );
         }
-        io.previous = None;
-        io.active = Some(ActiveSegment { id, file, used });
+        io.previous_end = None;
+        io.active = Some(ActiveSegment { id, file, len });
         Ok(())
     }
 
     fn write_header(&self, file: &dyn DiskFile, bytes: &[u8]) -> io::Result<()> {
         file.write_at(0, bytes)?;
         #[cfg(feature = "testing")]
-        if !self.options.is(Mutant::NoDataSync) {
+        if !self.options.has_mutant(Mutant::NoDataSync) {
             file.sync()?;
         }
         #[cfg(not(feature = "testing"))]
         file.sync()?;
         #[cfg(feature = "testing")]
-        if self.options.is(Mutant::NoDirectorySync) {
+        if self.options.has_mutant(Mutant::NoDirectorySync) {
             return Ok(());
         }
         self.disk.sync_dir()
@@ -103,16 +103,16 @@ impl Engine {
         previous: Option<SegmentEnd>,
     ) {
         #[cfg(feature = "testing")]
-        let emptied = self.options.is(Mutant::KeepHeaderAfterFailedSync)
+        let is_emptied = self.options.has_mutant(Mutant::KeepHeaderAfterFailedSync)
             || file.truncate(0).and_then(|()| file.sync()).is_ok();
         #[cfg(not(feature = "testing"))]
         let emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
-        if !emptied && let (Some(active), Some(cut)) = (io.active.clone(), previous) {
+        if !is_emptied && let (Some(active), Some(end)) = (io.active.clone(), previous) {
             warn!(
                 segment = active.id,
                 "a segment could be neither begun nor taken back; the one before it is closed for good"
             );
-            self.close_segment(io, &active, cut.len, cut.len);
+            self.close_segment(io, &active, end.len, end.len);
             // Entries read from it to be carried are not written in this round, so
             // trimming must begin anew.
             io.trim = None;
@@ -125,7 +125,7 @@ impl Engine {
 
     /// Encodes the event counts of every Ingestor, and which core holds each bucket, for the beginning of a new
     /// segment. Returns the encoded entries, their number, and the position of the next event.
-    fn snapshot(&self) -> (Vec<u8>, u32, u64) {
+    fn encode_snapshot(&self) -> (Vec<u8>, u32, u64) {
         let state = self.state();
         let index = &state.index;
         let (mut out, mut entries, mut payload) = (Vec::new(), 0, Vec::new());
@@ -156,12 +156,12 @@ impl Engine {
                         .as_ref()
                         .map(|spec| spec.digest)
                 }),
-                forgotten: ingestor.forgotten,
+                is_deleted: ingestor.is_deleted,
             };
             entry::put_snapshot(&mut payload, &counters);
             push(Kind::Tally, &mut payload);
         }
-        for ((epoch, holder), buckets) in index.holders() {
+        for ((epoch, holder), buckets) in index.buckets_by_holder() {
             entry::put_epochs(&mut payload, &holder, epoch, &buckets);
             push(Kind::Epochs, &mut payload);
         }
@@ -184,7 +184,7 @@ impl Engine {
             });
         if let Err(error) = removed {
             warn!(%error, %name, "removing a trimmed segment failed; it is tried again");
-            io.trim_failed = Some(now);
+            io.trim_failed_at = Some(now);
             return false;
         }
         io.removal_unsynced = true;
@@ -197,7 +197,7 @@ impl Engine {
 
     fn sync_removals(&self, io: &mut Io) -> io::Result<()> {
         #[cfg(feature = "testing")]
-        if self.options.is(Mutant::UnorderedRemovals) {
+        if self.options.has_mutant(Mutant::UnorderedRemovals) {
             return Ok(());
         }
         if io.removal_unsynced {

@@ -22,7 +22,7 @@ use super::{
     engine::{Engine, RecentEvents, Waiters},
     entry::StoredOrigin,
     format::{self, BATCH_HEADER, EntryLocation, Kind, SegmentId},
-    index::{FastMap, Index, NewRecord, count},
+    index::{FastMap, Index, NewRecord, to_u64},
 };
 use crate::{AppendError, Ended, Fenced, SpecText, SubscriptionError};
 use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
@@ -56,7 +56,7 @@ pub(super) enum Effect {
         at: Millis,
         reply: Option<Reply>,
     },
-    Take {
+    Claim {
         subscriber: u64,
         holder: Holder,
         epoch: Epoch,
@@ -94,7 +94,7 @@ pub(super) struct Op {
 pub(super) struct StagedBatch {
     pub(super) bytes: Vec<u8>,
     pub(super) ops: Vec<Op>,
-    written_at: (SegmentId, u64),
+    written_to: (SegmentId, u64),
 }
 
 impl StagedBatch {
@@ -107,7 +107,7 @@ impl StagedBatch {
         Self {
             bytes: buffer,
             ops: Vec::with_capacity(ops),
-            written_at: (0, 0),
+            written_to: (0, 0),
         }
     }
 
@@ -145,12 +145,12 @@ impl StagedBatch {
 
     /// Sets the segment and offset at which the batch was written.
     pub(super) fn set_written_at(&mut self, segment: SegmentId, offset: u64) {
-        self.written_at = (segment, offset);
+        self.written_to = (segment, offset);
     }
 
     /// Removes the entries from the batch and returns them, each with the place where it was written.
     pub(super) fn take_ops(&mut self) -> Vec<(EntryLocation, Op)> {
-        let at = self.written_at;
+        let at = self.written_to;
         std::mem::take(&mut self.ops)
             .into_iter()
             .map(|op| (location_of(at, &op), op))
@@ -158,17 +158,17 @@ impl StagedBatch {
     }
 
     pub(super) fn into_chunk(self) -> Option<Chunk> {
-        let start = u32::try_from(self.written_at.1).ok()?;
+        let start = u32::try_from(self.written_to.1).ok()?;
         (!self.bytes.is_empty()).then(|| Chunk {
-            segment: self.written_at.0,
-            start,
+            segment: self.written_to.0,
+            offset: start,
             bytes: Bytes::from(self.bytes),
         })
     }
 }
 
 fn location_of((segment, at): (SegmentId, u64), op: &Op) -> EntryLocation {
-    let offset = u32::try_from(at + count(op.offset)).unwrap_or(u32::MAX);
+    let offset = u32::try_from(at + to_u64(op.offset)).unwrap_or(u32::MAX);
     EntryLocation {
         segment,
         offset,
@@ -213,39 +213,39 @@ pub(super) struct State {
     pub(super) index: Index,
     pub(super) staged: Staged,
     /// Empty buffer of an earlier group commit, which the next one uses again.
-    pub(super) spare: Vec<u8>,
+    pub(super) spare_buffer: Vec<u8>,
     pending_keys: HashMap<(u32, KeyHash), PendingKey>,
     pending_bytes: FastMap<u32, u64>,
-    pending_total: u64,
+    pending_total_bytes: u64,
     pending_replays: HashSet<LetterId>,
     pending_ends: HashMap<u64, Arc<CommitResult>>,
     pub(super) next_position: u64,
     last_epoch: u64,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
     pub(super) cache: Cache,
-    pub(super) recent: RecentEvents,
+    pub(super) recent_events: RecentEvents,
     pub(super) waiters: Waiters,
     pub(super) next_waiter: u64,
     pub(super) subscribers: Subscribers,
     /// Why the journal refuses events now; `None` while it accepts them.
     pub(super) refusal: Option<CommitFailure>,
-    pub(super) closing: bool,
+    pub(super) is_closing: bool,
     /// True if the thread that writes the journal is asleep and must be woken.
     pub(super) committer_idle: bool,
     /// How many events the last group commit had.
-    pub(super) last_events: usize,
+    pub(super) last_commit_events: usize,
     pub(super) torn_bytes: u64,
     pub(super) snapshot_bytes: u64,
     pub(super) syncs: u64,
     pub(super) appended: u64,
-    pub(super) claims: Claims,
+    pub(super) claim_stats: ClaimStats,
 }
 
 /// Counts since the journal was opened: buckets that cores have claimed, refused claims, and refused attempts to
 /// store outcomes, because the core had lost the bucket.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Claims {
-    pub(super) taken: u64,
+pub(super) struct ClaimStats {
+    pub(super) granted: u64,
     pub(super) refused: u64,
     pub(super) commits_refused: u64,
 }
@@ -261,35 +261,35 @@ impl State {
         Self {
             index,
             staged: Staged::default(),
-            spare: Vec::new(),
+            spare_buffer: Vec::new(),
             pending_keys: HashMap::new(),
             pending_bytes: FastMap::default(),
-            pending_total: 0,
+            pending_total_bytes: 0,
             pending_replays: HashSet::new(),
             pending_ends: HashMap::new(),
             next_position,
             last_epoch: 0,
             files,
             cache,
-            recent: RecentEvents::default(),
+            recent_events: RecentEvents::default(),
             waiters: Waiters::new(),
             next_waiter: 0,
             subscribers: Subscribers::default(),
             refusal: None,
-            closing: false,
+            is_closing: false,
             committer_idle: false,
-            last_events: 0,
+            last_commit_events: 0,
             torn_bytes,
             snapshot_bytes: 0,
             syncs: 0,
             appended: 0,
-            claims: Claims::default(),
+            claim_stats: ClaimStats::default(),
         }
     }
 
     /// Returns everything that waits to be written, for a group commit. Later additions belong to the next commit.
     pub(super) fn take_staged(&mut self) -> Staged {
-        self.last_events = self.staged.events.ops.len();
+        self.last_commit_events = self.staged.events.ops.len();
         if self.staged.is_empty() {
             return Staged::default();
         }
@@ -298,7 +298,7 @@ impl State {
         let next = Staged {
             control: StagedBatch::default(),
             events: StagedBatch::with_capacity(
-                std::mem::take(&mut self.spare),
+                std::mem::take(&mut self.spare_buffer),
                 self.staged.events.bytes.len(),
                 self.staged.events.ops.len(),
             ),
@@ -308,7 +308,7 @@ impl State {
         std::mem::replace(&mut self.staged, next)
     }
 
-    pub(super) fn in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
+    pub(super) fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
         let number = self.index.number_of(ingestor)?;
         let spec = usize::try_from(self.index.ingestor(number)?.in_force?).ok()?;
         let spec = self
@@ -347,7 +347,7 @@ impl State {
     /// key, and, if it replays a dead letter, that letter.
     pub(super) fn release_reservation(&mut self, record: &NewRecord, len: u32) {
         let bytes = u64::from(len);
-        self.pending_total = self.pending_total.saturating_sub(bytes);
+        self.pending_total_bytes = self.pending_total_bytes.saturating_sub(bytes);
         if let Some(pending) = self.pending_bytes.get_mut(&record.ingestor) {
             *pending = pending.saturating_sub(bytes);
             if *pending == 0 {
@@ -363,19 +363,19 @@ impl State {
     }
 
     /// Fails a whole group commit: every caller that waits for it gets the error, and nothing of it is applied.
-    pub(super) fn fail(&mut self, staged: &mut Staged, failure: &CommitFailure) {
+    pub(super) fn fail_commit(&mut self, staged: &mut Staged, failure: &CommitFailure) {
         self.fail_events(staged, failure);
         for (_, op) in staged.control.take_ops() {
             match op.effect {
                 Effect::Commit { reply, ends, .. } => {
                     self.release_ends(ends.iter());
-                    answer(reply, Err(failure.clone().into()));
+                    send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Letter { reply, ended, .. } => {
                     self.release_ends([ended.as_ref()].into_iter());
-                    answer(reply, Err(failure.clone().into()));
+                    send_reply(reply, Err(failure.clone().into()));
                 }
-                Effect::Take { reply, .. } => answer(reply, Err(failure.clone().into())),
+                Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
                 Effect::Event(_)
                 | Effect::Spec { .. }
                 | Effect::Forget { .. }
@@ -420,7 +420,7 @@ impl State {
     }
 
     pub(super) fn check_accepting(&self) -> Result<(), AppendError> {
-        if self.closing {
+        if self.is_closing {
             return Err(AppendError::Closing);
         }
         match &self.refusal {
@@ -446,7 +446,7 @@ impl State {
     }
 }
 
-pub(super) fn answer<T>(
+pub(super) fn send_reply<T>(
     reply: Option<oneshot::Sender<Result<T, SubscriptionError>>>,
     result: Result<T, SubscriptionError>,
 ) {

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::{engine::Engine, index::count};
+use super::{engine::Engine, index::to_u64};
 use crate::{AppendError, Stats};
 
 impl Engine {
@@ -11,16 +11,16 @@ impl Engine {
         let window = state
             .index
             .keys
-            .oldest()
+            .oldest_accepted_at()
             .map(|at| now.0.saturating_sub(at.0));
         Stats {
             disk_bytes: state.disk_bytes(),
             limit_bytes: self.options.total_bytes,
             live_bytes: state.live_bytes(),
-            room_bytes: self.room(&state),
-            segments: count(state.index.segments.len()),
+            room_bytes: self.room_bytes(&state),
+            segments: to_u64(state.index.segments.len()),
             backlog: state.index.backlog,
-            keys: count(state.index.keys.len()),
+            keys: to_u64(state.index.keys.len()),
             keys_evicted: state.index.keys.evicted,
             key_window: window
                 .map(|window| Duration::from_millis(u64::try_from(window).unwrap_or(0))),
@@ -30,10 +30,10 @@ impl Engine {
             damaged: state.index.damaged,
             syncs: state.syncs,
             appended: state.appended,
-            served: count(state.subscribers.by_bucket.len()),
-            claims: state.claims.taken,
-            claims_refused: state.claims.refused,
-            commits_refused: state.claims.commits_refused,
+            served: to_u64(state.subscribers.by_bucket.len()),
+            claims: state.claim_stats.granted,
+            claims_refused: state.claim_stats.refused,
+            commits_refused: state.claim_stats.commits_refused,
             unavailable: state
                 .refusal
                 .as_ref()

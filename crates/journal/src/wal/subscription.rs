@@ -11,7 +11,7 @@ use super::{
     claims,
     engine::Engine,
     entry,
-    index::count,
+    index::to_u64,
     read::{Entry, read_off_thread},
     stage::State,
 };
@@ -34,17 +34,17 @@ pub(super) fn subscribe(
 ) -> Result<Arc<dyn Subscription>, SubscriptionError> {
     let id = {
         let mut state = engine.state();
-        if state.closing {
+        if state.is_closing {
             return Err(SubscriptionError::Closing);
         }
-        state.subscribers.open(holder)
+        state.subscribers.add(holder)
     };
     Ok(Arc::new(WalSubscription { engine, id }))
 }
 
 impl Drop for WalSubscription {
     fn drop(&mut self) {
-        self.engine.state().subscribers.close(self.id);
+        self.engine.state().subscribers.remove(self.id);
     }
 }
 
@@ -65,14 +65,14 @@ struct ClaimedQueue {
 
 impl WalSubscription {
     fn ensure_open(state: &State) -> Result<(), SubscriptionError> {
-        if state.closing {
+        if state.is_closing {
             return Err(SubscriptionError::Closing);
         }
         Ok(())
     }
 
-    fn epoch_in(&self, state: &State, bucket: Bucket) -> Option<Epoch> {
-        state.subscribers.all.get(&self.id)?.epoch(bucket)
+    fn claimed_epoch(&self, state: &State, bucket: Bucket) -> Option<Epoch> {
+        state.subscribers.by_id.get(&self.id)?.epoch(bucket)
     }
 
     /// Finds the queue of an Ingestor's events. Fails if the core that has this subscription doesn't own the
@@ -84,7 +84,7 @@ impl WalSubscription {
     ) -> Result<ClaimedQueue, SubscriptionError> {
         Self::ensure_open(state)?;
         let bucket = Bucket::of(ingestor);
-        let Some(epoch) = self.epoch_in(state, bucket) else {
+        let Some(epoch) = self.claimed_epoch(state, bucket) else {
             let stored = state.index.epoch(bucket.0).cloned();
             let (epoch, holder) = stored.unwrap_or_else(|| (Epoch(0), Holder("".into())));
             return Err(Fenced {
@@ -106,7 +106,7 @@ impl WalSubscription {
                 let state = self.engine.state();
                 state
                     .subscribers
-                    .all
+                    .by_id
                     .get(&self.id)
                     .map(|subscriber| Arc::clone(&subscriber.notify))
             };
@@ -119,13 +119,13 @@ impl WalSubscription {
                 let mut guard = self.engine.state();
                 let state = &mut *guard;
                 Self::ensure_open(state)?;
-                let Some(subscriber) = state.subscribers.all.get_mut(&self.id) else {
+                let Some(subscriber) = state.subscribers.by_id.get_mut(&self.id) else {
                     return Err(SubscriptionError::Closing);
                 };
-                if let Some(fenced) = subscriber.next_lost() {
+                if let Some(fenced) = subscriber.pop_lost_bucket() {
                     return Err(fenced.into());
                 }
-                let dirty = std::mem::take(&mut subscriber.dirty);
+                let dirty = std::mem::take(&mut subscriber.dirty_queues);
                 let queues = dirty.into_iter().filter_map(|number| {
                     let ingestor = state.index.ingestor(number)?;
                     let named =
@@ -141,7 +141,7 @@ impl WalSubscription {
         }
     }
 
-    fn next_to_fetch(
+    fn plan_fetch(
         &self,
         ingestor: &IngestorUid,
         after: Option<u64>,
@@ -154,24 +154,24 @@ impl WalSubscription {
         let Some(queue) = state.index.ingestor(number).map(|ingestor| &ingestor.queue) else {
             return Ok(None);
         };
-        let mut chosen = FetchPlan {
+        let mut plan = FetchPlan {
             number,
             positions: Vec::new(),
             sources: Vec::new(),
         };
         let mut bytes = 0;
         let records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
-        for slot in queue.after(after).take(records) {
-            chosen.positions.push(slot.position);
-            chosen.sources.push(state.source(slot.location()));
+        for slot in queue.iter_after(after).take(records) {
+            plan.positions.push(slot.position);
+            plan.sources.push(state.entry_source(slot.location()));
             // An entry is a little longer than its body, so this may stop early; the next round
             // fetches the rest.
             bytes += u64::from(slot.location().len);
-            if bytes > count(limit.bytes) {
+            if bytes > to_u64(limit.bytes) {
                 break;
             }
         }
-        Ok((!chosen.positions.is_empty()).then_some(chosen))
+        Ok((!plan.positions.is_empty()).then_some(plan))
     }
 
     async fn fetch_records(
@@ -181,17 +181,17 @@ impl WalSubscription {
         limit: FetchLimit,
     ) -> Result<Fetched, SubscriptionError> {
         // There may be more records behind these.
-        let up_to = |records| Fetched {
+        let partial = |records| Fetched {
             records,
             end: false,
         };
         // Return what was read before the record that can't be read now; the next fetch begins with
         // it. If there is nothing before it, the fetch fails.
-        let later = |records: Vec<Record>, why: &str| {
+        let stop_early = |records: Vec<Record>, why: &str| {
             if records.is_empty() {
                 return Err(SubscriptionError::Disk(why.to_owned()));
             }
-            Ok(up_to(records))
+            Ok(partial(records))
         };
         let mut records = Vec::new();
         let mut after = after.map(|after| after.0);
@@ -202,25 +202,25 @@ impl WalSubscription {
                 .get()
                 .saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
             let Some(left) = std::num::NonZeroU32::new(left) else {
-                return Ok(up_to(records));
+                return Ok(partial(records));
             };
-            let round = FetchLimit {
+            let round_limit = FetchLimit {
                 records: left,
                 bytes: limit.bytes.saturating_sub(bytes),
             };
-            let Some(chosen) = self.next_to_fetch(&ingestor, after, round)? else {
+            let Some(plan) = self.plan_fetch(&ingestor, after, round_limit)? else {
                 return Ok(Fetched { records, end: true });
             };
-            let entries = read_off_thread(chosen.sources, self.engine.seed).await;
-            for (position, entry) in chosen.positions.into_iter().zip(entries) {
+            let entries = read_off_thread(plan.sources, self.engine.seed).await;
+            for (position, entry) in plan.positions.into_iter().zip(entries) {
                 after = Some(position);
                 match entry {
                     Entry::Payload(_, payload) => {
                         let Some(event) = entry::read_event(&payload) else {
-                            if self.engine.confirm_damaged(chosen.number, position) {
+                            if self.engine.confirm_damaged(plan.number, position) {
                                 continue;
                             }
-                            return later(records, FLAKY_READ);
+                            return stop_early(records, FLAKY_READ);
                         };
                         bytes += event.body.len();
                         records.push(Record {
@@ -228,12 +228,12 @@ impl WalSubscription {
                             event,
                         });
                     }
-                    Entry::Damaged if self.engine.confirm_damaged(chosen.number, position) => {}
-                    Entry::Damaged => return later(records, FLAKY_READ),
-                    Entry::Failed(error) => return later(records, &error.to_string()),
+                    Entry::Damaged if self.engine.confirm_damaged(plan.number, position) => {}
+                    Entry::Damaged => return stop_early(records, FLAKY_READ),
+                    Entry::Failed(error) => return stop_early(records, &error.to_string()),
                 }
                 if bytes > limit.bytes {
-                    return Ok(up_to(records));
+                    return Ok(partial(records));
                 }
             }
         }
@@ -247,7 +247,10 @@ impl WalSubscription {
         Ok(kept.map(|spec| Arc::clone(&spec.text)))
     }
 
-    fn oldest_in(&self, ingestor: &IngestorUid) -> Result<Option<Millis>, SubscriptionError> {
+    fn oldest_accepted_at(
+        &self,
+        ingestor: &IngestorUid,
+    ) -> Result<Option<Millis>, SubscriptionError> {
         let mut state = self.engine.state();
         let number = self.claimed_queue(&state, ingestor)?.number;
         let queue = number.and_then(|number| state.index.ingestor_mut(number));
@@ -272,7 +275,7 @@ impl Subscription for WalSubscription {
     }
 
     fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.epoch_in(&self.engine.state(), bucket)
+        self.claimed_epoch(&self.engine.state(), bucket)
     }
 
     fn ready(&self) -> BoxFuture<'_, Result<Vec<IngestorUid>, SubscriptionError>> {
@@ -300,7 +303,7 @@ impl Subscription for WalSubscription {
         &self,
         ingestor: &IngestorUid,
     ) -> BoxFuture<'_, Result<Option<Millis>, SubscriptionError>> {
-        let oldest = self.oldest_in(ingestor);
+        let oldest = self.oldest_accepted_at(ingestor);
         async move { oldest }.boxed()
     }
 

@@ -24,9 +24,9 @@ use base::{IngestorUid, Millis};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trim {
     segment: SegmentId,
-    at: Option<(u64, u64)>,
+    progress: Option<(u64, u64)>,
     /// True if the whole segment was read and its entries that are still needed were written again.
-    read: bool,
+    is_read: bool,
 }
 
 /// Maximum number of bytes of old entries that one group commit writes again to free disk space, so that its
@@ -46,10 +46,10 @@ impl Engine {
     /// byte that was appended or freed. If a share p of the log is dead, reading 1/p bytes
     /// makes room for one.
     fn trim_budget(&self, io: &Io) -> Option<u64> {
-        let active = io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
+        let active = io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let state = self.state();
         let live = state.live_bytes();
-        let sealed: u64 = state
+        let closed: u64 = state
             .index
             .segments
             .iter()
@@ -65,19 +65,19 @@ impl Engine {
                     .saturating_sub(2 * self.options.segment_bytes),
             )
             .max(live);
-        let begin = live + (bound - live) / 2;
-        if sealed <= begin {
+        let threshold = live + (bound - live) / 2;
+        if closed <= threshold {
             return None;
         }
-        let over = (sealed - begin).saturating_mul(16) / (bound - begin).max(1);
+        let urgency = (closed - threshold).saturating_mul(16) / (bound - threshold).max(1);
         let room = (self.options.segment_bytes / 4 * 3)
-            .saturating_sub(active.used)
+            .saturating_sub(active.len)
             .max(self.options.segment_bytes / 64);
         // How much to read per appended byte, so that the excess is gone before three quarters of
         // this segment are full.
-        let excess = sealed.saturating_sub(bound).saturating_mul(4) / room;
-        let factor = over.clamp(1, 16).max(excess).min(1024);
-        Some(io.churn.saturating_mul(factor).max(READ_MIN))
+        let excess = closed.saturating_sub(bound).saturating_mul(4) / room;
+        let factor = urgency.clamp(1, 16).max(excess).min(1024);
+        Some(io.churn_bytes.saturating_mul(factor).max(READ_MIN))
     }
 
     pub(super) fn wants_trim(&self, io: &Io) -> bool {
@@ -88,16 +88,16 @@ impl Engine {
     /// be written again before new ones.
     pub(super) fn trim(&self, io: &mut Io, now: Millis) -> Staged {
         let live = self.state().index.live_bytes;
-        io.churn += io.live_before.saturating_sub(live);
-        io.live_before = live;
-        if io.trim_failed.is_none() {
+        io.churn_bytes += io.last_live_bytes.saturating_sub(live);
+        io.last_live_bytes = live;
+        if io.trim_failed_at.is_none() {
             self.remove_trimmed_segment(io, now);
             self.remove_dead_segments(io, now);
         }
         let budget = self
             .trim_budget(io)
             .or_else(|| self.budget_when_disk_full(io));
-        io.churn = 0;
+        io.churn_bytes = 0;
         let Some(mut budget) = budget else {
             return Staged::default();
         };
@@ -108,25 +108,25 @@ impl Engine {
             };
             let trim = io.trim.filter(|trim| trim.segment == id).unwrap_or(Trim {
                 segment: id,
-                at: None,
-                read: false,
+                progress: None,
+                is_read: false,
             });
-            if trim.read {
+            if trim.is_read {
                 // The last entries of this segment are written in this round, so it is
                 // removed in the next one.
                 break;
             }
             match self.copy_live_entries(trim, &mut carried.control, budget) {
-                Ok((next, read)) => {
+                Ok((next, bytes_read)) => {
                     io.trim = Some(next);
-                    budget = budget.saturating_sub(read.max(1));
+                    budget = budget.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
                     // The segment stays. When it is read again, what was carried before is
                     // recognised by its new place.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
                     io.trim = None;
-                    io.trim_failed = Some(now);
+                    io.trim_failed_at = Some(now);
                     break;
                 }
             }
@@ -150,7 +150,7 @@ impl Engine {
     /// segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has room, or
     /// nothing can be freed now.
     fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
-        io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
+        io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let refusal = self.state().refusal.clone();
         (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
@@ -159,12 +159,12 @@ impl Engine {
     fn oldest_closed_segment(&self, io: &Io) -> Option<(SegmentId, bool)> {
         let state = self.state();
         let (id, segment) = state.index.segments.first_key_value()?;
-        (*id != io.newest()?).then_some((*id, segment.live == 0))
+        (*id != io.newest_segment()?).then_some((*id, segment.live_entries == 0))
     }
 
     /// Removes the segment that was read completely, once its entries that are still needed are durable elsewhere.
     fn remove_trimmed_segment(&self, io: &mut Io, now: Millis) {
-        let Some(trim) = io.trim.filter(|trim| trim.read) else {
+        let Some(trim) = io.trim.filter(|trim| trim.is_read) else {
             return;
         };
         let lost = {
@@ -173,7 +173,7 @@ impl Engine {
                 .index
                 .segments
                 .get(&trim.segment)
-                .map_or(0, |segment| segment.live);
+                .map_or(0, |segment| segment.live_entries);
             if live == 0 {
                 0
             } else {
@@ -259,13 +259,16 @@ impl Engine {
                     .map_or(0, |segment| segment.bytes),
             )
         };
-        let done = Trim { read: true, ..trim };
+        let done = Trim {
+            is_read: true,
+            ..trim
+        };
         let Some(file) = file else {
             return Ok((done, 0));
         };
         let mut scanner = Scanner::new(file.as_ref(), self.seed, trim.segment, end, end);
-        if let Some(at) = trim.at {
-            scanner = scanner.resume(at);
+        if let Some(progress) = trim.progress {
+            scanner = scanner.resume(progress);
         }
         let from = scanner.progress().0;
         loop {
@@ -288,15 +291,15 @@ impl Engine {
                     return Ok((done, scanner.progress().0.saturating_sub(from)));
                 }
             }
-            let at = scanner.progress();
-            let read = at.0.saturating_sub(from);
-            if read >= budget || out.bytes.len() >= CARRY_MAX {
+            let progress = scanner.progress();
+            let bytes_read = progress.0.saturating_sub(from);
+            if bytes_read >= budget || out.bytes.len() >= CARRY_MAX {
                 return Ok((
                     Trim {
-                        at: Some(at),
+                        progress: Some(progress),
                         ..trim
                     },
-                    read,
+                    bytes_read,
                 ));
             }
         }
@@ -321,7 +324,7 @@ impl State {
         payload: &'a [u8],
     ) -> Option<Carried<'a>> {
         let position = header.position;
-        let whole = |kind, position, moved| Carried {
+        let verbatim = |kind, position, moved| Carried {
             kind,
             position,
             payload: Cow::Borrowed(payload),
@@ -330,17 +333,17 @@ impl State {
         match header.kind {
             Kind::Event | Kind::CarriedEvent => self.carried_event(position, location, payload),
             Kind::Key => {
-                let live = self.key_lives_at(position, location);
-                live.then(|| whole(Kind::Key, position, Moved::Key { position }))
+                let is_live = self.is_key_live_at(position, location);
+                is_live.then(|| verbatim(Kind::Key, position, Moved::Key { position }))
             }
             Kind::Letter => self.carried_letter(position, location, payload),
             Kind::Spec => {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
-                let live = self.index.spec(&digest)?.location == location;
+                let is_live = self.index.spec(&digest)?.location == location;
                 // Position 0 says that this entry doesn't put the spec in force: another may be in
                 // force by now.
-                live.then(|| whole(Kind::Spec, 0, Moved::Spec { digest }))
+                is_live.then(|| verbatim(Kind::Spec, 0, Moved::Spec { digest }))
             }
             // These are never carried: the snapshot at the head of every later segment holds what they
             // say.
@@ -369,7 +372,7 @@ impl State {
                 moved: Moved::Record { ingestor, position },
             });
         }
-        if !self.key_lives_at(position, location) {
+        if !self.is_key_live_at(position, location) {
             return None;
         }
         let (hash, window) = head.key?;
@@ -379,7 +382,7 @@ impl State {
             payload: head.payload,
             spec: head.spec,
             accepted_at: head.accepted_at,
-            window,
+            window_ms: window,
             end: self.index.keys.end_of(position),
             named: head.named,
             event_id: head.event_id,
@@ -420,17 +423,17 @@ impl State {
             letters: marked.collect(),
             ..entry
         };
-        let mut again = Vec::with_capacity(payload.len());
-        entry::put_letter(&mut again, &carried);
+        let mut encoded = Vec::with_capacity(payload.len());
+        entry::put_letter(&mut encoded, &carried);
         Some(Carried {
             kind: Kind::Letter,
             position,
-            payload: Cow::Owned(again),
+            payload: Cow::Owned(encoded),
             moved: Moved::Letter { position },
         })
     }
 
-    fn key_lives_at(&self, position: u64, location: EntryLocation) -> bool {
+    fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
         self.index
             .keys
             .by_position(position)

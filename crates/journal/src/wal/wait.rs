@@ -18,7 +18,7 @@ impl Wal {
             }
             match state.known_end(position) {
                 Some(ended) => return Some(ended),
-                None if state.closing || !state.is_unfinished(position) => return None,
+                None if state.is_closing || !state.is_unfinished(position) => return None,
                 None => {}
             }
             let token = state.next_waiter;
@@ -80,7 +80,7 @@ impl State {
                 .ingestor(number)
                 .is_some_and(|ingestor| ingestor.queue.get(position).is_some())
         };
-        match self.recent.get(position) {
+        match self.recent_events.get(position) {
             Some(number) => holds(number),
             None => self
                 .index

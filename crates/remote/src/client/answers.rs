@@ -5,7 +5,7 @@ use std::{collections::HashMap, mem};
 use tokio::sync::oneshot;
 
 use crate::{
-    BODY,
+    MAX_BODY,
     codec::{self, Malformed},
     pb::{self, tell::What as GatewayMessage},
 };
@@ -32,14 +32,14 @@ pub(super) type Reply = oneshot::Sender<Result<Answer, SubscriptionError>>;
 pub(super) struct PartialFetch {
     log: LogId,
     ingestor: IngestorUid,
-    records: usize,
-    bytes: usize,
-    gathered: Vec<Record>,
+    max_records: usize,
+    max_bytes: usize,
+    received: Vec<Record>,
     /// Number of bytes of event bodies that have arrived so far.
-    size: usize,
+    received_bytes: usize,
     /// Number of bytes of the last event's body that have not arrived yet; `parts` has the others.
-    missing: usize,
-    parts: Vec<u8>,
+    missing_bytes: usize,
+    partial_body: Vec<u8>,
 }
 
 impl PartialFetch {
@@ -47,50 +47,53 @@ impl PartialFetch {
         Self {
             log,
             ingestor,
-            records: usize::try_from(limit.records.get()).unwrap_or(usize::MAX),
-            bytes: limit.bytes,
-            gathered: Vec::new(),
-            size: 0,
-            missing: 0,
-            parts: Vec::new(),
+            max_records: usize::try_from(limit.records.get()).unwrap_or(usize::MAX),
+            max_bytes: limit.bytes,
+            received: Vec::new(),
+            received_bytes: 0,
+            missing_bytes: 0,
+            partial_body: Vec::new(),
         }
     }
 
     fn add_records(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
         for record in records {
             // Only the record that passes the limit may lie beyond it.
-            if self.gathered.len() >= self.records || self.size > self.bytes {
+            if self.received.len() >= self.max_records || self.received_bytes > self.max_bytes {
                 return Err(Malformed("more records than were asked for"));
             }
-            if self.missing > 0 {
+            if self.missing_bytes > 0 {
                 return Err(Malformed("a record within the body of another"));
             }
             let (record, missing) = codec::record(self.log, &self.ingestor, record)?;
-            let last = self.gathered.last().map(|last| last.id.position);
+            let last = self.received.last().map(|last| last.id.position);
             if last.is_some_and(|last| last >= record.id.position) {
                 return Err(Malformed("records out of order"));
             }
-            self.size = self.size.saturating_add(record.event.body.len());
-            self.missing = missing;
-            self.gathered.push(record);
+            self.received_bytes = self.received_bytes.saturating_add(record.event.body.len());
+            self.missing_bytes = missing;
+            self.received.push(record);
         }
         Ok(())
     }
 
     fn add_body_part(&mut self, body: &[u8]) -> Result<(), Malformed> {
-        let Some(last) = self.gathered.last_mut() else {
+        let Some(last) = self.received.last_mut() else {
             return Err(Malformed("a part of no body"));
         };
-        let missing = self.missing.checked_sub(body.len());
-        self.missing = missing.ok_or(Malformed("a body is longer than it says"))?;
-        self.size = self.size.saturating_add(body.len());
-        if self.parts.is_empty() {
-            self.parts.extend_from_slice(&last.event.body);
+        let missing = self.missing_bytes.checked_sub(body.len());
+        self.missing_bytes = missing.ok_or(Malformed("a body is longer than it says"))?;
+        self.received_bytes = self.received_bytes.saturating_add(body.len());
+        if self.partial_body.is_empty() {
+            self.partial_body.extend_from_slice(&last.event.body);
         }
-        self.parts.extend_from_slice(body);
-        debug_assert!(self.parts.len() <= BODY, "checked where the record begins");
-        if self.missing == 0 {
-            last.event.body = mem::take(&mut self.parts).into();
+        self.partial_body.extend_from_slice(body);
+        debug_assert!(
+            self.partial_body.len() <= MAX_BODY,
+            "checked where the record begins"
+        );
+        if self.missing_bytes == 0 {
+            last.event.body = mem::take(&mut self.partial_body).into();
         }
         Ok(())
     }
@@ -99,60 +102,60 @@ impl PartialFetch {
 #[derive(Debug)]
 struct PendingCall {
     reply: Reply,
-    fetching: Option<PartialFetch>,
+    fetch: Option<PartialFetch>,
 }
 
 /// All requests of a core to a gateway that wait for an answer.
 #[derive(Debug, Default)]
 pub(super) struct PendingCalls {
-    waiting: HashMap<u64, PendingCall>,
-    next: u64,
+    by_number: HashMap<u64, PendingCall>,
+    next_number: u64,
 }
 
 impl PendingCalls {
     /// Adds a request to those that wait for an answer from the gateway, and returns its number. The answer will
     /// have the same number.
-    pub(super) fn register(&mut self, reply: Reply, fetching: Option<PartialFetch>) -> u64 {
-        let call = self.next;
-        self.next += 1;
-        self.waiting.insert(call, PendingCall { reply, fetching });
+    pub(super) fn register(&mut self, reply: Reply, fetch: Option<PartialFetch>) -> u64 {
+        let call = self.next_number;
+        self.next_number += 1;
+        self.by_number.insert(call, PendingCall { reply, fetch });
         call
     }
 
     pub(super) fn is_pending(&self, call: u64) -> bool {
-        self.waiting.contains_key(&call)
+        self.by_number.contains_key(&call)
     }
 
     /// Removes a request to the gateway, because its caller no longer waits for the answer.
     pub(super) fn forget(&mut self, call: u64) {
-        self.waiting.remove(&call);
+        self.by_number.remove(&call);
     }
 
     /// Ends all requests that wait for an answer from the gateway with this error.
     pub(super) fn fail_all(&mut self, error: &SubscriptionError) {
-        for (_, waiting) in self.waiting.drain() {
+        for (_, pending) in self.by_number.drain() {
             // The caller may have stopped waiting.
-            drop(waiting.reply.send(Err(error.clone())));
+            drop(pending.reply.send(Err(error.clone())));
         }
     }
 
     pub(super) fn complete(&mut self, call: u64, answer: Result<Answer, SubscriptionError>) {
         // The caller may have stopped waiting.
-        if let Some(waiting) = self.waiting.remove(&call) {
-            drop(waiting.reply.send(answer));
+        if let Some(pending) = self.by_number.remove(&call) {
+            drop(pending.reply.send(answer));
         }
     }
 
     fn partial_fetch(&mut self, call: u64) -> Option<&mut PartialFetch> {
-        self.waiting.get_mut(&call)?.fetching.as_mut()
+        self.by_number.get_mut(&call)?.fetch.as_mut()
     }
 
     fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
-        if let Some(fetching) = self.partial_fetch(call) {
-            if fetching.missing > 0 {
+        if let Some(fetch) = self.partial_fetch(call) {
+            if fetch.missing_bytes > 0 {
                 return Err(Malformed("a body ends early"));
             }
-            let records = mem::take(&mut fetching.gathered);
+            let records = mem::take(&mut fetch.received);
             self.complete(call, Ok(Answer::Fetched(Fetched { records, end })));
         }
         Ok(())
@@ -162,16 +165,16 @@ impl PendingCalls {
     pub(super) fn handle(&mut self, message: GatewayMessage) -> Result<(), Malformed> {
         match message {
             GatewayMessage::Records(records) => {
-                if let Some(fetching) = self.partial_fetch(records.call) {
-                    fetching.add_records(records.records)?;
+                if let Some(fetch) = self.partial_fetch(records.call) {
+                    fetch.add_records(records.records)?;
                 }
                 if records.last {
                     self.complete_fetch(records.call, records.end)?;
                 }
             }
             GatewayMessage::Part(part) => {
-                if let Some(fetching) = self.partial_fetch(part.call) {
-                    fetching.add_body_part(&part.body)?;
+                if let Some(fetch) = self.partial_fetch(part.call) {
+                    fetch.add_body_part(&part.body)?;
                 }
                 if part.last {
                     self.complete_fetch(part.call, part.end)?;
@@ -209,7 +212,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::{ANSWER, PIECE, codec::arbitrary, split};
+    use crate::{ANSWER, PIECE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
     use journal::SubscriptionError;
 
@@ -264,12 +267,12 @@ mod tests {
         /// into messages.
         #[test]
         fn split_fetch_is_reassembled(
-            events in vec((arbitrary(), 0..4_usize, 0..PIECE), 0..12),
+            events in vec((arbitrary(), 0..4_usize, 0..PIECE_BYTES), 0..12),
             end: bool,
         ) {
             let grown = events.into_iter().map(|(mut event, pieces, more)| {
                 if pieces > 0 {
-                    event.body = Bytes::from(vec![b'x'; pieces * PIECE + more - PIECE]);
+                    event.body = Bytes::from(vec![b'x'; pieces * PIECE_BYTES + more - PIECE_BYTES]);
                 }
                 event
             });

@@ -17,10 +17,10 @@ use self::state::State;
 use super::{
     Backoff, CALL_TIMEOUT, Shared, malformed,
     queue::{EndOnDrop, Queue},
-    stopped, stream_ended, unreachable,
+    stopped_error, stream_ended, unreachable,
 };
 use crate::{
-    CALLS, FETCHES,
+    MAX_CALLS, MAX_FETCHES,
     codec::{self, Malformed},
     pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
 };
@@ -36,9 +36,9 @@ const MAX_DIRTY: usize = 100_000;
 #[derive(Debug)]
 pub(super) struct RemoteSubscription {
     inner: Arc<Inner>,
-    _ended: DropGuard,
+    _stop_guard: DropGuard,
     /// Keeps the connection to the gateway open as long as this subscription exists.
-    _source: Arc<DropGuard>,
+    _client_guard: Arc<DropGuard>,
 }
 
 #[derive(Debug)]
@@ -47,21 +47,21 @@ struct Inner {
     holder: Holder,
     state: Mutex<State>,
     news: Notify,
-    fetches: Semaphore,
-    calls: Semaphore,
+    fetch_permits: Semaphore,
+    call_permits: Semaphore,
     /// Notified when the gateway has not answered a request in time. The connection is then replaced by a new one.
     timed_out: Notify,
     stop: CancellationToken,
 }
 
 /// Result of the first attempt to connect to the gateway; `None` while the attempt lasts.
-type Opening = Option<Result<(), SubscriptionError>>;
+type FirstAttempt = Option<Result<(), SubscriptionError>>;
 
 impl RemoteSubscription {
     /// Opens a subscription to the gateway's journal, and waits for the first attempt to connect.
     pub(super) async fn open(
         shared: Arc<Shared>,
-        source: Arc<DropGuard>,
+        client_guard: Arc<DropGuard>,
         holder: Holder,
     ) -> Result<Arc<Self>, SubscriptionError> {
         let stop = shared.stop.child_token();
@@ -69,55 +69,55 @@ impl RemoteSubscription {
             holder,
             state: Mutex::default(),
             news: Notify::new(),
-            fetches: Semaphore::new(FETCHES),
-            calls: Semaphore::new(CALLS - FETCHES),
+            fetch_permits: Semaphore::new(MAX_FETCHES),
+            call_permits: Semaphore::new(MAX_CALLS - MAX_FETCHES),
             timed_out: Notify::new(),
             stop: stop.clone(),
             shared,
         });
-        let link = Arc::new(Self {
+        let subscription = Arc::new(Self {
             inner: Arc::clone(&inner),
-            _ended: stop.drop_guard(),
-            _source: source,
+            _stop_guard: stop.drop_guard(),
+            _client_guard: client_guard,
         });
-        let (opening, mut opened) = watch::channel(None);
+        let (first_attempt, mut attempt_result) = watch::channel(None);
         let tasks = inner.shared.tasks.clone();
         tasks.spawn("journal link", async move {
             let stop = inner.stop.clone();
-            stop.run_until_cancelled(inner.keep_connected(&opening))
+            stop.run_until_cancelled(inner.keep_connected(&first_attempt))
                 .await;
-            inner.disconnect(&stopped());
+            inner.disconnect(&stopped_error());
         });
-        let first = opened.wait_for(Option::is_some).await;
+        let first = attempt_result.wait_for(Option::is_some).await;
         let first = first.map_or_else(
-            |_gone| Err(stopped()),
+            |_gone| Err(stopped_error()),
             |first| first.clone().unwrap_or(Ok(())),
         );
-        first.map(|()| link)
+        first.map(|()| subscription)
     }
 }
 
 impl Inner {
     /// Connects to the gateway and processes its messages. Connects again whenever the connection ends, until the
     /// subscription is dropped.
-    async fn keep_connected(&self, opening: &watch::Sender<Opening>) {
+    async fn keep_connected(&self, first_attempt: &watch::Sender<FirstAttempt>) {
         let mut backoff = Backoff::default();
         while !self.stop.is_cancelled() {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
             let queue = EndOnDrop(Arc::default());
-            let ended = match self.connect(&queue.0).await {
+            let reason = match self.connect(&queue.0).await {
                 Ok(messages) => {
                     backoff = Backoff::default();
-                    opening.send_if_modified(|first| first.replace(Ok(())).is_none());
+                    first_attempt.send_if_modified(|first| first.replace(Ok(())).is_none());
                     self.receive(messages).await
                 }
                 Err(status) => status,
             };
             drop(queue);
-            let error = unreachable(&ended);
+            let error = unreachable(&reason);
             debug!(log = %self.shared.log, %error, "a subscription's connection ended");
             self.disconnect(&error);
-            opening.send_if_modified(|first| {
+            first_attempt.send_if_modified(|first| {
                 let is_first = first.is_none();
                 first.get_or_insert(Err(error));
                 is_first
@@ -199,12 +199,12 @@ impl Inner {
                     return Status::deadline_exceeded(why);
                 }
             };
-            let taken = match next {
+            let handled = match next {
                 Ok(Some(message)) => self.handle(message),
                 Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
-            if let Err(error) = taken {
+            if let Err(error) = handled {
                 return malformed(error);
             }
         }
@@ -215,9 +215,9 @@ impl Inner {
         match message {
             GatewayMessage::Ready(ready) => {
                 for uid in ready.ingestors {
-                    state.dirty.insert(codec::ingestor(uid)?);
+                    state.dirty_queues.insert(codec::ingestor(uid)?);
                 }
-                if state.dirty.len() > MAX_DIRTY {
+                if state.dirty_queues.len() > MAX_DIRTY {
                     return Err(Malformed("more queues than any gateway has"));
                 }
             }
@@ -262,19 +262,19 @@ impl Subscription for RemoteSubscription {
         let mut state = self.inner.state.lock();
         for bucket in buckets {
             if let Some(epoch) = state.buckets.remove(bucket) {
-                let own = Fenced {
+                let fenced = Fenced {
                     bucket: *bucket,
                     epoch,
                     holder: self.inner.holder.clone(),
                 };
-                state.owned_by_others.insert(*bucket, own);
+                state.owned_by_others.insert(*bucket, fenced);
             }
         }
         state
-            .dirty
+            .dirty_queues
             .retain(|uid| !buckets.contains(&Bucket::of(uid)));
-        if let Some(out) = &state.outbox {
-            out.release(buckets);
+        if let Some(outbox) = &state.outbox {
+            outbox.release(buckets);
         }
     }
 

@@ -8,25 +8,25 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::{
-    CALLS,
+    MAX_CALLS,
     pb::{self, ask::What as CoreMessage},
 };
 use base::Bucket;
 
-/// Maximum number of messages that wait to be sent to the gateway. It is higher than `CALLS`, the limit for
+/// Maximum number of messages that wait to be sent to the gateway. It is higher than `MAX_CALLS`, the limit for
 /// requests in progress, because messages of abandoned requests stay here until they are sent.
-const CAPACITY: usize = 4 * CALLS;
+const CAPACITY: usize = 4 * MAX_CALLS;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    waiting: Mutex<Waiting>,
-    more: Notify,
+    state: Mutex<QueueState>,
+    notify: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
-    asks: VecDeque<CoreMessage>,
-    ended: bool,
+struct QueueState {
+    messages: VecDeque<CoreMessage>,
+    is_ended: bool,
 }
 
 /// Ends the queue of messages to the gateway when it is dropped. The gateway then sends this core no more events.
@@ -42,14 +42,14 @@ impl Drop for EndOnDrop {
 impl Queue {
     /// Adds a message for the gateway to the queue. Returns `false` if the queue is full, because the gateway reads
     /// no messages.
-    pub(super) fn try_push(&self, ask: CoreMessage) -> bool {
-        let mut waiting = self.waiting.lock();
-        if waiting.asks.len() >= CAPACITY {
+    pub(super) fn try_push(&self, message: CoreMessage) -> bool {
+        let mut state = self.state.lock();
+        if state.messages.len() >= CAPACITY {
             return false;
         }
-        waiting.asks.push_back(ask);
-        drop(waiting);
-        self.more.notify_one();
+        state.messages.push_back(message);
+        drop(state);
+        self.notify.notify_one();
         true
     }
 
@@ -57,36 +57,36 @@ impl Queue {
     /// extended instead.
     pub(super) fn release(&self, buckets: &[Bucket]) {
         let numbers = buckets.iter().map(|bucket| u32::from(bucket.0));
-        let mut waiting = self.waiting.lock();
-        if let Some(CoreMessage::Release(release)) = waiting.asks.back_mut() {
+        let mut state = self.state.lock();
+        if let Some(CoreMessage::Release(release)) = state.messages.back_mut() {
             release.buckets.extend(numbers);
             release.buckets.sort_unstable();
             release.buckets.dedup();
         } else {
             let buckets = numbers.collect();
-            waiting
-                .asks
+            state
+                .messages
                 .push_back(CoreMessage::Release(pb::ReleaseBuckets { buckets }));
         }
-        drop(waiting);
-        self.more.notify_one();
+        drop(state);
+        self.notify.notify_one();
     }
 
     /// Ends the stream to the gateway and drops the messages that still wait.
     fn end(&self) {
-        let mut waiting = self.waiting.lock();
-        waiting.ended = true;
-        waiting.asks.clear();
-        drop(waiting);
-        self.more.notify_one();
+        let mut state = self.state.lock();
+        state.is_ended = true;
+        state.messages.clear();
+        drop(state);
+        self.notify.notify_one();
     }
 
     /// Returns the next message to the gateway, `Pending` if there is none yet, or `None` once the queue has ended.
-    fn next(&self) -> Poll<Option<pb::Ask>> {
-        let mut waiting = self.waiting.lock();
-        match waiting.asks.pop_front() {
+    fn pop(&self) -> Poll<Option<pb::Ask>> {
+        let mut state = self.state.lock();
+        match state.messages.pop_front() {
             Some(what) => Poll::Ready(Some(pb::Ask { what: Some(what) })),
-            None if waiting.ended => Poll::Ready(None),
+            None if state.is_ended => Poll::Ready(None),
             None => Poll::Pending,
         }
     }
@@ -98,10 +98,10 @@ impl Queue {
             loop {
                 // There is a single reader, and `Notify` keeps a permit for it: a message put
                 // before it waits is not missed.
-                if let Poll::Ready(next) = queue.next() {
+                if let Poll::Ready(next) = queue.pop() {
                     return next.map(|ask| (ask, queue));
                 }
-                queue.more.notified().await;
+                queue.notify.notified().await;
             }
         })
     }

@@ -60,7 +60,7 @@ impl Table {
 
     /// Returns whether a message from the gateway changes the state ([`Facts`]) of an Ingestor.
     pub(super) fn changes_facts(update: &pb::Standing) -> bool {
-        let has_facts = |one: &pb::Ingestor| one.facts.is_some();
+        let has_facts = |ingestor: &pb::Ingestor| ingestor.facts.is_some();
         !update.without_facts.is_empty() || update.ingestors.iter().any(has_facts)
     }
 }

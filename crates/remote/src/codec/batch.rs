@@ -5,7 +5,7 @@ use prost::Message as _;
 
 use super::{Malformed, epoch, event, fenced, from_fenced, holder, ingestor};
 use crate::{
-    PIECE,
+    PIECE_BYTES,
     pb::{self, append_request::What, append_response::Outcome},
     split,
 };
@@ -32,7 +32,7 @@ pub fn batch(batch: pb::Batch) -> Result<Batch, Malformed> {
 #[derive(Debug)]
 pub struct Incoming {
     event: Sourced,
-    missing: usize,
+    missing_bytes: usize,
     /// The part of the event's body that has come so far.
     body: BytesMut,
 }
@@ -49,7 +49,7 @@ impl Incoming {
             .key
             .ok_or(Malformed("an event of a source has a key"))?;
         Ok(Self {
-            missing: missing.ok_or(Malformed("a body is longer than it says"))?,
+            missing_bytes: missing.ok_or(Malformed("a body is longer than it says"))?,
             event: Sourced {
                 id: event.id.into(),
                 key: event::key(key)?,
@@ -61,19 +61,19 @@ impl Incoming {
     }
 
     pub const fn is_whole(&self) -> bool {
-        self.missing == 0
+        self.missing_bytes == 0
     }
 
     /// Adds another part of the event's body.
     pub fn add(&mut self, part: &Bytes) -> Result<(), Malformed> {
-        if part.is_empty() || part.len() > self.missing {
+        if part.is_empty() || part.len() > self.missing_bytes {
             return Err(Malformed("a part is no part of the body before it"));
         }
         if self.body.is_empty() {
             self.body.extend_from_slice(&self.event.body);
         }
         self.body.extend_from_slice(part);
-        self.missing -= part.len();
+        self.missing_bytes -= part.len();
         Ok(())
     }
 
@@ -94,23 +94,25 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
         epoch: batch.epoch.0,
         accepted_at: batch.accepted_at.0,
     };
-    let (mut messages, mut gathered) = (vec![What::Batch(head)], Vec::new());
-    let events_of = |events| What::Events(pb::SourcedEvents { events });
+    let (mut messages, mut unsent) = (vec![What::Batch(head)], Vec::new());
+    let events_message = |events| What::Events(pb::SourcedEvents { events });
     for event in batch.events {
-        let (event, mut rest) = from_event(event);
-        gathered.push(event);
-        if rest.is_empty() {
+        let (event, mut body_rest) = from_event(event);
+        unsent.push(event);
+        if body_rest.is_empty() {
             continue;
         }
-        let before = std::mem::take(&mut gathered);
+        let before = std::mem::take(&mut unsent);
         let lists = split::split_by_size(before.into_iter(), pb::SourcedEvent::encoded_len);
-        messages.extend(lists.into_iter().map(events_of));
-        while !rest.is_empty() {
-            messages.push(What::Part(rest.split_to(rest.len().min(PIECE))));
+        messages.extend(lists.into_iter().map(events_message));
+        while !body_rest.is_empty() {
+            messages.push(What::Part(
+                body_rest.split_to(body_rest.len().min(PIECE_BYTES)),
+            ));
         }
     }
-    let lists = split::split_by_size(gathered.into_iter(), pb::SourcedEvent::encoded_len);
-    messages.extend(lists.into_iter().map(events_of));
+    let lists = split::split_by_size(unsent.into_iter(), pb::SourcedEvent::encoded_len);
+    messages.extend(lists.into_iter().map(events_message));
     let message = |what| pb::AppendRequest { what: Some(what) };
     messages.into_iter().map(message).collect()
 }
@@ -119,7 +121,7 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
 fn from_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
-    let rest = body.split_off(body.len().min(PIECE));
+    let rest = body.split_off(body.len().min(PIECE_BYTES));
     let header = |(name, value): (Box<str>, Box<str>)| pb::Header {
         name: name.into(),
         value: value.into(),
@@ -138,10 +140,10 @@ fn from_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
 /// can't be reached, or runs an older release that takes no events from cores, such as changes of objects.
 pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
-        Ok(taken) => Outcome::Taken(pb::Taken {
-            accepted: taken.accepted,
-            known: taken.known,
-            too_large: taken.too_large,
+        Ok(counts) => Outcome::Taken(pb::Taken {
+            accepted: counts.accepted,
+            known: counts.known,
+            too_large: counts.too_large,
         }),
         Err(NotTaken::Fenced(fenced)) => Outcome::Fenced(from_fenced(&fenced)),
         Err(NotTaken::NoSpec) => Outcome::NoSpec(true),
@@ -158,12 +160,12 @@ pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::Append
 pub fn outcome(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
     let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
     match response.outcome {
-        Some(Outcome::Taken(taken)) => Ok(BatchCounts {
-            accepted: taken.accepted,
-            known: taken.known,
-            too_large: taken.too_large,
+        Some(Outcome::Taken(counts)) => Ok(BatchCounts {
+            accepted: counts.accepted,
+            known: counts.known,
+            too_large: counts.too_large,
         }),
-        Some(Outcome::Fenced(held)) => Err(fenced(held).map_err(malformed)?.into()),
+        Some(Outcome::Fenced(owner)) => Err(fenced(owner).map_err(malformed)?.into()),
         Some(Outcome::NoSpec(_)) => Err(NotTaken::NoSpec),
         Some(Outcome::Full(why)) => Err(NotTaken::Full(why)),
         Some(Outcome::Disk(why)) => Err(NotTaken::Disk(why)),

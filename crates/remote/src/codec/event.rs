@@ -8,10 +8,10 @@ use base::{
 };
 
 use super::{Malformed, array, digest, position};
-use crate::{BODY, pb};
+use crate::{MAX_BODY, pb};
 
 /// Maximum time for which a journal remembers an idempotency key, in milliseconds: a hundred years.
-const WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
+const MAX_WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 
 /// Converts a gateway's message into an event of `ingestor` from the journal `log`. Also returns how many bytes of
 /// the event's body are still to come.
@@ -21,7 +21,7 @@ pub fn record(
     record: pb::Record,
 ) -> Result<(Record, usize), Malformed> {
     let length = usize::try_from(record.body_length).ok();
-    let length = length.filter(|length| *length <= BODY);
+    let length = length.filter(|length| *length <= MAX_BODY);
     let length = length.ok_or(Malformed("a body has at most 32 MiB"))?;
     let missing = length.checked_sub(record.body.len());
     let missing = missing.ok_or(Malformed("a body is longer than it says"))?;
@@ -51,14 +51,14 @@ pub fn record(
     Ok((Record { id, event }, missing))
 }
 
-/// Converts a stored event into a message with at most the first `most` bytes of its body, and returns the rest of
+/// Converts a stored event into a message with at most the first `max_body` bytes of its body, and returns the rest of
 /// the body.
 #[must_use]
-pub fn from_record(record: Record, most: usize) -> (pb::Record, Bytes) {
+pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     let event = record.event;
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
-    let rest = body.split_off(body.len().min(most));
+    let rest = body.split_off(body.len().min(max_body));
     let header = |(name, value): (Box<str>, Box<str>)| pb::Header {
         name: name.into(),
         value: value.into(),
@@ -84,7 +84,7 @@ pub fn from_record(record: Record, most: usize) -> (pb::Record, Bytes) {
 }
 
 pub(super) fn key(key: pb::Key) -> Result<Key, Malformed> {
-    if key.window_ms > WINDOW_MS {
+    if key.window_ms > MAX_WINDOW_MS {
         return Err(Malformed("a key is remembered for a hundred years at most"));
     }
     Ok(Key {
@@ -95,10 +95,10 @@ pub(super) fn key(key: pb::Key) -> Result<Key, Malformed> {
 }
 
 pub(super) fn from_key(key: Key) -> pb::Key {
-    let window = u64::try_from(key.window.as_millis()).unwrap_or(WINDOW_MS);
+    let window = u64::try_from(key.window.as_millis()).unwrap_or(MAX_WINDOW_MS);
     pb::Key {
         hash: Bytes::copy_from_slice(&key.hash.0),
-        window_ms: window.min(WINDOW_MS),
+        window_ms: window.min(MAX_WINDOW_MS),
         named: key.named,
     }
 }

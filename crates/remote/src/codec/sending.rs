@@ -66,7 +66,7 @@ pub fn sent(response: pb::SendResponse) -> Result<Answer, NotSent> {
             host: answer.host,
         }),
         Some(Outcome::Held(pb::Held { reason, message })) => Err(NotSent::Held { reason, message }),
-        Some(Outcome::Fenced(held)) => Err(fenced(held).map_err(malformed)?.into()),
+        Some(Outcome::Fenced(owner)) => Err(fenced(owner).map_err(malformed)?.into()),
         Some(Outcome::Closing(_)) => Err(NotSent::Closing),
         None => Err(malformed(Malformed("an answer says what became of it"))),
     }

@@ -20,28 +20,28 @@ pub(super) struct ResolvedAddresses {
 /// Addresses of gateways that are new or gone since the last lookup of all entries of `--gateways`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Diff {
-    pub(super) appeared: Vec<SocketAddr>,
-    pub(super) left: Vec<SocketAddr>,
+    pub(super) added: Vec<SocketAddr>,
+    pub(super) removed: Vec<SocketAddr>,
 }
 
 impl ResolvedAddresses {
     /// Stores the results of looking up each entry of `--gateways`, and returns which addresses are new or gone.
     /// `None`: the lookup failed, and the entry keeps its addresses.
     pub(super) fn update(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
-        let before = self.all();
+        let before = self.addresses();
         for (entry, answer) in answers.into_iter().enumerate() {
             if let Some(addresses) = answer {
                 self.by_entry.insert(entry, addresses.into_iter().collect());
             }
         }
-        let now = self.all();
+        let after = self.addresses();
         Diff {
-            appeared: now.difference(&before).copied().collect(),
-            left: before.difference(&now).copied().collect(),
+            added: after.difference(&before).copied().collect(),
+            removed: before.difference(&after).copied().collect(),
         }
     }
 
-    fn all(&self) -> BTreeSet<SocketAddr> {
+    fn addresses(&self) -> BTreeSet<SocketAddr> {
         self.by_entry.values().flatten().copied().collect()
     }
 }
@@ -108,24 +108,27 @@ impl Roster {
 
     /// Returns the instructions to read a journal through another of its addresses, if the current one does not
     /// answer and the other one does.
-    pub(super) fn prefer_reachable(&mut self, answers: impl Fn(SocketAddr) -> bool) -> Vec<Step> {
+    pub(super) fn prefer_reachable(
+        &mut self,
+        is_reachable: impl Fn(SocketAddr) -> bool,
+    ) -> Vec<Step> {
         let mut steps = Vec::new();
         for (log, addresses) in &mut self.logs {
-            if answers(addresses.attached) {
+            if is_reachable(addresses.attached) {
                 continue;
             }
-            let Some(better) = addresses
+            let Some(reachable) = addresses
                 .spare
                 .iter()
                 .copied()
-                .find(|spare| answers(*spare))
+                .find(|spare| is_reachable(*spare))
             else {
                 continue;
             };
-            addresses.spare.remove(&better);
+            addresses.spare.remove(&reachable);
             addresses.spare.insert(addresses.attached);
-            addresses.attached = better;
-            steps.extend([Step::Detach(*log), Step::Attach(*log, better)]);
+            addresses.attached = reachable;
+            steps.extend([Step::Detach(*log), Step::Attach(*log, reachable)]);
         }
         steps
     }
@@ -143,14 +146,14 @@ mod tests {
     fn failed_lookup_keeps_addresses() {
         let mut found = ResolvedAddresses::default();
         let diff = found.update(vec![Some(vec![at(1), at(2)]), None]);
-        assert_eq!((diff.appeared, diff.left), (vec![at(1), at(2)], vec![]));
+        assert_eq!((diff.added, diff.removed), (vec![at(1), at(2)], vec![]));
         assert_eq!(found.update(vec![None, None]), Diff::default());
         let diff = found.update(vec![Some(vec![at(2)]), Some(vec![at(3), at(2)])]);
-        assert_eq!((diff.appeared, diff.left), (vec![at(3)], vec![at(1)]));
+        assert_eq!((diff.added, diff.removed), (vec![at(3)], vec![at(1)]));
         let diff = found.update(vec![Some(vec![]), None]);
         assert_eq!(diff, Diff::default(), "the other entry names it too");
         let diff = found.update(vec![Some(vec![]), Some(vec![])]);
-        assert_eq!((diff.appeared, diff.left), (vec![], vec![at(2), at(3)]));
+        assert_eq!((diff.added, diff.removed), (vec![], vec![at(2), at(3)]));
     }
 
     #[test]

@@ -38,12 +38,12 @@ pub(super) async fn run(
     let batch = codec::batch(head).map_err(malformed)?;
     shared.check_holder(peer, &batch.holder)?;
     // The semaphore is never closed.
-    let _permit = shared.batches.acquire().await.ok();
-    let mut taken = BatchCounts::default();
+    let _permit = shared.batch_permits.acquire().await.ok();
+    let mut counts = BatchCounts::default();
     let mut incoming: Option<Incoming> = None;
-    while let Some(what) = next_message(&mut messages).await? {
+    while let Some(message) = next_message(&mut messages).await? {
         let mut events = Vec::new();
-        match what {
+        match message {
             What::Batch(_) => return Err(malformed(Malformed("a batch begins once"))),
             What::Events(_) if incoming.is_some() => {
                 return Err(malformed(Malformed("a part of a body is missing")));
@@ -74,10 +74,10 @@ pub(super) async fn run(
             }
         }
         match append(shared, &batch, events).await {
-            Ok(more) => {
-                taken.accepted += more.accepted;
-                taken.known += more.known;
-                taken.too_large += more.too_large;
+            Ok(added) => {
+                counts.accepted += added.accepted;
+                counts.known += added.known;
+                counts.too_large += added.too_large;
             }
             refused => return to_response(refused),
         }
@@ -85,7 +85,7 @@ pub(super) async fn run(
     if incoming.is_some() {
         return Err(malformed(Malformed("a part of a body is missing")));
     }
-    to_response(Ok(taken))
+    to_response(Ok(counts))
 }
 
 async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
@@ -115,9 +115,9 @@ async fn append(
         events,
         ..batch.clone()
     };
-    let taken = shared.source.append(piece).await?;
-    shared.limit.spend(&batch.ingestor, taken.accepted);
-    Ok(taken)
+    let counts = shared.source.append(piece).await?;
+    shared.limit.spend(&batch.ingestor, counts.accepted);
+    Ok(counts)
 }
 
 fn to_response(outcome: Result<BatchCounts, NotTaken>) -> Result<pb::AppendResponse, Status> {

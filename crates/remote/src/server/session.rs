@@ -10,7 +10,7 @@ use tonic::{Status, Streaming};
 
 use super::{Outbox, Shared, to_status};
 use crate::{
-    CALLS, FETCHES, SPEC,
+    MAX_CALLS, MAX_FETCHES, MAX_SPEC,
     codec::{self, Malformed},
     metrics::RefusalReason,
     pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
@@ -39,16 +39,16 @@ enum BucketRequest {
 }
 
 /// Guard that counts a core's subscription in a metric until it is dropped.
-struct Counted<'a>(&'a IntGauge);
+struct GaugeGuard<'a>(&'a IntGauge);
 
-impl<'a> Counted<'a> {
+impl<'a> GaugeGuard<'a> {
     fn new(gauge: &'a IntGauge) -> Self {
         gauge.inc();
         Self(gauge)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
         self.0.dec();
     }
@@ -57,23 +57,23 @@ impl Drop for Counted<'_> {
 struct Session<'a> {
     shared: &'a Shared,
     peer: &'a PeerIdentity,
-    out: &'a Outbox<pb::Tell>,
+    outbox: &'a Outbox<pb::Tell>,
     holder: Holder,
     subscription: Arc<dyn Subscription>,
     /// Buckets that the core believes it owns, with their epochs. The lock is kept while the core is told of a
     /// change, so that it learns of all changes in their order.
     held: Mutex<BTreeMap<Bucket, Epoch>>,
-    fetches: Semaphore,
+    fetch_permits: Semaphore,
 }
 
 /// Serves the subscription of one core until the core ends it, violates the protocol, or the journal closes.
 pub(super) async fn run(
     shared: &Shared,
     peer: &PeerIdentity,
-    mut asks: Streaming<pb::Ask>,
-    out: &Outbox<pb::Tell>,
+    mut requests: Streaming<pb::Ask>,
+    outbox: &Outbox<pb::Tell>,
 ) -> Result<(), Status> {
-    let opening = tokio::time::timeout(OPEN_TIMEOUT, asks.message()).await;
+    let opening = tokio::time::timeout(OPEN_TIMEOUT, requests.message()).await;
     let first = opening.map_err(|_elapsed| Status::deadline_exceeded("nothing was asked"))??;
     let Some(CoreMessage::Open(open)) = first.and_then(|ask| ask.what) else {
         return Err(shared.malformed(peer, Malformed("a subscription begins with `open`")));
@@ -94,81 +94,87 @@ pub(super) async fn run(
     let session = Session {
         shared,
         peer,
-        out,
+        outbox,
         holder,
         subscription: subscription.map_err(|error| to_status(&error))?,
         held: Mutex::default(),
-        fetches: Semaphore::new(FETCHES),
+        fetch_permits: Semaphore::new(MAX_FETCHES),
     };
     let log = session.subscription.log().0;
     session
         .send(GatewayMessage::Opened(pb::Opened { log }))
         .await?;
-    let _counted = Counted::new(&shared.metrics.sessions);
-    let ended = tokio::select! {
-        () = slot.ended.cancelled() => Err(Status::aborted("a newer subscription took the place")),
-        ended = session.serve(asks) => ended,
+    let _counted = GaugeGuard::new(&shared.metrics.sessions);
+    let result = tokio::select! {
+        () = slot.replaced.cancelled() => Err(Status::aborted("a newer subscription took the place")),
+        result = session.serve(requests) => result,
     };
-    if let Err(status) = &ended
+    if let Err(status) = &result
         && status.code() == tonic::Code::DeadlineExceeded
     {
         shared
             .metrics
             .refuse(peer, RefusalReason::Stalled, status.message());
     }
-    ended
+    result
 }
 
 impl Session<'_> {
-    async fn serve(&self, asks: Streaming<pb::Ask>) -> Result<(), Status> {
-        let (changes, changing) = mpsc::channel(CALLS);
+    async fn serve(&self, requests: Streaming<pb::Ask>) -> Result<(), Status> {
+        let (bucket_requests, receiver) = mpsc::channel(MAX_CALLS);
         tokio::select! {
-            ended = self.receive_requests(asks, changes) => ended,
-            ended = self.apply_bucket_requests(changing) => ended,
-            ended = self.report_ready() => ended,
-            ended = self.follow_map() => ended,
+            result = self.receive_requests(requests, bucket_requests) => result,
+            result = self.apply_bucket_requests(receiver) => result,
+            result = self.report_ready() => result,
+            result = self.follow_map() => result,
         }
     }
 
     async fn send(&self, what: GatewayMessage) -> Result<(), Status> {
-        self.out.send(pb::Tell { what: Some(what) }).await
+        self.outbox.send(pb::Tell { what: Some(what) }).await
     }
 
     fn malformed(&self, error: Malformed) -> Status {
         self.shared.malformed(self.peer, error)
     }
 
-    /// Receives requests from the core. Takes no more while `CALLS` of them are in progress.
+    /// Receives requests from the core. Takes no more while `MAX_CALLS` of them are in progress.
     async fn receive_requests(
         &self,
-        mut asks: Streaming<pb::Ask>,
-        changes: mpsc::Sender<BucketRequest>,
+        mut requests: Streaming<pb::Ask>,
+        bucket_requests: mpsc::Sender<BucketRequest>,
     ) -> Result<(), Status> {
         let mut calls: FuturesUnordered<BoxFuture<'_, Result<(), Status>>> =
             FuturesUnordered::new();
         loop {
-            let asked = tokio::select! {
-                Some(done) = calls.next(), if !calls.is_empty() => {
-                    done?;
+            let request = tokio::select! {
+                Some(result) = calls.next(), if !calls.is_empty() => {
+                    result?;
                     continue;
                 }
-                asked = asks.message(), if calls.len() < CALLS => asked?,
+                request = requests.message(), if calls.len() < MAX_CALLS => request?,
             };
-            let Some(asked) = asked else { return Ok(()) };
-            let asked = asked.what.ok_or(Malformed("nothing is asked"));
-            match asked.map_err(|error| self.malformed(error))? {
+            let Some(request) = request else {
+                return Ok(());
+            };
+            let request = request.what.ok_or(Malformed("nothing is asked"));
+            match request.map_err(|error| self.malformed(error))? {
                 CoreMessage::Claim(claim) => {
                     let claims = codec::claims(claim.claims);
                     let claims = claims.map_err(|error| self.malformed(error))?;
                     let call = claim.call;
-                    // The queue is full only when one claim takes as long as `CALLS` others; then
+                    // The queue is full only when one claim takes as long as `MAX_CALLS` others; then
                     // all messages wait.
-                    drop(changes.send(BucketRequest::Claim { call, claims }).await);
+                    drop(
+                        bucket_requests
+                            .send(BucketRequest::Claim { call, claims })
+                            .await,
+                    );
                 }
                 CoreMessage::Release(release) => {
                     let buckets = codec::buckets(&release.buckets);
                     let buckets = buckets.map_err(|error| self.malformed(error))?;
-                    drop(changes.send(BucketRequest::Release(buckets)).await);
+                    drop(bucket_requests.send(BucketRequest::Release(buckets)).await);
                 }
                 CoreMessage::Open(_) => {
                     return Err(self.malformed(Malformed("a subscription is opened once")));
@@ -185,10 +191,10 @@ impl Session<'_> {
 
     async fn apply_bucket_requests(
         &self,
-        mut changes: mpsc::Receiver<BucketRequest>,
+        mut bucket_requests: mpsc::Receiver<BucketRequest>,
     ) -> Result<(), Status> {
-        while let Some(change) = changes.recv().await {
-            match change {
+        while let Some(request) = bucket_requests.recv().await {
+            match request {
                 BucketRequest::Claim { call, claims } => self.claim(call, claims).await?,
                 BucketRequest::Release(buckets) => {
                     let mut held = self.held.lock().await;
@@ -204,34 +210,34 @@ impl Session<'_> {
     }
 
     async fn claim(&self, call: u64, claims: Vec<Claim>) -> Result<(), Status> {
-        let (mut open, mut refused) = (Vec::new(), Vec::new());
+        let (mut allowed, mut refused) = (Vec::new(), Vec::new());
         for claim in claims {
             match claim
                 .epoch
                 .and_then(|epoch| self.fenced_by_map(claim.bucket, epoch))
             {
                 Some(fenced) => refused.push(fenced),
-                None => open.push(claim),
+                None => allowed.push(claim),
             }
         }
-        let mut asking = open.clone();
+        let mut pending = allowed.clone();
         for _ in 0..CLAIM_ATTEMPTS {
-            match self.subscription.claim(asking).await {
+            match self.subscription.claim(pending).await {
                 Ok(more) => refused.extend(more),
                 Err(error) => return self.report_failure(call, error).await,
             }
-            let lost = |claim: &Claim| {
+            let is_lost = |claim: &Claim| {
                 self.subscription.epoch(claim.bucket).is_none()
                     && refused.iter().all(|fenced| fenced.bucket != claim.bucket)
             };
-            asking = open.iter().copied().filter(lost).collect();
-            if asking.is_empty() {
+            pending = allowed.iter().copied().filter(is_lost).collect();
+            if pending.is_empty() {
                 break;
             }
         }
         let mut held = self.held.lock().await;
-        let mut taken = Vec::new();
-        for claim in open {
+        let mut granted = Vec::new();
+        for claim in allowed {
             let Some(epoch) = self.subscription.epoch(claim.bucket) else {
                 continue;
             };
@@ -243,7 +249,7 @@ impl Session<'_> {
                 refused.push(fenced);
             } else {
                 held.insert(claim.bucket, epoch);
-                taken.push(pb::Claim {
+                granted.push(pb::Claim {
                     bucket: u32::from(claim.bucket.0),
                     epoch: Some(epoch.0),
                 });
@@ -251,7 +257,7 @@ impl Session<'_> {
         }
         let claimed = pb::Claimed {
             call,
-            held: taken,
+            held: granted,
             refused: refused.iter().map(codec::from_fenced).collect(),
         };
         self.send(GatewayMessage::Claimed(claimed)).await
@@ -259,17 +265,21 @@ impl Session<'_> {
 
     /// Tells the core that another one has taken over a bucket, unless the core has got the bucket again in the
     /// meantime.
-    async fn report_lost(&self, fenced: &Fenced, under: Option<Epoch>) -> Result<(), Status> {
+    async fn report_lost(
+        &self,
+        fenced: &Fenced,
+        revoked_epoch: Option<Epoch>,
+    ) -> Result<(), Status> {
         let mut held = self.held.lock().await;
-        let stale = match (held.get(&fenced.bucket), under) {
+        let is_stale = match (held.get(&fenced.bucket), revoked_epoch) {
             (None, _) => false,
-            (Some(held), Some(under)) => *held == under,
+            (Some(held), Some(revoked_epoch)) => *held == revoked_epoch,
             (Some(held), None) => *held < fenced.epoch,
         };
-        if !stale {
+        if !is_stale {
             return Ok(());
         }
-        if under.is_some() {
+        if revoked_epoch.is_some() {
             self.subscription.release(&[fenced.bucket]);
         }
         held.remove(&fenced.bucket);
@@ -290,9 +300,9 @@ impl Session<'_> {
 
     /// Takes buckets from the core whenever a newer `ShardMap` assigns them to another one.
     async fn follow_map(&self) -> Result<(), Status> {
-        let mut changes = self.shared.map.changes();
+        let mut map_changes = self.shared.map.changes();
         loop {
-            if changes.changed().await.is_err() {
+            if map_changes.changed().await.is_err() {
                 // No more maps will come; the epochs that the log has stored still fence.
                 std::future::pending::<()>().await;
             }
@@ -337,16 +347,16 @@ impl Session<'_> {
 
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
         let call = fetch.call;
-        let read = || {
+        let parse = || {
             Ok((
                 codec::ingestor(fetch.ingestor)?,
                 codec::after(fetch.after)?,
                 codec::limit(fetch.records, fetch.bytes)?,
             ))
         };
-        let (ingestor, after, limit) = read().map_err(|error| self.malformed(error))?;
+        let (ingestor, after, limit) = parse().map_err(|error| self.malformed(error))?;
         // The semaphore is never closed. The permit is kept until all records are handed over.
-        let _permit = self.fetches.acquire().await.ok();
+        let _permit = self.fetch_permits.acquire().await.ok();
         match self.subscription.fetch(&ingestor, after, limit).await {
             Ok(fetched) => {
                 let count = u64::try_from(fetched.records.len()).unwrap_or_default();
@@ -376,11 +386,11 @@ impl Session<'_> {
         }
     }
 
-    async fn spec(&self, get: pb::GetSpec) -> Result<(), Status> {
-        let call = get.call;
-        let digest = codec::digest(&get.digest).map_err(|error| self.malformed(error))?;
+    async fn spec(&self, request: pb::GetSpec) -> Result<(), Status> {
+        let call = request.call;
+        let digest = codec::digest(&request.digest).map_err(|error| self.malformed(error))?;
         match self.subscription.spec(digest).await {
-            Ok(Some(text)) if text.len() > SPEC => {
+            Ok(Some(text)) if text.len() > MAX_SPEC => {
                 let error = format!("the text of the spec {digest:?} is too large to be sent");
                 self.report_failure(call, SubscriptionError::Disk(error))
                     .await
@@ -394,9 +404,9 @@ impl Session<'_> {
         }
     }
 
-    async fn oldest(&self, get: pb::GetOldest) -> Result<(), Status> {
-        let call = get.call;
-        let ingestor = codec::ingestor(get.ingestor);
+    async fn oldest(&self, request: pb::GetOldest) -> Result<(), Status> {
+        let call = request.call;
+        let ingestor = codec::ingestor(request.ingestor);
         let ingestor = ingestor.map_err(|error| self.malformed(error))?;
         match self.subscription.oldest(&ingestor).await {
             Ok(oldest) => {

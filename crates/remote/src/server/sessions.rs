@@ -19,7 +19,7 @@ pub(super) struct Sessions(Mutex<SessionTable>);
 #[derive(Debug, Default)]
 struct SessionTable {
     by_pod: BTreeMap<String, VecDeque<(u64, CancellationToken)>>,
-    next: u64,
+    next_id: u64,
     count: usize,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct SessionSlot<'a> {
     pod: String,
     id: u64,
     /// Cancelled when a newer subscription of the same Pod replaces this one.
-    pub(super) ended: CancellationToken,
+    pub(super) replaced: CancellationToken,
 }
 
 impl Sessions {
@@ -40,16 +40,16 @@ impl Sessions {
     /// subscriptions.
     pub(super) fn admit(&self, pod: &str) -> Option<(SessionSlot<'_>, bool)> {
         let mut table = self.0.lock();
-        let own = table.by_pod.get(pod).map_or(0, VecDeque::len);
-        if table.count >= MAX_SESSIONS && own < MAX_PER_POD {
+        let pod_count = table.by_pod.get(pod).map_or(0, VecDeque::len);
+        if table.count >= MAX_SESSIONS && pod_count < MAX_PER_POD {
             return None;
         }
-        let id = table.next;
-        table.next += 1;
+        let id = table.next_id;
+        table.next_id += 1;
         table.count += 1;
-        let ended = CancellationToken::new();
+        let token = CancellationToken::new();
         let slots = table.by_pod.entry(pod.to_owned()).or_default();
-        slots.push_back((id, ended.clone()));
+        slots.push_back((id, token.clone()));
         let replaced = slots.len() > MAX_PER_POD;
         if replaced && let Some((_, oldest)) = slots.pop_front() {
             oldest.cancel();
@@ -60,7 +60,7 @@ impl Sessions {
             sessions: self,
             pod: pod.to_owned(),
             id,
-            ended,
+            replaced: token,
         };
         Some((slot, replaced))
     }
@@ -74,11 +74,11 @@ impl Drop for SessionSlot<'_> {
         };
         let before = slots.len();
         slots.retain(|(id, _)| *id != self.id);
-        let left = before - slots.len();
+        let removed = before - slots.len();
         if slots.is_empty() {
             table.by_pod.remove(&self.pod);
         }
-        table.count = table.count.saturating_sub(left);
+        table.count = table.count.saturating_sub(removed);
     }
 }
 
@@ -99,9 +99,12 @@ mod tests {
             .collect();
         let (newest, replaced) = sessions.admit("mine").unwrap();
         assert!(replaced);
-        let ended: Vec<bool> = mine.iter().map(|slot| slot.ended.is_cancelled()).collect();
+        let ended: Vec<bool> = mine
+            .iter()
+            .map(|slot| slot.replaced.is_cancelled())
+            .collect();
         assert_eq!(ended, [true, false, false, false]);
-        assert!(!other.ended.is_cancelled() && !newest.ended.is_cancelled());
+        assert!(!other.replaced.is_cancelled() && !newest.replaced.is_cancelled());
         drop(mine);
         assert_eq!(sessions.0.lock().count, 2);
         drop((newest, other));

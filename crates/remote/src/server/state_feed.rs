@@ -50,19 +50,19 @@ impl StateFeed {
     /// Sends the event counts and states of all Ingestors to a core, and then what changes, until the core is gone.
     pub(super) async fn send_updates(
         &self,
-        out: &Outbox<pb::Standing>,
+        outbox: &Outbox<pb::Standing>,
     ) -> Result<(), tonic::Status> {
         let log = self.source.log();
         let mut ticks = tokio::time::interval(UPDATE_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut watcher, mut first) = (Watcher::default(), true);
+        let (mut watcher, mut is_first) = (Watcher::default(), true);
         loop {
             let now = ticks.tick().await;
             if self.source.log() != log {
                 return Err(tonic::Status::unavailable("the log is another one now"));
             }
-            let mut messages = self.changes(now, &mut watcher);
-            if std::mem::take(&mut first) {
+            let mut messages = self.unsent_messages(now, &mut watcher);
+            if std::mem::take(&mut is_first) {
                 if messages.is_empty() {
                     messages.push(pb::Standing::default());
                 }
@@ -75,13 +75,17 @@ impl StateFeed {
             }
             for mut message in messages {
                 message.log = log.0;
-                out.send(message).await?;
+                outbox.send(message).await?;
             }
         }
     }
 
     /// Returns the changed event counts and states of Ingestors that a watching core has not been sent yet.
-    fn changes(&self, now: tokio::time::Instant, watcher: &mut Watcher) -> Vec<pb::Standing> {
+    fn unsent_messages(
+        &self,
+        now: tokio::time::Instant,
+        watcher: &mut Watcher,
+    ) -> Vec<pb::Standing> {
         let mut latest = self.latest.lock();
         if latest.fresh_until.is_none_or(|fresh| fresh <= now) {
             latest.refresh(&*self.source);
@@ -93,12 +97,12 @@ impl StateFeed {
         let (facts, without_facts) = facts.unsent(&mut watcher.facts);
         let mut changed: HashMap<&IngestorUid, pb::Ingestor> = HashMap::new();
         for (uid, tally) in tallies {
-            entry(&mut changed, uid).tally = Some(codec::from_tally(tally));
+            message_for(&mut changed, uid).tally = Some(codec::from_tally(tally));
         }
         for (uid, facts) in facts {
-            entry(&mut changed, uid).facts = Some(codec::from_facts(facts));
+            message_for(&mut changed, uid).facts = Some(codec::from_facts(facts));
         }
-        messages(changed.into_values(), without_tally, without_facts)
+        to_messages(changed.into_values(), without_tally, without_facts)
     }
 }
 
@@ -111,7 +115,7 @@ impl Latest {
     }
 }
 
-fn messages(
+fn to_messages(
     changed: impl Iterator<Item = pb::Ingestor>,
     without_tally: Vec<IngestorUid>,
     without_facts: Vec<IngestorUid>,
@@ -134,7 +138,7 @@ fn messages(
     changed.chain(without_tally).chain(without_facts).collect()
 }
 
-fn entry<'a, 'b>(
+fn message_for<'a, 'b>(
     changed: &'a mut HashMap<&'b IngestorUid, pb::Ingestor>,
     uid: &'b IngestorUid,
 ) -> &'a mut pb::Ingestor {

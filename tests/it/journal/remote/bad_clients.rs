@@ -21,7 +21,7 @@ use zen_fabric::journal::{
     },
 };
 
-use super::world::{Core, Fleet, Gateway, append, claim, commit, holding, journal, local, uid};
+use super::world::{Core, Fleet, Gateway, append, claim, commit, journal, local, subscribe, uid};
 use crate::{
     common::{
         assert_matches,
@@ -37,7 +37,7 @@ fn open(holder: &str) -> Request {
     })
 }
 
-fn take(n: usize, epoch: u64) -> Request {
+fn claim_request(n: usize, epoch: u64) -> Request {
     Request::Claim(pb::ClaimBuckets {
         call: 0,
         claims: vec![pb::Claim {
@@ -59,26 +59,26 @@ fn fetch(call: u64, n: usize) -> Request {
 
 /// Sends these messages to a gateway's journal on one gRPC stream, which stays open until the returned sender is
 /// dropped.
-async fn ask(
+async fn follow(
     core: &Core,
     gateway: &Gateway,
-    asks: Vec<Option<Request>>,
+    requests: Vec<Option<Request>>,
 ) -> Result<(oneshot::Sender<()>, Streaming<pb::Tell>), Status> {
-    let asks = stream::iter(asks.into_iter().map(|what| pb::Ask { what }));
+    let requests = stream::iter(requests.into_iter().map(|what| pb::Ask { what }));
     let (open, ended) = oneshot::channel::<()>();
     let rest = stream::once(ended).filter_map(|_| ready(None));
     let answer = core
-        .bare(gateway.address())
-        .follow(asks.chain(rest))
+        .raw_client(gateway.address())
+        .follow(requests.chain(rest))
         .await?;
     Ok((open, answer.into_inner()))
 }
 
 /// Sends these messages to a gateway's journal and returns the gRPC status with which the gateway ends the stream.
-async fn end(core: &Core, gateway: &Gateway, asks: Vec<Option<Request>>) -> Status {
+async fn final_status(core: &Core, gateway: &Gateway, requests: Vec<Option<Request>>) -> Status {
     let ending = async {
-        let (_open, mut tells) = ask(core, gateway, asks).await?;
-        while tells.message().await?.is_some() {}
+        let (_open, mut responses) = follow(core, gateway, requests).await?;
+        while responses.message().await?.is_some() {}
         Ok(())
     };
     let ended: Result<(), Status> = soon("the stream ends", ending).await;
@@ -95,8 +95,8 @@ async fn malformed_message_ends_its_stream() {
     let good = core.connect(gateway.address()).await;
     let good_core = good.open(Holder("core-9#1".into())).await.unwrap();
     assert_eq!(good_core.claim(vec![claim(0, 5)]).await, Ok(Vec::new()));
-    let opened = |asks: Vec<Request>| {
-        let all = [open("core-0#1")].into_iter().chain(asks);
+    let opened = |requests: Vec<Request>| {
+        let all = [open("core-0#1")].into_iter().chain(requests);
         all.map(Some).collect::<Vec<_>>()
     };
     let claims = |claims: Vec<pb::Claim>| Request::Claim(pb::ClaimBuckets { call: 1, claims });
@@ -109,7 +109,7 @@ async fn malformed_message_ends_its_stream() {
     strange_end.ends[0].end = 77;
     let malformed: Vec<Vec<Option<Request>>> = vec![
         vec![None],
-        vec![Some(take(0, 9))],
+        vec![Some(claim_request(0, 9))],
         vec![Some(open("core-0"))],
         vec![Some(open(""))],
         vec![Some(open(&format!("{}#1", "x".repeat(300))))],
@@ -129,14 +129,14 @@ async fn malformed_message_ends_its_stream() {
         opened(vec![Request::GetOldest(pb::GetOldest::default())]),
     ];
     let count = u64::try_from(malformed.len()).unwrap();
-    for asks in malformed {
-        let shown = format!("{asks:?}");
-        let status = end(&core, &gateway, asks).await;
+    for requests in malformed {
+        let shown = format!("{requests:?}");
+        let status = final_status(&core, &gateway, requests).await;
         let code = status.code();
         assert_eq!(code, Code::InvalidArgument, "{shown:.200}: {status}");
     }
     assert_eq!(gateway.refused("malformed"), count);
-    let mut bare = core.bare(gateway.address());
+    let mut bare = core.raw_client(gateway.address());
     let ingestor = "x".repeat(1_000);
     let refused = bare.in_force(pb::InForceRequest { ingestor }).await;
     assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
@@ -153,7 +153,7 @@ async fn malformed_message_ends_its_stream() {
             ..Default::default()
         }],
     });
-    let status = end(&core, &gateway, opened(vec![large])).await;
+    let status = final_status(&core, &gateway, opened(vec![large])).await;
     assert_eq!(status.code(), Code::OutOfRange, "{status}");
     // None of this had an effect, and a core that follows the rules can go on.
     assert_eq!(journal.highest_epoch(), Epoch(5));
@@ -182,7 +182,7 @@ async fn the_largest_record_passes_in_pieces() {
         bytes: 1 << 20,
         ..fetch_limit(10)
     };
-    let core = holding(&source, &[(0, 1)]).await;
+    let core = subscribe(&source, &[(0, 1)]).await;
     let records = core.fetch(&uid(0), None, limit).await.unwrap().records;
     assert_eq!(records.len(), 1, "it passes the bytes that were asked for");
     assert!(records[0].event.body == body);
@@ -219,21 +219,27 @@ async fn deaf_client_is_bounded() {
     let core = fleet.core(None).await;
     let mut deaf = Vec::new();
     for pod in 0..3 {
-        let mut asks = vec![Some(open(&format!("deaf-{pod}#1"))), Some(take(pod, 9))];
-        asks.extend((1..ASKED).map(|call| Some(fetch(call, pod))));
-        let (open, mut tells) = ask(&core, &gateway, asks).await.unwrap();
+        let mut requests = vec![
+            Some(open(&format!("deaf-{pod}#1"))),
+            Some(claim_request(pod, 9)),
+        ];
+        requests.extend((1..ASKED).map(|call| Some(fetch(call, pod))));
+        let (open, mut responses) = follow(&core, &gateway, requests).await.unwrap();
         // The peer reads until it has the bucket, and then never again.
         loop {
-            let message = soon("an answer", tells.message()).await.unwrap().unwrap();
+            let message = soon("an answer", responses.message())
+                .await
+                .unwrap()
+                .unwrap();
             if matches!(message.what, Some(Response::Claimed(_))) {
                 break;
             }
         }
-        deaf.push((open, tells));
+        deaf.push((open, responses));
     }
     // Cores that follow the rules aren't hindered.
     let good = core.connect(gateway.address()).await;
-    let subscription = holding(&good, &[(3, 1)]).await;
+    let subscription = subscribe(&good, &[(3, 1)]).await;
     for n in 0..100 {
         let id = append(&journal, 3, format!("{n}").into_bytes()).await;
         let working = async {
@@ -268,14 +274,14 @@ async fn subscriptions_per_pod_are_bounded() {
     let core = fleet.core(None).await;
     let mut streams = Vec::new();
     for life in 1..=7 {
-        let asks = vec![Some(open(&format!("core-0#{life}")))];
-        let (open, mut tells) = ask(&core, &gateway, asks).await.unwrap();
-        let first = soon("it is opened", tells.message())
+        let requests = vec![Some(open(&format!("core-0#{life}")))];
+        let (open, mut responses) = follow(&core, &gateway, requests).await.unwrap();
+        let first = soon("it is opened", responses.message())
             .await
             .unwrap()
             .unwrap();
         assert_matches!(first.what, Some(Response::Opened(_)));
-        streams.push((open, tells));
+        streams.push((open, responses));
     }
     until("the oldest have left", || gateway.subscriptions() == 4).await;
     let oldest = soon("it ends", streams[0].1.message()).await;

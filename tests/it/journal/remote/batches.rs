@@ -17,19 +17,19 @@ use crate::common::journal::batch;
 /// A simulated rate limit of the gateway, which allows this number of events.
 #[derive(Debug, Default)]
 struct FixedLimit {
-    most: AtomicU64,
-    taken: AtomicU64,
+    max_events: AtomicU64,
+    spent: AtomicU64,
 }
 
 impl SourceLimit for FixedLimit {
     fn check(&self, ingestor: &IngestorUid) -> Result<(), String> {
         assert_eq!(*ingestor, uid(0));
-        let room = self.taken.load(Ordering::Relaxed) < self.most.load(Ordering::Relaxed);
+        let room = self.spent.load(Ordering::Relaxed) < self.max_events.load(Ordering::Relaxed);
         room.then_some(()).ok_or_else(|| "too many".to_owned())
     }
 
     fn spend(&self, _: &IngestorUid, events: u64) {
-        self.taken.fetch_add(events, Ordering::Relaxed);
+        self.spent.fetch_add(events, Ordering::Relaxed);
     }
 }
 
@@ -37,7 +37,7 @@ impl SourceLimit for FixedLimit {
 async fn repeats_spend_no_limit() {
     let fleet = Fleet::new();
     let limit = Arc::new(FixedLimit::default());
-    limit.most.store(1, Ordering::Relaxed);
+    limit.max_events.store(1, Ordering::Relaxed);
     let journal = journal(1);
     journal.put_spec(&uid(0), "{}".into()).await.unwrap();
     let setup = Setup {
@@ -58,9 +58,9 @@ async fn repeats_spend_no_limit() {
     assert_eq!(remote.append(batch(&uid(0), 3)).await, taken(3, 0));
     let refused = remote.append(batch(&uid(0), 4)).await;
     assert_eq!(refused, Err(NotTaken::Full("too many".to_owned())));
-    limit.most.store(4, Ordering::Relaxed);
+    limit.max_events.store(4, Ordering::Relaxed);
     assert_eq!(remote.append(batch(&uid(0), 4)).await, taken(1, 3));
-    assert_eq!(limit.taken.load(Ordering::Relaxed), 4);
+    assert_eq!(limit.spent.load(Ordering::Relaxed), 4);
     assert_eq!(journal.tally(&uid(0)).requests, 4);
 }
 

@@ -19,18 +19,18 @@ use crate::common::{assert_matches, journal::fetch_limit, soon};
 /// from the API server.
 #[derive(Debug, Default)]
 struct FakeMap {
-    named: Mutex<BTreeMap<Bucket, Named>>,
+    owners: Mutex<BTreeMap<Bucket, Named>>,
     changes: watch::Sender<u64>,
 }
 
 impl FakeMap {
-    fn write(&self, n: usize, version: u64, holder: &str, epoch: u64) {
+    fn assign(&self, n: usize, version: u64, holder: &str, epoch: u64) {
         let named = Named {
             version,
             holder: Holder(holder.into()),
             epoch: Epoch(epoch),
         };
-        self.named
+        self.owners
             .lock()
             .unwrap()
             .insert(Bucket::of(&uid(n)), named);
@@ -40,7 +40,7 @@ impl FakeMap {
 
 impl MapView for FakeMap {
     fn bucket(&self, bucket: Bucket) -> Option<Named> {
-        self.named.lock().unwrap().get(&bucket).cloned()
+        self.owners.lock().unwrap().get(&bucket).cloned()
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
@@ -48,7 +48,7 @@ impl MapView for FakeMap {
     }
 }
 
-fn held(n: usize, epoch: u64, holder: &str) -> Fenced {
+fn fenced_by(n: usize, epoch: u64, holder: &str) -> Fenced {
     Fenced {
         bucket: Bucket::of(&uid(n)),
         epoch: Epoch(epoch),
@@ -71,13 +71,13 @@ async fn newer_map_refuses_and_ends_claims() {
     let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
     // One bucket has a newer map that names another holder, one an older map, and one a newer map
     // that names this holder.
-    map.write(0, 7, "core-1#1", 6);
-    map.write(1, 6, "core-1#1", 6);
-    map.write(2, 9, "core-0#1", 7);
+    map.assign(0, 7, "core-1#1", 6);
+    map.assign(1, 6, "core-1#1", 6);
+    map.assign(2, 9, "core-0#1", 7);
     let claimed = subscription
         .claim(vec![claim(0, 7), claim(1, 7), claim(2, 7)])
         .await;
-    assert_eq!(claimed, Ok(vec![held(0, 6, "core-1#1")]));
+    assert_eq!(claimed, Ok(vec![fenced_by(0, 6, "core-1#1")]));
     assert_eq!(subscription.epoch(Bucket::of(&uid(0))), None);
     assert_eq!(journal.highest_epoch(), Epoch(7));
     assert_eq!(gateway.refused("map"), 1);
@@ -85,9 +85,9 @@ async fn newer_map_refuses_and_ends_claims() {
     assert_eq!(soon("ready", subscription.ready()).await, Ok(vec![uid(1)]));
     // A newer map names another holder for a bucket that is held under a lower epoch. The claim
     // ends, even before the other holder has claimed anything.
-    map.write(1, 8, "core-2#1", 8);
+    map.assign(1, 8, "core-2#1", 8);
     let notice = soon("the claim ends", subscription.ready()).await;
-    assert_eq!(notice, Err(held(1, 8, "core-2#1").into()));
+    assert_eq!(notice, Err(fenced_by(1, 8, "core-2#1").into()));
     let late = commit(&subscription, 1, record).await;
     assert_matches!(late, Err(SubscriptionError::Fenced(_)));
     assert_eq!(
@@ -98,7 +98,7 @@ async fn newer_map_refuses_and_ends_claims() {
     let kept = subscription.fetch(&uid(2), None, fetch_limit(1)).await;
     assert_eq!(kept.unwrap().records, []);
     // Now a map names this holder for the bucket, so it may claim again.
-    map.write(1, 12, "core-0#1", 12);
+    map.assign(1, 12, "core-0#1", 12);
     assert_eq!(subscription.claim(vec![claim(1, 12)]).await, Ok(Vec::new()));
     assert_eq!(commit(&subscription, 1, record).await, Ok(()));
 }

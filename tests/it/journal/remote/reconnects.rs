@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use zen_fabric::journal::{Bucket, Epoch, Fenced, Holder, Source as _, SubscriptionError};
 
-use super::world::{Fleet, append, claim, commit, holding, is_unreachable, journal, local, uid};
+use super::world::{Fleet, append, claim, commit, is_unreachable, journal, local, subscribe, uid};
 use crate::common::{
     assert_matches,
     journal::{fetch_all, fetch_limit, observed},
@@ -24,7 +24,7 @@ async fn subscription_survives_restart() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = holding(&source, &[(0, 5), (1, 6)]).await;
+    let subscription = subscribe(&source, &[(0, 5), (1, 6)]).await;
     let first = append(&journal, 0, b"first".to_vec()).await;
     assert_eq!(soon("ready", subscription.ready()).await, Ok(vec![uid(0)]));
 
@@ -44,7 +44,7 @@ async fn subscription_survives_restart() {
     subscription.release(&[Bucket::of(&uid(1))]);
     append(&journal, 0, b"second".to_vec()).await;
 
-    let gateway = fleet.again(address, &journal).await;
+    let gateway = fleet.restart(address, &journal).await;
     assert_eq!(
         soon("ready again", subscription.ready()).await,
         Ok(vec![uid(0)]),
@@ -71,14 +71,14 @@ async fn replaced_owner_is_fenced_per_bucket() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let stale = holding(&source, &[(0, 5), (1, 5)]).await;
+    let stale = subscribe(&source, &[(0, 5), (1, 5)]).await;
     gateway.stop().await;
     // Another core takes one of the two buckets while this one can't reach the log.
     let other = journal.subscribe(holder("core-1#1")).unwrap();
     assert_eq!(other.claim(vec![claim(0, 8)]).await, Ok(Vec::new()));
     let record = append(&journal, 0, b"of the other".to_vec()).await;
     let own = append(&journal, 1, b"of its own".to_vec()).await;
-    let _gateway = fleet.again(address, &journal).await;
+    let _gateway = fleet.restart(address, &journal).await;
     let fenced = Fenced {
         bucket: Bucket::of(&uid(0)),
         epoch: Epoch(8),
@@ -110,9 +110,9 @@ async fn another_log_is_another_source() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = holding(&source, &[(0, 5)]).await;
+    let subscription = subscribe(&source, &[(0, 5)]).await;
     gateway.stop().await;
-    let _gateway = fleet.again(address, &new).await;
+    let _gateway = fleet.restart(address, &new).await;
     assert_eq!(soon("the successor", source.succeeded()).await, new.log());
     let failed = subscription.fetch(&uid(0), None, fetch_limit(1)).await;
     assert!(is_unreachable(&failed), "{failed:?}");
@@ -133,7 +133,7 @@ async fn breaks_lose_nothing_and_double_nothing() {
     let address = gateway.address();
     let core = fleet.core(Some("core-0")).await;
     let source = core.connect(address).await;
-    let subscription = holding(&source, &[(0, 1)]).await;
+    let subscription = subscribe(&source, &[(0, 1)]).await;
     for n in 0..RECORDS {
         append(&journal, 0, format!("{n}").into_bytes()).await;
     }
@@ -167,7 +167,7 @@ async fn breaks_lose_nothing_and_double_nothing() {
     for _ in 0..4 {
         tokio::time::sleep(Duration::from_millis(30)).await;
         gateway.stop().await;
-        gateway = fleet.again(address, &journal).await;
+        gateway = fleet.restart(address, &journal).await;
     }
     soon("all is done", working).await.unwrap();
     let tally = journal.tally(&uid(0));

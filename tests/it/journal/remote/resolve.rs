@@ -91,7 +91,7 @@ async fn gateways_appear_and_leave() {
     assert_eq!(detached(&mut changes).await, a.log());
     // The gateway comes back with another log, at the same address.
     two.stop().await;
-    let two = fleet.again(at_two, &c).await;
+    let two = fleet.restart(at_two, &c).await;
     assert_eq!(detached(&mut changes).await, b.log());
     assert_eq!(attached(&mut changes).await, c.log());
     // That log moves to another address, which the name server returns before it drops the old one.

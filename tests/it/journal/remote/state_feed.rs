@@ -8,7 +8,7 @@ use zen_fabric::{
     journal::{Local, Source as _, facts::Facts, remote::pb},
 };
 
-use super::world::{Fleet, append, commit, holding, journal, uid};
+use super::world::{Fleet, append, commit, journal, subscribe, uid};
 use crate::common::{self, journal::FakeFacts, soon, until};
 
 fn serving(generation: i64) -> Facts {
@@ -48,7 +48,7 @@ async fn snapshot_then_changes() {
     facts.set(&uid(0), None);
     until("it is forgotten", || source.facts(&uid(0)).is_none()).await;
 
-    let subscription = holding(&source, &[(0, 3)]).await;
+    let subscription = subscribe(&source, &[(0, 3)]).await;
     assert_eq!(source.highest_epoch().await.unwrap().0, 3);
     commit(&subscription, 0, record).await.unwrap();
     until("the tally follows", || {
@@ -68,7 +68,7 @@ async fn changes_are_batched() {
     let local = Arc::new(Local::new(Arc::clone(&journal), facts.clone()));
     let gateway = fleet.gateway(local).await;
     let core = fleet.core(None).await;
-    let mut bare = core.bare(gateway.address());
+    let mut bare = core.raw_client(gateway.address());
     let watching = bare.watch(pb::WatchRequest {}).await.unwrap();
     let mut standings = watching.into_inner();
     let first = standings.message().await.unwrap().unwrap();

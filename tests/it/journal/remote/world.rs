@@ -90,7 +90,7 @@ impl Fleet {
     }
 
     /// Starts a gateway that offers a journal at the address of one that was stopped.
-    pub(super) async fn again(&self, address: SocketAddr, journal: &Arc<dyn Journal>) -> Gateway {
+    pub(super) async fn restart(&self, address: SocketAddr, journal: &Arc<dyn Journal>) -> Gateway {
         let setup = Setup {
             address,
             ..Setup::default()
@@ -157,7 +157,7 @@ impl Core {
     }
 
     /// Returns a plain gRPC client for a gateway's journal, for messages that a real core would never send.
-    pub(super) fn bare(&self, address: SocketAddr) -> JournalClient<Channel> {
+    pub(super) fn raw_client(&self, address: SocketAddr) -> JournalClient<Channel> {
         JournalClient::new(self.channel(address))
     }
 
@@ -300,7 +300,7 @@ pub(super) async fn append(journal: &Arc<dyn Journal>, n: usize, body: Vec<u8>) 
 }
 
 /// Opens a subscription as `core-0#1`, and claims the buckets of these Ingestors at these epochs.
-pub(super) async fn holding(source: &Remote, claims: &[(usize, u64)]) -> Arc<dyn Subscription> {
+pub(super) async fn subscribe(source: &Remote, claims: &[(usize, u64)]) -> Arc<dyn Subscription> {
     let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
     let claims = claims.iter().map(|(n, epoch)| claim(*n, *epoch)).collect();
     assert_eq!(subscription.claim(claims).await, Ok(Vec::new()));

@@ -36,7 +36,7 @@ pub(in crate::wal) enum StoredOrigin {
 impl StoredOrigin {
     /// Returns the position of the earlier event whose dead letter was replayed as this event. `None`: this event
     /// is no replay.
-    pub(in crate::wal) fn replays(self) -> Option<u64> {
+    pub(in crate::wal) fn replayed_position(self) -> Option<u64> {
         match self {
             Self::Request => None,
             Self::Replay(letter) => Some(letter.record.position.0),
@@ -159,7 +159,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     } else {
         Some(fields.text()?.into())
     };
-    let count = fields.count(8)?;
+    let count = fields.list_len(8)?;
     let mut headers = Vec::with_capacity(count);
     for _ in 0..count {
         headers.push((fields.text()?.into(), fields.text()?.into()));

@@ -65,8 +65,8 @@ impl<'a> Fields<'a> {
 
     /// Reads the length of a list whose elements take at least `size` bytes each. Returns `None` if the rest of the
     /// data is too short for so many elements.
-    pub(super) fn count(&mut self, size: usize) -> Option<usize> {
+    pub(super) fn list_len(&mut self, element_bytes: usize) -> Option<usize> {
         let count = usize::try_from(self.u32()?).ok()?;
-        (count <= self.0.len() / size).then_some(count)
+        (count <= self.0.len() / element_bytes).then_some(count)
     }
 }

@@ -13,7 +13,7 @@ pub(in crate::wal) struct CompactKey<'a> {
     pub(in crate::wal) payload: PayloadDigest,
     pub(in crate::wal) spec: SpecDigest,
     pub(in crate::wal) accepted_at: Millis,
-    pub(in crate::wal) window: u64,
+    pub(in crate::wal) window_ms: u64,
     pub(in crate::wal) end: Option<(End, Items)>,
     /// True if the name of the event's Observation follows from the event's id, as in
     /// [`Key::named`](base::Key::named).
@@ -31,7 +31,7 @@ pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
     out.extend_from_slice(&key.payload.0);
     out.extend_from_slice(&key.spec.0);
     out.extend_from_slice(&key.accepted_at.0.to_le_bytes());
-    put_u64(out, key.window);
+    put_u64(out, key.window_ms);
     let has_end = if key.end.is_some() { HAS_END } else { 0 };
     let is_named = if key.named { IS_NAMED } else { 0 };
     out.push(has_end | is_named);
@@ -61,7 +61,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
         payload,
         spec,
         accepted_at,
-        window,
+        window_ms: window,
         end,
         named: flags & IS_NAMED != 0,
         event_id: std::str::from_utf8(fields.0).ok()?,
@@ -83,7 +83,7 @@ mod tests {
                     payload: PayloadDigest([2; 32]),
                     spec: SpecDigest([3; 32]),
                     accepted_at: Millis(4),
-                    window: 5,
+                    window_ms: 5,
                     end,
                     named,
                     event_id: "github/1",

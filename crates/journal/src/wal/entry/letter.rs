@@ -16,7 +16,7 @@ pub(in crate::wal) struct LetterEntry<'a> {
     pub(in crate::wal) epoch: Option<Epoch>,
     pub(in crate::wal) end: End,
     pub(in crate::wal) items: Items,
-    pub(in crate::wal) at: Millis,
+    pub(in crate::wal) failed_at: Millis,
     pub(in crate::wal) letters: Vec<(Letter, bool)>,
     /// The encoded event.
     pub(in crate::wal) event: &'a [u8],
@@ -33,14 +33,14 @@ const MESSAGES_MAX: usize = 4 * 1024 * 1024;
 pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
     put_u64(out, entry.epoch.map_or(u64::MAX, |epoch| epoch.0));
     put_end(out, entry.end, &entry.items);
-    out.extend_from_slice(&entry.at.0.to_le_bytes());
+    out.extend_from_slice(&entry.failed_at.0.to_le_bytes());
     put_count(out, entry.letters.len());
-    let longest = MESSAGE_MAX.min(MESSAGES_MAX / entry.letters.len().max(1));
+    let max_message = MESSAGE_MAX.min(MESSAGES_MAX / entry.letters.len().max(1));
     for (letter, replayed) in &entry.letters {
         put_u32(out, letter.index);
         out.push(u8::from(*replayed));
         put_bytes(out, letter.reason.as_bytes());
-        let cut = letter.message.floor_char_boundary(longest);
+        let cut = letter.message.floor_char_boundary(max_message);
         put_bytes(
             out,
             letter.message.get(..cut).unwrap_or_default().as_bytes(),
@@ -54,7 +54,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
     let (end, items) = read_end(&mut fields)?;
     let at = fields.millis()?;
-    let count = fields.count(13)?;
+    let count = fields.list_len(13)?;
     let mut letters = Vec::with_capacity(count);
     for _ in 0..count {
         let index = fields.u32()?;
@@ -74,7 +74,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
         epoch,
         end,
         items,
-        at,
+        failed_at: at,
         letters,
         event: fields.0,
     })
@@ -87,7 +87,7 @@ pub(in crate::wal) fn read_event_outline(payload: &[u8]) -> Option<(EventHead<'_
     if flags & HAS_TRACEPARENT != 0 {
         fields.text()?;
     }
-    for _ in 0..fields.count(8)? {
+    for _ in 0..fields.list_len(8)? {
         let (_name, _value) = (fields.text()?, fields.text()?);
     }
     let _query = fields.text()?;

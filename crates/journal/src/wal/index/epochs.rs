@@ -20,18 +20,20 @@ impl Index {
 
     /// Checks whether the core `holder` may take over the bucket under `epoch`, which must be higher than that of
     /// another owner.
-    pub(in crate::wal) fn may_claim(
+    pub(in crate::wal) fn check_claim(
         &self,
         holder: &Holder,
         epoch: Epoch,
         bucket: u16,
     ) -> Result<(), Fenced> {
         match self.epoch(bucket) {
-            Some((stored, by)) if *stored > epoch || (*stored == epoch && by != holder) => {
+            Some((stored_epoch, owner))
+                if *stored_epoch > epoch || (*stored_epoch == epoch && owner != holder) =>
+            {
                 Err(Fenced {
                     bucket: Bucket(bucket),
-                    epoch: *stored,
-                    holder: by.clone(),
+                    epoch: *stored_epoch,
+                    holder: owner.clone(),
                 })
             }
             _ => Ok(()),
@@ -48,10 +50,10 @@ impl Index {
     ) -> Vec<Fenced> {
         let mut refused = Vec::new();
         for bucket in buckets {
-            if let Err(fenced) = self.may_claim(holder, epoch, *bucket) {
+            if let Err(fenced) = self.check_claim(holder, epoch, *bucket) {
                 refused.push(fenced);
-            } else if let Some(place) = self.epochs.get_mut(usize::from(*bucket)) {
-                *place = Some((epoch, holder.clone()));
+            } else if let Some(stored) = self.epochs.get_mut(usize::from(*bucket)) {
+                *stored = Some((epoch, holder.clone()));
             }
         }
         refused
@@ -59,7 +61,7 @@ impl Index {
 
     /// Checks whether a core may still store outcomes for this Ingestor's events: no other core has taken over the
     /// Ingestor's bucket since the core got it under `epoch`.
-    pub(in crate::wal) fn may_commit(&self, number: u32, epoch: Epoch) -> Result<(), Fenced> {
+    pub(in crate::wal) fn check_commit(&self, number: u32, epoch: Epoch) -> Result<(), Fenced> {
         let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
             return Ok(());
         };
@@ -79,13 +81,13 @@ impl Index {
 
     /// Returns all buckets by the core that owns them and the epoch of its claim, for the snapshot at the beginning
     /// of a journal file.
-    pub(in crate::wal) fn holders(&self) -> BTreeMap<(Epoch, Holder), Vec<u16>> {
-        let mut all: BTreeMap<_, Vec<u16>> = BTreeMap::new();
-        for (bucket, held) in (0..BUCKETS).zip(&self.epochs) {
-            if let Some(held) = held {
-                all.entry(held.clone()).or_default().push(bucket);
+    pub(in crate::wal) fn buckets_by_holder(&self) -> BTreeMap<(Epoch, Holder), Vec<u16>> {
+        let mut buckets: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+        for (bucket, claim) in (0..BUCKETS).zip(&self.epochs) {
+            if let Some(claim) = claim {
+                buckets.entry(claim.clone()).or_default().push(bucket);
             }
         }
-        all
+        buckets
     }
 }

@@ -45,9 +45,9 @@ pub(in crate::wal) struct KeySlot {
     offset: u32,
     len: u32,
     /// Number of bytes that the idempotency key takes on disk after its event was removed from the journal.
-    pub(in crate::wal) size: u32,
+    pub(in crate::wal) compact_bytes: u32,
     /// Code of the event's outcome ([`End`]); 255 until the event has one.
-    end: u8,
+    end_code: u8,
     prev: u32,
     next: u32,
 }
@@ -63,7 +63,7 @@ impl KeySlot {
 
     /// Returns whether the event is processed, so that its entry on disk is kept only for the idempotency key.
     pub(in crate::wal) fn is_ended(&self) -> bool {
-        self.end != 255
+        self.end_code != 255
     }
 }
 
@@ -73,10 +73,10 @@ pub(in crate::wal) struct NewKey {
     pub(in crate::wal) payload: [u8; 16],
     pub(in crate::wal) position: u64,
     pub(in crate::wal) accepted_at: Millis,
-    pub(in crate::wal) window: u64,
+    pub(in crate::wal) window_ms: u64,
     pub(in crate::wal) ingestor: u32,
     pub(in crate::wal) location: EntryLocation,
-    pub(in crate::wal) size: u32,
+    pub(in crate::wal) compact_bytes: u32,
     pub(in crate::wal) end: Option<(End, Items)>,
 }
 
@@ -93,35 +93,35 @@ struct List {
 #[derive(Debug)]
 pub(in crate::wal) struct Keys {
     slots: Chunks<KeySlot>,
-    free: Vec<u32>,
+    free_slots: Vec<u32>,
     by_hash: Table,
     by_position: Table,
     hasher: RandomState,
     lists: FastMap<u32, List>,
     /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
-    /// whose turn it is, and how many more keys it loses before [`Keys::largest_holder`] looks for the next one.
+    /// whose turn it is, and how many more keys it loses before [`Keys::ingestor_to_evict`] looks for the next one.
     evicting: Option<(u32, usize)>,
     /// For each event, by its position in the journal: how many of its items had each outcome. Events with exactly
     /// one item are left out, because the event's own outcome says it.
     items: HashMap<u64, Items>,
-    per_ingestor: usize,
-    total: usize,
+    max_per_ingestor: usize,
+    max_total: usize,
     pub(in crate::wal) evicted: u64,
 }
 
 impl Keys {
-    pub(in crate::wal) fn new(total: usize, per_ingestor: usize) -> Self {
+    pub(in crate::wal) fn new(max_total: usize, max_per_ingestor: usize) -> Self {
         Self {
             slots: Chunks::new(),
-            free: Vec::new(),
+            free_slots: Vec::new(),
             by_hash: Table::new(),
             by_position: Table::new(),
             hasher: RandomState::new(),
             lists: FastMap::default(),
             evicting: None,
             items: HashMap::new(),
-            per_ingestor,
-            total,
+            max_per_ingestor,
+            max_total,
             evicted: 0,
         }
     }
@@ -174,7 +174,7 @@ impl Keys {
 
     /// Returns the outcome of an event whose idempotency key is remembered.
     pub(in crate::wal) fn end_of(&self, position: u64) -> Option<(End, Items)> {
-        let end = entry::end_from_code(self.by_position(position)?.end)?;
+        let end = entry::end_from_code(self.by_position(position)?.end_code)?;
         Some((
             end,
             self.items
@@ -186,15 +186,15 @@ impl Keys {
 
     /// Remembers an idempotency key. Returns the expired key of the same hash that it replaced, if there was one.
     pub(in crate::wal) fn insert(&mut self, key: &NewKey) -> Option<KeySlot> {
-        let before = self.find(key.ingestor, &key.hash);
+        let existing = self.find(key.ingestor, &key.hash);
         // While a log is read, an older key may be met after the one that replaced it.
-        if before
+        if existing
             .and_then(|index| self.slot(index))
             .is_some_and(|slot| slot.position >= key.position)
         {
             return None;
         }
-        let left = before.and_then(|index| self.remove(index));
+        let replaced = existing.and_then(|index| self.remove(index));
         let slot = KeySlot {
             hash: key.hash,
             payload: key.payload,
@@ -203,18 +203,18 @@ impl Keys {
             expires_at: Millis(
                 key.accepted_at
                     .0
-                    .saturating_add(i64::try_from(key.window).unwrap_or(i64::MAX)),
+                    .saturating_add(i64::try_from(key.window_ms).unwrap_or(i64::MAX)),
             ),
             ingestor: key.ingestor,
             segment: key.location.segment,
             offset: key.location.offset,
             len: key.location.len,
-            size: key.size,
-            end: 255,
+            compact_bytes: key.compact_bytes,
+            end_code: 255,
             prev: NONE,
             next: NONE,
         };
-        let index = self.store(slot);
+        let index = self.store_slot(slot);
         let hashed = self.hash_of(key.ingestor, &key.hash);
         let Self {
             by_hash,
@@ -233,24 +233,24 @@ impl Keys {
                 .get(*index)
                 .map_or(0, |slot| position_hash(slot.position))
         });
-        self.link(index, key.ingestor);
+        self.append_to_list(index, key.ingestor);
         if let Some((end, items)) = key.end {
             self.set_end(key.position, end, items);
         }
-        left
+        replaced
     }
 
-    fn store(&mut self, slot: KeySlot) -> u32 {
-        if let Some(index) = self.free.pop() {
-            if let Some(place) = self.slot_mut(index) {
-                *place = slot;
+    fn store_slot(&mut self, slot: KeySlot) -> u32 {
+        if let Some(index) = self.free_slots.pop() {
+            if let Some(free_slot) = self.slot_mut(index) {
+                *free_slot = slot;
             }
             return index;
         }
         u32::try_from(self.slots.push(slot)).unwrap_or(NONE)
     }
 
-    fn link(&mut self, index: u32, ingestor: u32) {
+    fn append_to_list(&mut self, index: u32, ingestor: u32) {
         let mut list = self.lists.get(&ingestor).copied().unwrap_or(List {
             head: NONE,
             tail: NONE,
@@ -294,7 +294,7 @@ impl Keys {
                 self.lists.remove(&slot.ingestor);
             }
         }
-        self.free.push(index);
+        self.free_slots.push(index);
         Some(slot)
     }
 
@@ -307,7 +307,7 @@ impl Keys {
     ) -> Option<KeySlot> {
         let index = self.find_position(position)?;
         let slot = self.slot_mut(index)?;
-        slot.end = entry::end_code(end);
+        slot.end_code = entry::end_code(end);
         let slot = *slot;
         if items != entry::single_item(end) {
             self.items.insert(position, items);
@@ -333,56 +333,60 @@ impl Keys {
     /// Removes and returns an idempotency key if there are too many. If `ingestor` has more keys than one Ingestor
     /// may have, it loses its oldest one. If all Ingestors together have too many, the tenant with the most keys
     /// must give one up: the oldest key of its Ingestor with the most.
-    pub(in crate::wal) fn evict(&mut self, ingestor: u32, tenants: &Tenants) -> Option<KeySlot> {
-        let own = self.lists.get(&ingestor).map_or(0, |list| list.count);
-        let holder = if usize::try_from(own).unwrap_or(usize::MAX) > self.per_ingestor {
+    pub(in crate::wal) fn pop_excess(
+        &mut self,
+        ingestor: u32,
+        tenants: &Tenants,
+    ) -> Option<KeySlot> {
+        let key_count = self.lists.get(&ingestor).map_or(0, |list| list.count);
+        let victim = if usize::try_from(key_count).unwrap_or(usize::MAX) > self.max_per_ingestor {
             ingestor
-        } else if self.len() > self.total {
-            self.largest_holder(tenants)?
+        } else if self.len() > self.max_total {
+            self.ingestor_to_evict(tenants)?
         } else {
             return None;
         };
-        let head = self.lists.get(&holder)?.head;
-        let left = self.remove(head)?;
+        let head = self.lists.get(&victim)?.head;
+        let evicted = self.remove(head)?;
         self.evicted += 1;
-        Some(left)
+        Some(evicted)
     }
 
     /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. Finding it takes a
     /// look at every Ingestor. So the same one is returned again until about a thousandth of the allowed number of
     /// keys has been dropped.
-    fn largest_holder(&mut self, tenants: &Tenants) -> Option<u32> {
-        if let Some((holder, more)) = &mut self.evicting
-            && *more > 0
-            && self.lists.contains_key(holder)
+    fn ingestor_to_evict(&mut self, tenants: &Tenants) -> Option<u32> {
+        if let Some((victim, keys_left)) = &mut self.evicting
+            && *keys_left > 0
+            && self.lists.contains_key(victim)
         {
-            *more -= 1;
-            return Some(*holder);
+            *keys_left -= 1;
+            return Some(*victim);
         }
-        let mut sums: HashMap<&str, u64> = HashMap::new();
+        let mut keys_by_tenant: HashMap<&str, u64> = HashMap::new();
         for (ingestor, list) in &self.lists {
             if let Some(tenant) = tenants.tenant_of(*ingestor) {
-                *sums.entry(tenant).or_default() += u64::from(list.count);
+                *keys_by_tenant.entry(tenant).or_default() += u64::from(list.count);
             }
         }
-        let of_tenant = |ingestor| {
+        let tenant_keys = |ingestor| {
             tenants
                 .tenant_of(ingestor)
-                .and_then(|it| sums.get(it))
+                .and_then(|it| keys_by_tenant.get(it))
                 .copied()
         };
-        let holders = self.lists.iter().map(|(ingestor, list)| {
-            let alone = u64::from(list.count);
-            let together = of_tenant(*ingestor).unwrap_or(alone);
-            (together, list.count, *ingestor)
+        let candidates = self.lists.iter().map(|(ingestor, list)| {
+            let own_keys = u64::from(list.count);
+            let total_keys = tenant_keys(*ingestor).unwrap_or(own_keys);
+            (total_keys, list.count, *ingestor)
         });
-        let (_, _, holder) = holders.max()?;
-        self.evicting = Some((holder, self.total / 1_024));
-        Some(holder)
+        let (_, _, victim) = candidates.max()?;
+        self.evicting = Some((victim, self.max_total / 1_024));
+        Some(victim)
     }
 
     /// Removes and returns the oldest idempotency key of `ingestor` if the time for which it is remembered is over.
-    pub(in crate::wal) fn expire(&mut self, ingestor: u32, now: Millis) -> Option<KeySlot> {
+    pub(in crate::wal) fn pop_expired(&mut self, ingestor: u32, now: Millis) -> Option<KeySlot> {
         let head = self.lists.get(&ingestor)?.head;
         if self.slot(head)?.expires_at > now {
             return None;
@@ -391,7 +395,7 @@ impl Keys {
     }
 
     /// Removes the oldest idempotency key of a deleted Ingestor.
-    pub(in crate::wal) fn remove_oldest(&mut self, ingestor: u32) -> Option<KeySlot> {
+    pub(in crate::wal) fn pop_oldest(&mut self, ingestor: u32) -> Option<KeySlot> {
         let head = self.lists.get(&ingestor)?.head;
         self.remove(head)
     }
@@ -409,7 +413,7 @@ impl Keys {
             .collect()
     }
 
-    pub(in crate::wal) fn oldest(&self) -> Option<Millis> {
+    pub(in crate::wal) fn oldest_accepted_at(&self) -> Option<Millis> {
         self.lists
             .values()
             .filter_map(|list| Some(self.slot(list.head)?.accepted_at))
@@ -419,15 +423,15 @@ impl Keys {
     /// Sorts the idempotency keys of each Ingestor in the order of their events in the journal, once the journal
     /// has been read at start.
     pub(in crate::wal) fn sort_after_recovery(&mut self) {
-        let mut all: Vec<(u32, u64, u32)> = Vec::with_capacity(self.len());
-        all.extend(self.by_hash.iter().filter_map(|index| {
+        let mut keys: Vec<(u32, u64, u32)> = Vec::with_capacity(self.len());
+        keys.extend(self.by_hash.iter().filter_map(|index| {
             let slot = self.slot(*index)?;
             Some((slot.ingestor, slot.position, *index))
         }));
-        all.sort_unstable();
+        keys.sort_unstable();
         self.lists.clear();
-        for (ingestor, _, index) in all {
-            self.link(index, ingestor);
+        for (ingestor, _, index) in keys {
+            self.append_to_list(index, ingestor);
         }
     }
 }
@@ -442,14 +446,14 @@ mod tests {
             payload: [0; 16],
             position,
             accepted_at: Millis(accepted_at),
-            window: 100,
+            window_ms: 100,
             ingestor,
             location: EntryLocation {
                 segment: 1,
                 offset: 0,
                 len: 50,
             },
-            size: 50,
+            compact_bytes: 50,
             end: None,
         }
     }
@@ -465,7 +469,7 @@ mod tests {
         }
         keys.insert(&key(7, 1, 0));
         let tenants = Tenants::default();
-        let left: Vec<u64> = std::iter::from_fn(|| keys.evict(1, &tenants))
+        let left: Vec<u64> = std::iter::from_fn(|| keys.pop_excess(1, &tenants))
             .map(|slot| slot.position)
             .collect();
         assert_eq!(left, [4, 5]);
@@ -479,9 +483,9 @@ mod tests {
             keys.insert(&key(position, 0, 0));
         }
         let tenants = Tenants::default();
-        let left = keys.evict(0, &tenants);
+        let left = keys.pop_excess(0, &tenants);
         assert_eq!(left.map(|slot| slot.position), Some(1));
-        assert_eq!(keys.evict(0, &tenants), None);
+        assert_eq!(keys.pop_excess(0, &tenants), None);
     }
 
     #[test]
@@ -497,9 +501,9 @@ mod tests {
             let position = u64::try_from(position).unwrap();
             keys.insert(&key(position + 1, ingestor, 0));
         }
-        let left = keys.evict(3, &tenants);
+        let left = keys.pop_excess(3, &tenants);
         assert_eq!(left.map(|slot| slot.ingestor), Some(3));
-        assert_eq!(keys.evict(3, &tenants), None);
+        assert_eq!(keys.pop_excess(3, &tenants), None);
     }
 
     #[test]
@@ -524,7 +528,7 @@ mod tests {
         );
         assert!(keys.by_position(1).is_none());
         assert_eq!(
-            keys.expire(0, Millis(2100)).map(|slot| slot.position),
+            keys.pop_expired(0, Millis(2100)).map(|slot| slot.position),
             Some(2)
         );
         assert_eq!(keys.len(), 0);

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Index, Letters, count};
+use super::{Index, Letters, to_u64};
 use base::{LetterId, Millis};
 
 /// Index of a dead letter that stands for a whole event, and not for one of the items into which it was split. If
 /// it is replayed, all dead letters of the event count as replayed.
-const ALL: u32 = u32::MAX;
+const WHOLE_EVENT: u32 = u32::MAX;
 
 impl Index {
     /// Adds an event's dead letters, one for each part that could not be processed. If they are known already,
@@ -18,16 +18,16 @@ impl Index {
         let location = letters.location;
         let old = self.letters.remove(&position);
         if let Some(old) = &old {
-            self.letter_order.remove(&(old.at, position));
+            self.letter_order.remove(&(old.failed_at, position));
             self.release_letters(old);
         }
         self.letter_bytes += u64::from(location.len);
-        self.letter_count += count(letters.items.len());
+        self.letter_count += to_u64(letters.items.len());
         self.add_live(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(number) {
-            ingestor.letters += 1;
+            ingestor.letter_entries += 1;
         }
-        self.letter_order.insert((letters.at, position));
+        self.letter_order.insert((letters.failed_at, position));
         self.letters.insert(position, letters);
     }
 
@@ -35,22 +35,24 @@ impl Index {
         self.letter_bytes = self
             .letter_bytes
             .saturating_sub(u64::from(letters.location.len));
-        self.letter_count = self.letter_count.saturating_sub(count(letters.items.len()));
+        self.letter_count = self
+            .letter_count
+            .saturating_sub(to_u64(letters.items.len()));
         self.remove_live(letters.location.segment, letters.location.len);
         if let Some(ingestor) = self.ingestor_mut(letters.ingestor) {
-            ingestor.letters = ingestor.letters.saturating_sub(1);
+            ingestor.letter_entries = ingestor.letter_entries.saturating_sub(1);
         }
     }
 
     /// Drops the oldest dead letters while there are too many, or they are too old.
     pub(in crate::wal) fn evict_excess_letters(&mut self, now: Millis) {
-        while let Some((at, position)) = self.letter_order.first().copied() {
-            let old = now.0.saturating_sub(at.0) > self.letter_age;
-            if !old && self.letter_bytes <= self.letter_limit {
+        while let Some((failed_at, position)) = self.letter_order.first().copied() {
+            let is_expired = now.0.saturating_sub(failed_at.0) > self.letter_age_ms;
+            if !is_expired && self.letter_bytes <= self.letter_bytes_limit {
                 return;
             }
             if let Some(letters) = self.letters.get(&position) {
-                self.letters_evicted += count(letters.items.len());
+                self.letters_evicted += to_u64(letters.items.len());
             }
             self.letter_order.pop_first();
             self.drop_letter(position);
@@ -59,7 +61,7 @@ impl Index {
 
     pub(super) fn drop_letter(&mut self, position: u64) {
         if let Some(letters) = self.letters.remove(&position) {
-            self.letter_order.remove(&(letters.at, position));
+            self.letter_order.remove(&(letters.failed_at, position));
             self.release_letters(&letters);
         }
     }
@@ -70,7 +72,7 @@ impl Index {
         }
         if let Some(letters) = self.letters.get_mut(&id.record.position.0) {
             for (index, replayed) in &mut letters.items {
-                *replayed |= *index == id.index || id.index == ALL;
+                *replayed |= *index == id.index || id.index == WHOLE_EVENT;
             }
         }
     }
@@ -80,7 +82,7 @@ impl Index {
             return false;
         };
         let mut items = letters.items.iter();
-        if id.index == ALL {
+        if id.index == WHOLE_EVENT {
             return items.all(|(_, replayed)| *replayed);
         }
         items.any(|(index, replayed)| *index == id.index && *replayed)
@@ -91,20 +93,22 @@ impl Index {
     /// replayed ones, as [`Letters::unsettled`](crate::port::Letters::unsettled) promises.
     pub(in crate::wal) fn unsettled(&self, position: u64) -> Vec<LetterId> {
         // A replay comes later in the log than what it replays.
-        let mut records = BTreeSet::from([position]);
-        let mut found = Vec::new();
+        let mut positions = BTreeSet::from([position]);
+        let mut unsettled = Vec::new();
         for (position, letters) in self.letters.range(position..) {
-            let follows = letters.replays.is_some_and(|of| records.contains(&of));
-            if !follows && !records.contains(position) {
+            let is_replay = letters
+                .replay_of
+                .is_some_and(|origin| positions.contains(&origin));
+            if !is_replay && !positions.contains(position) {
                 continue;
             }
-            records.insert(*position);
-            let open = letters.items.iter().filter(|(_, replayed)| !replayed);
-            found.extend(open.map(|(index, _)| LetterId {
+            positions.insert(*position);
+            let not_replayed = letters.items.iter().filter(|(_, replayed)| !replayed);
+            unsettled.extend(not_replayed.map(|(index, _)| LetterId {
                 record: self.record_id(*position),
                 index: *index,
             }));
         }
-        found
+        unsettled
     }
 }

@@ -33,8 +33,8 @@ impl Index {
             .copied()
             .filter(|key| key.location() == from)
         {
-            self.remove_live(from.segment, key.size);
-            self.add_live(to.segment, key.size);
+            self.remove_live(from.segment, key.compact_bytes);
+            self.add_live(to.segment, key.compact_bytes);
             self.keys.relocate(position, to);
         }
     }
@@ -83,7 +83,7 @@ impl Index {
         for (number, ingestor) in (0..).zip(&self.ingestors) {
             let gone = ingestor
                 .queue
-                .after(None)
+                .iter_after(None)
                 .filter(|slot| slot.location().segment == segment);
             records.extend(gone.map(|slot| (number, slot.position)));
         }

@@ -54,17 +54,17 @@ impl Slot {
 pub(in crate::wal) struct Queue {
     /// Events in the order of their positions. Some are finished, but never the first one.
     slots: VecDeque<Slot>,
-    live: usize,
+    unfinished: usize,
     /// Events that are met out of order while the journal is read at start, because they were written again to free
     /// disk space. Empty otherwise.
-    late: BTreeMap<u64, Slot>,
+    out_of_order: BTreeMap<u64, Slot>,
     /// Time at which the oldest event of the queue was accepted. `None`: it must be computed from all events again.
     oldest: Option<Millis>,
 }
 
 impl Queue {
     pub(in crate::wal) fn len(&self) -> usize {
-        self.live + self.late.len()
+        self.unfinished + self.out_of_order.len()
     }
 
     pub(in crate::wal) fn is_empty(&self) -> bool {
@@ -77,19 +77,19 @@ impl Queue {
             .back()
             .is_some_and(|last| last.position >= slot.position)
         {
-            self.late.insert(slot.position, slot);
+            self.out_of_order.insert(slot.position, slot);
             return;
         }
-        if self.live == 0 {
+        if self.unfinished == 0 {
             self.oldest = Some(slot.accepted_at);
         } else {
             self.oldest = self.oldest.map(|oldest| oldest.min(slot.accepted_at));
         }
         self.slots.push_back(slot);
-        self.live += 1;
+        self.unfinished += 1;
     }
 
-    fn index(&self, position: u64) -> Option<usize> {
+    fn index_of(&self, position: u64) -> Option<usize> {
         let first = self.slots.front()?;
         // A new event is looked for before it is added.
         if self.slots.back()?.position < position {
@@ -109,16 +109,16 @@ impl Queue {
     }
 
     pub(in crate::wal) fn get(&self, position: u64) -> Option<&Slot> {
-        match self.index(position) {
+        match self.index_of(position) {
             Some(index) => self.slots.get(index),
-            None => self.late.get(&position),
+            None => self.out_of_order.get(&position),
         }
     }
 
     pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
-        let slot = match self.index(position) {
+        let slot = match self.index_of(position) {
             Some(index) => self.slots.get_mut(index),
-            None => self.late.get_mut(&position),
+            None => self.out_of_order.get_mut(&position),
         };
         if let Some(slot) = slot {
             slot.move_to(location);
@@ -127,14 +127,14 @@ impl Queue {
 
     /// Removes a finished event from the queue and returns it, or `None` if it was finished already or never was
     /// here.
-    pub(in crate::wal) fn end(&mut self, position: u64) -> Option<Slot> {
-        let Some(index) = self.index(position) else {
-            return self.late.remove(&position);
+    pub(in crate::wal) fn finish(&mut self, position: u64) -> Option<Slot> {
+        let Some(index) = self.index_of(position) else {
+            return self.out_of_order.remove(&position);
         };
         let slot = self.slots.get_mut(index)?;
         let ended = *slot;
         slot.len = 0;
-        self.live -= 1;
+        self.unfinished -= 1;
         if self
             .oldest
             .is_some_and(|oldest| oldest >= ended.accepted_at)
@@ -145,7 +145,7 @@ impl Queue {
             self.slots.pop_front();
         }
         // Drop ended records that pile up behind one that stays open.
-        if self.slots.len() > 64 && self.slots.len() / 2 > self.live {
+        if self.slots.len() > 64 && self.slots.len() / 2 > self.unfinished {
             self.slots.retain(|slot| slot.len != 0);
         }
         if self.slots.capacity() > 1024 && self.slots.len() < self.slots.capacity() / 8 {
@@ -155,7 +155,7 @@ impl Queue {
     }
 
     /// Returns the events behind the position `after`, oldest first.
-    pub(in crate::wal) fn after(&self, after: Option<u64>) -> impl Iterator<Item = &Slot> {
+    pub(in crate::wal) fn iter_after(&self, after: Option<u64>) -> impl Iterator<Item = &Slot> {
         let from = after.map_or(0, |after| {
             self.slots.partition_point(|slot| slot.position <= after)
         });
@@ -166,7 +166,7 @@ impl Queue {
     /// may be older than those before it.
     pub(in crate::wal) fn oldest(&mut self) -> Option<Millis> {
         if self.oldest.is_none() {
-            self.oldest = self.after(None).map(|slot| slot.accepted_at).min();
+            self.oldest = self.iter_after(None).map(|slot| slot.accepted_at).min();
         }
         self.oldest
     }
@@ -174,19 +174,19 @@ impl Queue {
     /// Sorts the queue of unfinished events by position, once the journal has been read at start. Some old events
     /// are read after newer ones, because they were copied into a newer file to free disk space.
     pub(in crate::wal) fn sort_after_recovery(&mut self) {
-        if self.late.is_empty() {
+        if self.out_of_order.is_empty() {
             return;
         }
-        let mut all: Vec<Slot> = self
+        let mut slots: Vec<Slot> = self
             .slots
             .iter()
             .copied()
             .filter(|slot| slot.len != 0)
             .collect();
-        all.extend(std::mem::take(&mut self.late).into_values());
-        all.sort_unstable_by_key(|slot| slot.position);
-        self.live = all.len();
-        self.slots = all.into();
+        slots.extend(std::mem::take(&mut self.out_of_order).into_values());
+        slots.sort_unstable_by_key(|slot| slot.position);
+        self.unfinished = slots.len();
+        self.slots = slots.into();
         self.oldest = None;
     }
 }
@@ -220,18 +220,18 @@ mod tests {
                     queue.push(slot(position));
                     model.insert(position, ());
                 } else if !push {
-                    prop_assert_eq!(queue.end(position).is_some(), model.remove(&position).is_some());
+                    prop_assert_eq!(queue.finish(position).is_some(), model.remove(&position).is_some());
                 }
                 prop_assert_eq!(queue.len(), model.len());
                 // A log never uses a position twice, but this test may. Settling drops ended
                 // records, so that their positions can come again.
                 queue.sort_after_recovery();
             }
-            let seen: Vec<u64> = queue.after(None).map(|slot| slot.position).collect();
+            let seen: Vec<u64> = queue.iter_after(None).map(|slot| slot.position).collect();
             let expected: Vec<u64> = model.keys().copied().collect();
             prop_assert_eq!(&seen, &expected);
             prop_assert_eq!(queue.oldest().map(|at| at.0.unsigned_abs()), expected.first().copied());
-            let behind: Vec<u64> = queue.after(Some(100)).map(|slot| slot.position).collect();
+            let behind: Vec<u64> = queue.iter_after(Some(100)).map(|slot| slot.position).collect();
             let expected: Vec<u64> = model.keys().copied().filter(|p| *p > 100).collect();
             prop_assert_eq!(behind, expected);
         }

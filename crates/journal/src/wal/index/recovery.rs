@@ -1,6 +1,6 @@
 //! Completes the index while the journal is read at start.
 
-use super::{Index, count, tally::reconcile_after_loss};
+use super::{Index, tally::reconcile_after_loss, to_u64};
 use crate::{Tally, wal::entry::IngestorSnapshot};
 use base::Millis;
 
@@ -22,17 +22,17 @@ impl Index {
                 .spec_number(&digest)
                 .and_then(|spec| self.spec_mut(spec))
             {
-                spec.records = 0;
+                spec.record_count = 0;
             }
         }
-        self.put_in_force(number, snapshot.in_force, now);
+        self.set_in_force(number, snapshot.in_force, now);
         if let Some(ingestor) = self.ingestor_mut(number) {
             let backlog_bytes = ingestor.tally.backlog_bytes;
             ingestor.tally = Tally {
                 backlog_bytes,
                 ..snapshot.tally
             };
-            ingestor.forgotten = snapshot.forgotten;
+            ingestor.is_deleted = snapshot.is_deleted;
         }
     }
 
@@ -45,10 +45,10 @@ impl Index {
             self.evict_excess_keys(number);
         }
         let mut damaged = 0;
-        self.changed.note_all();
+        self.changed_tallies.note_all();
         for ingestor in &mut self.ingestors {
             ingestor.queue.sort_after_recovery();
-            damaged += reconcile_after_loss(&mut ingestor.tally, count(ingestor.queue.len()));
+            damaged += reconcile_after_loss(&mut ingestor.tally, to_u64(ingestor.queue.len()));
         }
         self.damaged += damaged;
     }

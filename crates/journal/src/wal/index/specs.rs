@@ -34,13 +34,13 @@ impl Index {
                     len: 0,
                 },
                 ingestor: 0,
-                records: 0,
-                in_force: 0,
-                last_used: Millis(i64::MAX),
+                record_count: 0,
+                in_force_count: 0,
+                last_used_at: Millis(i64::MAX),
             })
         });
         if let Some(spec) = self.spec_mut(number) {
-            spec.records += 1;
+            spec.record_count += 1;
         }
         number
     }
@@ -78,24 +78,25 @@ impl Index {
                     len: 0,
                 },
                 ingestor,
-                records: 0,
-                in_force: 0,
-                last_used: now,
+                record_count: 0,
+                in_force_count: 0,
+                last_used_at: now,
             })
         });
         let Some(spec) = self.spec_mut(number) else {
             return;
         };
-        let before = spec.location;
-        (spec.text, spec.location, spec.ingestor, spec.last_used) = (text, location, ingestor, now);
-        if before.len > 0 {
-            self.remove_live(before.segment, before.len);
+        let old_location = spec.location;
+        (spec.text, spec.location, spec.ingestor, spec.last_used_at) =
+            (text, location, ingestor, now);
+        if old_location.len > 0 {
+            self.remove_live(old_location.segment, old_location.len);
         }
         self.add_live(location.segment, location.len);
     }
 
     /// Sets the decision spec by which an Ingestor's new events are processed. `None`: it has none any more.
-    pub(in crate::wal) fn put_in_force(
+    pub(in crate::wal) fn set_in_force(
         &mut self,
         number: u32,
         digest: Option<SpecDigest>,
@@ -107,25 +108,25 @@ impl Index {
         };
         let old = std::mem::replace(&mut ingestor.in_force, new);
         if new.is_some() {
-            ingestor.forgotten = false;
+            ingestor.is_deleted = false;
         }
         if let Some(spec) = new.and_then(|new| self.spec_mut(new)) {
-            spec.in_force += 1;
+            spec.in_force_count += 1;
         }
         if let Some(spec) = old.and_then(|old| self.spec_mut(old)) {
-            spec.in_force = spec.in_force.saturating_sub(1);
-            spec.last_used = now;
+            spec.in_force_count = spec.in_force_count.saturating_sub(1);
+            spec.last_used_at = now;
         }
     }
 
     /// Marks an Ingestor as deleted, so that its decision spec and its idempotency keys can be dropped.
     pub(in crate::wal) fn forget(&mut self, number: u32, now: Millis) {
-        self.put_in_force(number, None, now);
+        self.set_in_force(number, None, now);
         if let Some(ingestor) = self.ingestor_mut(number) {
-            ingestor.forgotten = true;
+            ingestor.is_deleted = true;
         }
-        while let Some(left) = self.keys.remove_oldest(number) {
-            self.release_key(&left);
+        while let Some(key) = self.keys.pop_oldest(number) {
+            self.release_key(&key);
         }
     }
 }

@@ -31,28 +31,31 @@ impl Table {
 
     /// Returns the part of the hash table to which a hash belongs. The part is chosen by bits in the middle of the
     /// hash, because within a part the lowest bits and the highest seven are used.
-    fn part(hash: u64) -> usize {
+    fn part_index(hash: u64) -> usize {
         usize::try_from(hash >> 40).unwrap_or_default() % PARTS
     }
 
-    pub(super) fn find(&self, hash: u64, is: impl FnMut(&u32) -> bool) -> Option<u32> {
-        self.parts.get(Self::part(hash))?.find(hash, is).copied()
+    pub(super) fn find(&self, hash: u64, matches: impl FnMut(&u32) -> bool) -> Option<u32> {
+        self.parts
+            .get(Self::part_index(hash))?
+            .find(hash, matches)
+            .copied()
     }
 
     /// Adds an element that is not in the table yet. The elements themselves are in a list, and the table stores
     /// only their indexes there. `rehash` returns the hash of the element with a given index, for when the table
     /// grows.
     pub(super) fn insert(&mut self, hash: u64, index: u32, rehash: impl Fn(&u32) -> u64) {
-        if let Some(part) = self.parts.get_mut(Self::part(hash)) {
+        if let Some(part) = self.parts.get_mut(Self::part_index(hash)) {
             part.insert_unique(hash, index, rehash);
             self.len += 1;
         }
     }
 
     pub(super) fn remove(&mut self, hash: u64, index: u32) {
-        let part = self.parts.get_mut(Self::part(hash));
-        if let Some(Ok(found)) = part.map(|part| part.find_entry(hash, |other| *other == index)) {
-            found.remove();
+        let part = self.parts.get_mut(Self::part_index(hash));
+        if let Some(Ok(entry)) = part.map(|part| part.find_entry(hash, |other| *other == index)) {
+            entry.remove();
             self.len -= 1;
         }
     }
@@ -91,14 +94,14 @@ impl<T> Chunks<T> {
 
     /// Appends an element and returns its index.
     pub(super) fn push(&mut self, item: T) -> usize {
-        let full = |chunk: &Vec<T>| chunk.len() == Self::LEN;
-        if self.chunks.last().is_none_or(full) {
+        let is_full = |chunk: &Vec<T>| chunk.len() == Self::LEN;
+        if self.chunks.last().is_none_or(is_full) {
             self.chunks.push(Vec::with_capacity(Self::LEN));
         }
-        let before = (self.chunks.len() - 1) * Self::LEN;
-        self.chunks.last_mut().map_or(before, |chunk| {
+        let chunk_start = (self.chunks.len() - 1) * Self::LEN;
+        self.chunks.last_mut().map_or(chunk_start, |chunk| {
             chunk.push(item);
-            before + chunk.len() - 1
+            chunk_start + chunk.len() - 1
         })
     }
 }

@@ -1,6 +1,6 @@
 //! Counts events by their outcome, reports the changed counts, and corrects counts where the disk lost entries.
 
-use super::{Index, Ingestor, count};
+use super::{Index, Ingestor, to_u64};
 use crate::{
     End, Items, Tally,
     changes::{Cursor, Since},
@@ -11,7 +11,7 @@ impl Index {
     #[expect(clippy::unused_self, reason = "a question to the index")]
     pub(in crate::wal) fn tally(&self, ingestor: &Ingestor) -> Tally {
         Tally {
-            backlog: count(ingestor.queue.len()),
+            backlog: to_u64(ingestor.queue.len()),
             ..ingestor.tally
         }
     }
@@ -22,7 +22,7 @@ impl Index {
         &mut self,
         cursor: Cursor,
     ) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
-        let (cursor, since) = self.changed.since(cursor);
+        let (cursor, since) = self.changed_tallies.since(cursor);
         let Since::These(numbers) = since else {
             return (cursor, Since::All);
         };
@@ -37,8 +37,9 @@ impl Index {
     /// Returns whether the journal needs to keep nothing of an Ingestor any more. The Ingestor then has no
     /// unfinished events, and either never had any events and settings, or was deleted and has no dead letters.
     pub(in crate::wal) fn is_gone(ingestor: &Ingestor) -> bool {
-        let never = ingestor.in_force.is_none() && ingestor.tally == Tally::default();
-        ingestor.queue.is_empty() && (never || (ingestor.forgotten && ingestor.letters == 0))
+        let is_unused = ingestor.in_force.is_none() && ingestor.tally == Tally::default();
+        ingestor.queue.is_empty()
+            && (is_unused || (ingestor.is_deleted && ingestor.letter_entries == 0))
     }
 }
 
@@ -61,21 +62,21 @@ pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
 pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-    let known = ends + tally.damaged + backlog;
-    if accepted >= known {
-        tally.damaged += accepted - known;
-        return accepted - known;
+    let accounted = ends + tally.damaged + backlog;
+    if accepted >= accounted {
+        tally.damaged += accepted - accounted;
+        return accepted - accounted;
     }
-    let mut surplus = known - accepted;
-    for end in [
+    let mut surplus = accounted - accepted;
+    for counter in [
         &mut tally.observed,
         &mut tally.deduplicated,
         &mut tally.filtered,
         &mut tally.dead_lettered,
     ] {
-        let less = surplus.min(*end);
-        *end -= less;
-        surplus -= less;
+        let excess = surplus.min(*counter);
+        *counter -= excess;
+        surplus -= excess;
     }
     tally.requests += surplus;
     0
@@ -103,7 +104,7 @@ mod tests {
         let mut random = StdRng::seed_from_u64(5);
         let mut index = Index::new(LogId(1), &Options::default());
         let (mut followed, mut cursor) = (HashMap::new(), Cursor::default());
-        let mut open: Vec<(u32, u64)> = Vec::new();
+        let mut unfinished: Vec<(u32, u64)> = Vec::new();
         for position in 1..5_000 {
             let location = EntryLocation {
                 segment: 1,
@@ -116,7 +117,7 @@ mod tests {
                 0 => index.forget(ingestor, Millis(0)),
                 1 => {
                     index.put_spec(ingestor, spec, "text".into(), location, Millis(0));
-                    index.put_in_force(ingestor, Some(spec), Millis(0));
+                    index.set_in_force(ingestor, Some(spec), Millis(0));
                 }
                 2..5 => {
                     index.add_record(&NewRecord {
@@ -127,13 +128,14 @@ mod tests {
                         origin: StoredOrigin::Request,
                         key: None,
                         location,
-                        carried: false,
+                        is_carried: false,
                     });
-                    open.push((ingestor, position));
+                    unfinished.push((ingestor, position));
                 }
-                _ if open.is_empty() => {}
+                _ if unfinished.is_empty() => {}
                 _ => {
-                    let (ingestor, position) = open.swap_remove(random.random_range(0..open.len()));
+                    let (ingestor, position) =
+                        unfinished.swap_remove(random.random_range(0..unfinished.len()));
                     let end = End::Observed;
                     let items = single_item(end);
                     let ended = PlainEnd {

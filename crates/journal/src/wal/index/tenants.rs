@@ -26,11 +26,11 @@ struct Identity {
 impl Tenants {
     /// Records to which tenant an Ingestor belongs, according to the text of one of its decision specs. If the text
     /// names none, the Ingestor belongs to no tenant.
-    pub(super) fn join(&mut self, ingestor: u32, text: &str) {
+    pub(super) fn join(&mut self, ingestor: u32, spec_text: &str) {
         if self.by_ingestor.contains_key(&ingestor) {
             return;
         }
-        let Ok(spec) = serde_json::from_str::<Spec>(text) else {
+        let Ok(spec) = serde_json::from_str::<Spec>(spec_text) else {
             return;
         };
         let tenant = spec.ingestor.namespace;
@@ -38,11 +38,11 @@ impl Tenants {
         self.members.entry(tenant).or_default().push(ingestor);
     }
 
-    /// Keeps only the Ingestors for which `lives` returns true, and removes all others from their tenants.
-    pub(super) fn retain(&mut self, lives: impl Fn(u32) -> bool) {
-        self.by_ingestor.retain(|ingestor, _| lives(*ingestor));
+    /// Keeps only the Ingestors for which `exists` returns true, and removes all others from their tenants.
+    pub(super) fn retain(&mut self, exists: impl Fn(u32) -> bool) {
+        self.by_ingestor.retain(|ingestor, _| exists(*ingestor));
         self.members.retain(|_, members| {
-            members.retain(|ingestor| lives(*ingestor));
+            members.retain(|ingestor| exists(*ingestor));
             !members.is_empty()
         });
     }
@@ -58,7 +58,9 @@ impl Tenants {
 
     /// Returns all Ingestors of the same tenant, this one included. Empty: the tenant isn't known.
     pub(in crate::wal) fn in_same_tenant(&self, ingestor: u32) -> &[u32] {
-        let members = self.tenant_of(ingestor).and_then(|of| self.members.get(of));
+        let members = self
+            .tenant_of(ingestor)
+            .and_then(|tenant| self.members.get(tenant));
         members.map(Vec::as_slice).unwrap_or_default()
     }
 }

@@ -22,9 +22,9 @@ pub(super) fn apply(
             let ingestor = index.number_by_name(head.ingestor);
             let key = head.key.map(|(hash, window)| RecordKey {
                 hash,
-                window,
+                window_ms: window,
                 payload: digest_prefix(&head.payload.0),
-                size: index::key_size(head.ingestor, head.event_id),
+                compact_bytes: index::key_size(head.ingestor, head.event_id),
             });
             index.add_record(&NewRecord {
                 position: header.position,
@@ -34,7 +34,7 @@ pub(super) fn apply(
                 origin: head.origin,
                 key,
                 location,
-                carried: header.kind == Kind::CarriedEvent,
+                is_carried: header.kind == Kind::CarriedEvent,
             });
         }
         Kind::Spec => {
@@ -43,13 +43,13 @@ pub(super) fn apply(
             let digest = SpecDigest::of(text);
             index.put_spec(number, digest, text.into(), location, now);
             if header.position == SPEC_IN_FORCE {
-                index.put_in_force(number, Some(digest), now);
+                index.set_in_force(number, Some(digest), now);
             }
         }
         Kind::Commit => {
             let (ingestor, epoch, ends) = entry::read_commit(payload)?;
             let number = index.number_by_name(ingestor);
-            if index.may_commit(number, epoch).is_ok() {
+            if index.check_commit(number, epoch).is_ok() {
                 for ended in &ends {
                     index.recover_end(number, ended);
                 }
@@ -68,10 +68,10 @@ pub(super) fn apply(
                 payload: digest_prefix(&key.payload.0),
                 position: header.position,
                 accepted_at: key.accepted_at,
-                window: key.window,
+                window_ms: key.window_ms,
                 ingestor,
                 location,
-                size: index::key_size(key.ingestor, key.event_id),
+                compact_bytes: index::key_size(key.ingestor, key.event_id),
                 end: key.end,
             });
         }
@@ -107,7 +107,7 @@ fn apply_letter(
             end: letter.end,
             items: letter.items,
         };
-        if index.may_commit(ingestor, epoch).is_err() {
+        if index.check_commit(ingestor, epoch).is_err() {
             // The commit was refused when it was made, too, and changed nothing.
             return Some(());
         }
@@ -122,10 +122,10 @@ fn apply_letter(
         position,
         Letters {
             location,
-            at: letter.at,
+            failed_at: letter.failed_at,
             ingestor,
             items,
-            replays: head.origin.replays(),
+            replay_of: head.origin.replayed_position(),
         },
     );
     Some(())

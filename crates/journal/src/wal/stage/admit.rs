@@ -11,7 +11,7 @@ use crate::{
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
         format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
-        index::{self, NewRecord, RecordKey, count, keys::KeySlot},
+        index::{self, NewRecord, RecordKey, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
 };
@@ -47,9 +47,12 @@ pub(in crate::wal) enum Admission {
     Staged(Arc<CommitResult>, RecordId),
     /// The event must wait for a group commit under way, which writes the same idempotency key or is full. The
     /// caller tries again after it.
-    After(Arc<CommitResult>),
+    RetryAfter(Arc<CommitResult>),
     /// The event's idempotency key is remembered. `same` says whether the payload is the same, too.
-    Known { slot: KeySlot, same: bool },
+    KnownKey {
+        slot: KeySlot,
+        is_same_payload: bool,
+    },
 }
 
 impl Prepared {
@@ -79,9 +82,9 @@ impl Prepared {
             },
             key: event.key.as_ref().map(|key| RecordKey {
                 hash: key.hash,
-                window: entry::window_millis(key),
+                window_ms: entry::window_millis(key),
                 payload: digest_prefix(&event.payload.0),
-                size: index::key_size(&event.ingestor.0, &event.event_id),
+                compact_bytes: index::key_size(&event.ingestor.0, &event.event_id),
             }),
             crc: crc32c::crc32c(&payload),
             payload,
@@ -95,7 +98,7 @@ impl Drop for Prepared {
         let buffer = std::mem::take(&mut self.payload);
         if buffer.capacity() <= MAX_SPARE_BUFFER {
             // While the thread ends, it has no buffer any more.
-            let _ended = BUFFER.try_with(|own| own.set(buffer));
+            let _ended = BUFFER.try_with(|spare| spare.set(buffer));
         }
     }
 }
@@ -115,13 +118,13 @@ impl Engine {
                 .keys
                 .get(ingestor, &key.hash, prepared.accepted_at)
             {
-                return Ok(Admission::Known {
+                return Ok(Admission::KnownKey {
                     slot: *slot,
-                    same: slot.payload == key.payload,
+                    is_same_payload: slot.payload == key.payload,
                 });
             }
             if let Some(pending) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(Admission::After(Arc::clone(&pending.events_result)));
+                return Ok(Admission::RetryAfter(Arc::clone(&pending.events_result)));
             }
         }
         if state
@@ -140,20 +143,22 @@ impl Engine {
         if state.staged.events.bytes.len() + len > self.options.stage_bytes()
             && !state.staged.events.ops.is_empty()
         {
-            return Ok(Admission::After(Arc::clone(&state.staged.events_result)));
+            return Ok(Admission::RetryAfter(Arc::clone(
+                &state.staged.events_result,
+            )));
         }
-        if state.used_share(ingestor) + count(len) > self.options.share_bytes {
+        if state.used_share(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
         }
-        let room = self.room(state);
-        if count(len) > room {
+        let room = self.room_bytes(state);
+        if to_u64(len) > room {
             return Err(AppendError::Full);
         }
         if self.is_reserved_for_others(state, ingestor, room) {
             return Err(AppendError::ShareFull);
         }
         let staged = self.stage_event(state, prepared, ingestor);
-        self.wake(state);
+        self.wake_committer(state);
         Ok(staged)
     }
 
@@ -173,10 +178,10 @@ impl Engine {
     }
 
     /// Returns how many bytes of events the journal still takes. An old segment takes up room until it is removed.
-    pub(in crate::wal) fn room(&self, state: &State) -> u64 {
+    pub(in crate::wal) fn room_bytes(&self, state: &State) -> u64 {
         let live = self.options.live_limit().saturating_sub(state.live_bytes());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
-        live.min(disk).saturating_sub(state.pending_total)
+        live.min(disk).saturating_sub(state.pending_total_bytes)
     }
 
     /// Returns whether the room that is left in the journal is reserved for other tenants. The last eighth of the
@@ -196,7 +201,7 @@ impl Engine {
         }
         let siblings = tenants.in_same_tenant(ingestor).iter();
         let used: u64 = siblings.map(|number| state.used_share(*number)).sum();
-        used > limit / count(tenants.len())
+        used > limit / to_u64(tenants.len())
     }
 
     fn stage_event(&self, state: &mut State, prepared: &Prepared, ingestor: u32) -> Admission {
@@ -225,7 +230,7 @@ impl Engine {
                 offset: 0,
                 len,
             },
-            carried: false,
+            is_carried: false,
         };
         events.ops.push(Op {
             offset,
@@ -233,7 +238,7 @@ impl Engine {
             effect: Effect::Event(record),
         });
         *state.pending_bytes.entry(ingestor).or_default() += u64::from(len);
-        state.pending_total += u64::from(len);
+        state.pending_total_bytes += u64::from(len);
         let commit = Arc::clone(&state.staged.events_result);
         if let Some(key) = &prepared.key {
             state.pending_keys.insert(
@@ -268,14 +273,14 @@ impl Engine {
             .staged
             .control
             .push(self, kind, position, payload, effect);
-        self.wake(state);
+        self.wake_committer(state);
         Arc::clone(&state.staged.control_result)
     }
 
     /// Wakes the thread that writes the journal if it is asleep.
-    pub(in crate::wal) fn wake(&self, state: &mut State) {
+    pub(in crate::wal) fn wake_committer(&self, state: &mut State) {
         if std::mem::take(&mut state.committer_idle) {
-            self.work.notify_one();
+            self.work_added.notify_one();
         }
     }
 }

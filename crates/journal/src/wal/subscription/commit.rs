@@ -24,7 +24,7 @@ enum Staging {
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
     /// The outcome of one of these events is already being written. The core's call waits until that is done, and
     /// then tries again.
-    After(Arc<CommitResult>),
+    RetryAfter(Arc<CommitResult>),
 }
 
 fn commit_lost<E>(_: E) -> SubscriptionError {
@@ -37,9 +37,9 @@ impl WalSubscription {
         ingestor: IngestorUid,
         ends: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
-        let (plain, lettered): (Vec<Ended>, Vec<Ended>) =
+        let (plain, with_letters): (Vec<Ended>, Vec<Ended>) =
             ends.into_iter().partition(|ended| ended.letters.is_empty());
-        for ended in lettered {
+        for ended in with_letters {
             self.commit_letter(&ingestor, ended).await?;
         }
         loop {
@@ -52,7 +52,7 @@ impl WalSubscription {
                     }
                 }
                 // Whether that commit failed or not, the next try sees what became of the ends.
-                Staging::After(commit) => drop(commit.wait().await),
+                Staging::RetryAfter(commit) => drop(commit.wait().await),
             }
         }
     }
@@ -67,7 +67,7 @@ impl WalSubscription {
     ) -> bool {
         matches!(result, Err(SubscriptionError::Fenced(_)))
             && self
-                .epoch_in(&self.engine.state(), Bucket::of(ingestor))
+                .claimed_epoch(&self.engine.state(), Bucket::of(ingestor))
                 .is_some()
     }
 
@@ -79,20 +79,20 @@ impl WalSubscription {
         ends: &[Ended],
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
-        let held = self.claimed_queue(&state, ingestor)?;
-        let Some(number) = held.number else {
+        let claimed = self.claimed_queue(&state, ingestor)?;
+        let Some(number) = claimed.number else {
             return Ok(Staging::Nothing);
         };
         if let Some(commit) = state.pending_end(ends.iter().map(|ended| ended.position.0)) {
-            return Ok(Staging::After(commit));
+            return Ok(Staging::RetryAfter(commit));
         }
         let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
-        let mut taken = HashSet::new();
+        let mut seen = HashSet::new();
         let ends: Vec<Ended> = ends
             .iter()
             .filter(|ended| {
                 let position = ended.position.0;
-                queue.is_some_and(|queue| queue.get(position).is_some()) && taken.insert(position)
+                queue.is_some_and(|queue| queue.get(position).is_some()) && seen.insert(position)
             })
             .cloned()
             .collect();
@@ -101,11 +101,11 @@ impl WalSubscription {
         }
         state.reserve_ends(ends.iter().map(|ended| ended.position.0));
         let mut payload = Vec::with_capacity(64 + 32 * ends.len());
-        entry::put_commit(&mut payload, ingestor, held.epoch, ends.iter());
+        entry::put_commit(&mut payload, ingestor, claimed.epoch, ends.iter());
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Commit {
             ingestor: number,
-            epoch: held.epoch,
+            epoch: claimed.epoch,
             ends,
             reply: Some(reply),
         };
@@ -134,7 +134,7 @@ impl WalSubscription {
             else {
                 return Ok(());
             };
-            (number, state.source(slot.location()))
+            (number, state.entry_source(slot.location()))
         };
         let (number, source) = source;
         let event = match read_off_thread(vec![source], self.engine.seed).await.pop() {
@@ -156,7 +156,7 @@ impl WalSubscription {
                         return result;
                     }
                 }
-                Staging::After(commit) => drop(commit.wait().await),
+                Staging::RetryAfter(commit) => drop(commit.wait().await),
             }
         }
     }
@@ -170,9 +170,9 @@ impl WalSubscription {
     ) -> Result<Staging, SubscriptionError> {
         let position = ended.position.0;
         let mut state = self.engine.state();
-        let held = self.claimed_queue(&state, ingestor)?;
+        let claimed = self.claimed_queue(&state, ingestor)?;
         if let Some(commit) = state.pending_end([position].into_iter()) {
-            return Ok(Staging::After(commit));
+            return Ok(Staging::RetryAfter(commit));
         }
         let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
         if queue.is_none_or(|queue| queue.get(position).is_none()) {
@@ -186,10 +186,10 @@ impl WalSubscription {
             .map(|letter| (letter.clone(), false))
             .collect();
         let entry = LetterEntry {
-            epoch: Some(held.epoch),
+            epoch: Some(claimed.epoch),
             end: ended.end,
             items: ended.items,
-            at,
+            failed_at: at,
             letters,
             event,
         };
@@ -198,9 +198,9 @@ impl WalSubscription {
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Letter {
             ingestor: number,
-            epoch: held.epoch,
+            epoch: claimed.epoch,
             ended: Box::new(ended.clone()),
-            replays: entry::read_event_head(event).and_then(|head| head.origin.replays()),
+            replays: entry::read_event_head(event).and_then(|head| head.origin.replayed_position()),
             at,
             reply: Some(reply),
         };

@@ -10,7 +10,7 @@ use super::{
         CALL_TIMEOUT,
         answers::{Answer, PartialFetch},
     },
-    Inner, stopped,
+    Inner, stopped_error,
 };
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
@@ -23,18 +23,18 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 impl Inner {
     pub(super) async fn call(
         &self,
-        fetching: Option<PartialFetch>,
-        ask: impl FnOnce(u64) -> CoreMessage,
+        fetch: Option<PartialFetch>,
+        make_request: impl FnOnce(u64) -> CoreMessage,
     ) -> Result<Answer, SubscriptionError> {
         let (reply, answer) = oneshot::channel();
-        let waiting = {
+        let guard = {
             let mut state = self.state.lock();
-            let Some(out) = state.outbox.clone() else {
+            let Some(outbox) = state.outbox.clone() else {
                 let why = "there is no connection to the gateway".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             };
-            let call = state.pending.register(reply, fetching);
-            if !out.try_push(ask(call)) {
+            let call = state.pending.register(reply, fetch);
+            if !outbox.try_push(make_request(call)) {
                 state.pending.forget(call);
                 let why = "the gateway takes nothing".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
@@ -42,10 +42,10 @@ impl Inner {
             CallGuard { inner: self, call }
         };
         let answer = tokio::time::timeout(CALL_TIMEOUT, answer).await;
-        drop(waiting);
+        drop(guard);
         match answer {
             Ok(Ok(answer)) => answer.map_err(|error| self.retry_if_own_epoch(error)),
-            Ok(Err(_gone)) => Err(stopped()),
+            Ok(Err(_gone)) => Err(stopped_error()),
             Err(_elapsed) => {
                 // If this was a claim, the gateway may still carry it out, and the answer would
                 // then look like one to a claim that was given up. On a new connection everything
@@ -77,7 +77,7 @@ impl Inner {
     }
 
     pub(super) async fn claim(&self, claims: Vec<Claim>) -> Result<Vec<Fenced>, SubscriptionError> {
-        let _permit = self.calls.acquire().await.ok();
+        let _permit = self.call_permits.acquire().await.ok();
         let message: Vec<_> = claims.iter().map(codec::from_claim).collect();
         let answer = self.call(None, |call| {
             CoreMessage::Claim(pb::ClaimBuckets {
@@ -89,11 +89,11 @@ impl Inner {
             return Err(wrong_answer());
         };
         let asked: BTreeSet<Bucket> = claims.iter().map(|claim| claim.bucket).collect();
-        let answered = |bucket: &Bucket| {
+        let is_answered = |bucket: &Bucket| {
             held.iter().any(|claim| claim.bucket == *bucket)
                 || refused.iter().any(|fenced| fenced.bucket == *bucket)
         };
-        if asked.iter().all(answered) {
+        if asked.iter().all(is_answered) {
             return Ok(refused);
         }
         let why = "a bucket changed hands while it was claimed".to_owned();
@@ -107,14 +107,14 @@ impl Inner {
         limit: FetchLimit,
     ) -> Result<Fetched, SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let most = NonZeroU32::new(FETCH_RECORDS).unwrap_or(NonZeroU32::MIN);
+        let max_records = NonZeroU32::new(FETCH_RECORDS).unwrap_or(NonZeroU32::MIN);
         let limit = FetchLimit {
-            records: limit.records.min(most),
+            records: limit.records.min(max_records),
             bytes: limit.bytes.min(FETCH_BYTES),
         };
-        let _permit = self.fetches.acquire().await.ok();
-        let fetching = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
-        let answer = self.call(Some(fetching), |call| {
+        let _permit = self.fetch_permits.acquire().await.ok();
+        let partial = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
+        let answer = self.call(Some(partial), |call| {
             CoreMessage::Fetch(pb::Fetch {
                 call,
                 ingestor: ingestor.0.as_ref().to_owned(),
@@ -141,7 +141,7 @@ impl Inner {
             lists.push(Vec::new());
         }
         for ends in lists {
-            let _permit = self.calls.acquire().await.ok();
+            let _permit = self.call_permits.acquire().await.ok();
             let ingestor = ingestor.0.as_ref().to_owned();
             let answer = self.call(None, |call| {
                 CoreMessage::Commit(pb::Commit {
@@ -161,7 +161,7 @@ impl Inner {
         &self,
         digest: SpecDigest,
     ) -> Result<Option<Arc<str>>, SubscriptionError> {
-        let _permit = self.calls.acquire().await.ok();
+        let _permit = self.call_permits.acquire().await.ok();
         let bytes = Bytes::copy_from_slice(&digest.0);
         let answer = self.call(None, |call| {
             CoreMessage::GetSpec(pb::GetSpec {
@@ -186,15 +186,15 @@ impl Inner {
         ingestor: IngestorUid,
     ) -> Result<Option<Millis>, SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let _permit = self.calls.acquire().await.ok();
+        let _permit = self.call_permits.acquire().await.ok();
         let ingestor = ingestor.0.as_ref().to_owned();
         let answer = self.call(None, |call| {
             CoreMessage::GetOldest(pb::GetOldest { call, ingestor })
         });
-        let Answer::Oldest(at) = answer.await? else {
+        let Answer::Oldest(accepted_at) = answer.await? else {
             return Err(wrong_answer());
         };
-        Ok(at)
+        Ok(accepted_at)
     }
 
     pub(super) async fn ready(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {

@@ -24,10 +24,10 @@ pub(super) struct State {
     pub(super) buckets: BTreeMap<Bucket, Epoch>,
     /// Buckets that other cores own, with their owners, as far as the gateway has reported them.
     pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
-    pub(super) lost: VecDeque<Fenced>,
+    pub(super) lost_buckets: VecDeque<Fenced>,
     /// Ingestors with new events that the core hasn't been told about yet. It is told about an Ingestor only when
     /// the gateway has confirmed it as the owner of the Ingestor's bucket.
-    pub(super) dirty: BTreeSet<IngestorUid>,
+    pub(super) dirty_queues: BTreeSet<IngestorUid>,
     pub(super) pending: PendingCalls,
     /// Queue of messages to the gateway. `None`: there is no connection on which the gateway has confirmed this
     /// core as the owner of its buckets.
@@ -50,18 +50,19 @@ impl State {
         let refused = claimed.refused.into_iter().map(codec::fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
         let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
-        let new = reclaim.is_none() && self.pending.is_pending(claimed.call);
+        let is_new_claim = reclaim.is_none() && self.pending.is_pending(claimed.call);
         let mut unwanted = Vec::new();
         for claim in &held {
-            if !new && !self.buckets.contains_key(&claim.bucket) {
+            if !is_new_claim && !self.buckets.contains_key(&claim.bucket) {
                 unwanted.push(claim.bucket);
                 continue;
             }
             let epoch = claim.epoch.unwrap_or_default();
-            let known = self.buckets.entry(claim.bucket).or_insert(epoch);
-            *known = (*known).max(epoch);
+            let held_epoch = self.buckets.entry(claim.bucket).or_insert(epoch);
+            *held_epoch = (*held_epoch).max(epoch);
             // If the bucket was lost before, that news is outdated now.
-            self.lost.retain(|fenced| fenced.bucket != claim.bucket);
+            self.lost_buckets
+                .retain(|fenced| fenced.bucket != claim.bucket);
             self.owned_by_others.remove(&claim.bucket);
         }
         let others = refused
@@ -106,7 +107,7 @@ impl State {
         }
         if self.buckets.remove(&fenced.bucket).is_some() {
             self.owned_by_others.insert(fenced.bucket, fenced.clone());
-            self.lost.push_back(fenced);
+            self.lost_buckets.push_back(fenced);
         }
     }
 
@@ -116,7 +117,7 @@ impl State {
     pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
         match self.owned_by_others.get(&bucket) {
-            Some(other) if !self.buckets.contains_key(&bucket) => Err(other.clone().into()),
+            Some(owner) if !self.buckets.contains_key(&bucket) => Err(owner.clone().into()),
             Some(_) | None => Ok(()),
         }
     }
@@ -124,12 +125,12 @@ impl State {
     /// Returns the next news for the core. If it has lost a bucket, that is an error that names the new owner, and
     /// otherwise the Ingestors with new events. `None`: there is no news.
     pub(super) fn take_news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
-        if let Some(fenced) = self.lost.pop_front() {
+        if let Some(fenced) = self.lost_buckets.pop_front() {
             return Some(Err(fenced.into()));
         }
         let buckets = &self.buckets;
         let ready: Vec<IngestorUid> = self
-            .dirty
+            .dirty_queues
             .extract_if(.., |uid| buckets.contains_key(&Bucket::of(uid)))
             .collect();
         (!ready.is_empty()).then_some(Ok(ready))

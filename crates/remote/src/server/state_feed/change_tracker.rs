@@ -32,11 +32,11 @@ pub(super) struct WatcherPosition {
 
 impl<T: PartialEq> ChangeTracker<T> {
     /// Updates the tracked event counts or states of Ingestors by those in `changed`. If `changed` doesn't say
-    /// which are new, the function `all` is called, which returns those of all Ingestors.
+    /// which are new, the function `read_all` is called, which returns those of all Ingestors.
     pub(super) fn update(
         &mut self,
         changed: Since<(IngestorUid, Option<T>)>,
-        all: impl FnOnce() -> Vec<(IngestorUid, T)>,
+        read_all: impl FnOnce() -> Vec<(IngestorUid, T)>,
     ) {
         match changed {
             Since::These(changed) => {
@@ -45,12 +45,15 @@ impl<T: PartialEq> ChangeTracker<T> {
                 }
             }
             Since::All => {
-                let all: HashMap<_, _> = all().into_iter().collect();
-                let gone = self.values.keys().filter(|uid| !all.contains_key(*uid));
+                let read_all: HashMap<_, _> = read_all().into_iter().collect();
+                let gone = self
+                    .values
+                    .keys()
+                    .filter(|uid| !read_all.contains_key(*uid));
                 for uid in gone.cloned().collect::<Vec<_>>() {
                     self.put(uid, None);
                 }
-                for (uid, value) in all {
+                for (uid, value) in read_all {
                     self.put(uid, Some(value));
                 }
             }
@@ -76,15 +79,18 @@ impl<T: PartialEq> ChangeTracker<T> {
     ) -> (Vec<(&IngestorUid, &T)>, Vec<IngestorUid>) {
         let (cursor, since) = self.changes.since(position.cursor);
         position.cursor = cursor;
-        let now = &self.values;
+        let values = &self.values;
         let (changed, gone): (Vec<_>, Vec<_>) = match since {
             Since::All => {
-                let gone = position.known.iter().filter(|uid| !now.contains_key(*uid));
-                (now.iter().collect(), gone.cloned().collect())
+                let gone = position
+                    .known
+                    .iter()
+                    .filter(|uid| !values.contains_key(*uid));
+                (values.iter().collect(), gone.cloned().collect())
             }
             Since::These(uids) => {
-                let changed = uids.iter().filter_map(|uid| now.get_key_value(uid));
-                let gone = uids.iter().filter(|uid| !now.contains_key(*uid));
+                let changed = uids.iter().filter_map(|uid| values.get_key_value(uid));
+                let gone = uids.iter().filter(|uid| !values.contains_key(*uid));
                 let gone = gone.filter(|uid| position.known.contains(*uid));
                 (changed.collect(), gone.cloned().collect())
             }
