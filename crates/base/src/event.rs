@@ -9,15 +9,10 @@ use crate::{IngestorUid, LetterId, Millis, PayloadDigest, RecordId, SpecDigest};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The event is new and not a replay. A request to the Ingestor's endpoint brought it, or it comes from inside
-    /// the cluster, such as a changed object or a log line.
+    /// The event is new: it comes from a request to the Ingestor's endpoint, or from a source inside the cluster.
     Request,
-    /// The command `zen-fabric events replay` made the event from a dead letter, which is an event or a part of one
-    /// that could not be processed. Only what failed is processed again.
-    Replay {
-        /// The dead letter that is replayed.
-        letter: LetterId,
-    },
+    /// `zen-fabric events replay` made the event from this dead letter. Only what failed is processed again.
+    Replay { letter: LetterId },
 }
 
 /// An accepted event, which the journal makes durable. It holds everything that processing needs, so that
@@ -80,8 +75,7 @@ impl fmt::Debug for KeyHash {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key {
     pub hash: KeyHash,
-    /// How long the gateway remembers `hash`, by which it recognises repeated deliveries of the event. The time is
-    /// counted from when the gateway accepted the event.
+    /// How long after accepting the event the gateway remembers `hash`.
     pub window: Duration,
     /// True if the event becomes one Observation whose name follows from the event's id. If so, the answer to a
     /// repeated delivery names that Observation, even if the Ingestor's spec has changed since.

@@ -5,8 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// UID of an Ingestor (`metadata.uid`). Each Ingestor has its own queue, share of the storage and counters in the
-/// journal.
+/// UID of an Ingestor (`metadata.uid`). Each has its own queue, share of the storage and counters in the journal.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IngestorUid(pub Arc<str>);
 
@@ -22,8 +21,7 @@ impl fmt::Display for IngestorUid {
     }
 }
 
-/// Identifies the journal of one gateway. The id is random, made together with the journal, and written as eight
-/// hexadecimal digits.
+/// Random id of one gateway's journal, made together with it, and written as eight hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogId(pub u32);
 
@@ -44,10 +42,10 @@ impl fmt::Debug for LogId {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
+/// Position of an event's record in a journal. It rises with every record, is never reused and stays below 2^52.
 pub struct Position(pub u64);
 
-/// Identifies an event's record by its journal and its position there. It is the same whenever a core reads the
-/// record again.
+/// Identifies an event's record by its journal and its position there, however often it is read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RecordId {
     pub log: LogId,
@@ -88,8 +86,7 @@ impl Millis {
     }
 }
 
-/// Name of one run of a core, `pod#incarnation`. The incarnation is a number, which is another one after each start
-/// of the Pod's process.
+/// Name of one run of a core, `pod#incarnation`. The incarnation is another number after each start of the process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Holder(pub Arc<str>);
 
@@ -105,10 +102,10 @@ pub struct Epoch(pub u64);
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
+/// A shard of the work: one of [`BUCKETS`] contiguous ranges of the FNV-1a hashes of Ingestor UIDs (KEP-5866).
 pub struct Bucket(pub u16);
 
-/// Number of buckets into which the work is divided. It never changes: all gateways, cores and stored
-/// journals must agree on it.
+/// Number of buckets. It never changes: all gateways, cores and stored journals must agree on it.
 pub const BUCKETS: u16 = 1024;
 
 impl Bucket {
@@ -123,8 +120,7 @@ impl Bucket {
     }
 }
 
-/// Identifies a dead letter, which is an event or a part of one that could not be processed, by the event's
-/// position in the journal and the index of the part.
+/// Identifies a dead letter: an event, or an item of one, that could not be processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LetterId {
     pub record: RecordId,
@@ -153,8 +149,7 @@ impl fmt::Debug for SpecDigest {
 }
 
 impl SpecDigest {
-    /// Returns the digest of the text of a decision spec, the part of an Ingestor's spec by which events are
-    /// processed.
+    /// Returns the SHA-256 of the text of a decision spec.
     #[must_use]
     pub fn of(text: &str) -> Self {
         Self(Sha256::digest(text.as_bytes()).into())

@@ -10,8 +10,7 @@ use tokio::runtime::Handle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{Instrument as _, error, info_span, warn};
 
-/// A group of tasks that stop together: one token cancels them all, and [`Tasks::stop`] waits for them with a time
-/// limit.
+/// A group of tasks that stop together: one token cancels them all, and [`Tasks::stop`] waits for them.
 #[derive(Clone, Debug, Default)]
 pub struct Tasks {
     tracker: TaskTracker,
@@ -28,13 +27,11 @@ struct FirstPanic {
     signal: CancellationToken,
 }
 
-/// Error with the number of tasks that did not end in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0} tasks did not end in time")]
 pub struct Unfinished(pub usize);
 
 impl Tasks {
-    /// Creates an empty group of tasks.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -79,14 +76,12 @@ impl Tasks {
     }
 
     #[expect(clippy::disallowed_methods, reason = "the one place that spawns")]
-    fn spawn_tracked<F>(
+    fn spawn_tracked(
         &self,
         name: &'static str,
-        task: F,
+        task: impl Future<Output = ()> + Send + 'static,
         on_panic: impl FnOnce() + Send + 'static,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) {
         let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
         let handle = runtime.spawn(task.instrument(info_span!("task", name)));
         let supervisor = async move {
@@ -103,11 +98,8 @@ impl Tasks {
     /// Waits until a task of [`Tasks::spawn`] has panicked, and returns its name.
     pub async fn broken(&self) -> &'static str {
         self.first_panic.signal.cancelled().await;
-        self.first_panic
-            .task_name
-            .get()
-            .copied()
-            .unwrap_or_default()
+        let name = self.first_panic.task_name.get();
+        name.copied().unwrap_or_default()
     }
 
     /// Asks every task of the group to stop, and waits for at most `grace` until all have ended.
@@ -117,10 +109,8 @@ impl Tasks {
     pub async fn stop(&self, grace: Duration) -> Result<(), Unfinished> {
         self.stop_token.cancel();
         self.tracker.close();
-        if tokio::time::timeout(grace, self.tracker.wait())
-            .await
-            .is_err()
-        {
+        let waited = tokio::time::timeout(grace, self.tracker.wait()).await;
+        if waited.is_err() {
             let unfinished = Unfinished(self.tracker.len());
             warn!(count = unfinished.0, "tasks did not end in time");
             return Err(unfinished);

@@ -30,10 +30,8 @@ impl Clock for SystemClock {
         reason = "the one place that reads the wall clock"
     )]
     fn now(&self) -> Millis {
-        let since_epoch = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or(Duration::ZERO);
-        Millis(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+        Millis(0).plus(since_epoch.unwrap_or(Duration::ZERO))
     }
 
     #[expect(

@@ -25,13 +25,8 @@ pub struct RealDisk {
 /// Reason why a directory can't be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirError {
-    /// Another process has locked the directory.
     #[error("{} is in use by another process: stop it, or name another directory", dir.display())]
-    InUse {
-        /// The locked directory.
-        dir: PathBuf,
-    },
-    /// The operating system reported an error.
+    InUse { dir: PathBuf },
     #[error("cannot use the directory {}", dir.display())]
     Io {
         dir: PathBuf,
@@ -60,11 +55,7 @@ impl RealDisk {
             .map_err(io_error)?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(OpenDirError::InUse {
-                    dir: dir.to_owned(),
-                });
-            }
+            Err(TryLockError::WouldBlock) => return Err(OpenDirError::InUse { dir: dir.into() }),
             Err(TryLockError::Error(source)) => return Err(io_error(source)),
         }
         let handle = File::open(dir).map_err(io_error)?;
@@ -97,11 +88,11 @@ impl Disk for RealDisk {
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
         let file = owner_only(OpenOptions::new().create_new(true)).open(self.dir.join(name))?;
         if allocate == 0 {
-            return Ok(Arc::new(RealFile { file }));
+            return Ok(Arc::new(RealFile(file)));
         }
         match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, allocate) {
             // A file system without preallocation: the file grows as it is written.
-            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(Arc::new(RealFile { file })),
+            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(Arc::new(RealFile(file))),
             Err(error) => {
                 fs::remove_file(self.dir.join(name))?;
                 Err(error.into())
@@ -111,7 +102,7 @@ impl Disk for RealDisk {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let file = owner_only(&mut OpenOptions::new()).open(self.dir.join(name))?;
-        Ok(Arc::new(RealFile { file }))
+        Ok(Arc::new(RealFile(file)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -132,13 +123,11 @@ impl Disk for RealDisk {
 }
 
 #[derive(Debug)]
-struct RealFile {
-    file: File,
-}
+struct RealFile(File);
 
 impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset)
+        self.0.write_all_at(bytes, offset)
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
@@ -148,7 +137,7 @@ impl DiskFile for RealFile {
             .filter(|unfilled| !unfilled.is_empty())
         {
             let position = offset + u64::try_from(filled).unwrap_or(u64::MAX);
-            match self.file.read_at(unfilled, position) {
+            match self.0.read_at(unfilled, position) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -159,14 +148,14 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        self.0.sync_data()
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.0.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.0.metadata()?.len())
     }
 }

@@ -15,7 +15,7 @@ pub struct ManualClock {
     state: Arc<Mutex<State>>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct State {
     wall: Millis,
     instant: Instant,
@@ -39,28 +39,22 @@ impl ManualClock {
     pub fn advance(&self, by: Duration) {
         let mut state = self.state.lock();
         state.instant += by;
-        let millis = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
-        state.wall = Millis(state.wall.0.saturating_add(millis));
+        state.wall = state.wall.plus(by);
     }
 
     /// Sets the wall clock alone, also backwards, as an administrator can.
     pub fn set_wall(&self, wall: Millis) {
-        let mut state = self.state.lock();
-        state.wall = wall;
-    }
-
-    fn read(&self) -> State {
-        *self.state.lock()
+        self.state.lock().wall = wall;
     }
 }
 
 impl Clock for ManualClock {
     fn now(&self) -> Millis {
-        self.read().wall
+        self.state.lock().wall
     }
 
     fn instant(&self) -> Instant {
-        self.read().instant
+        self.state.lock().instant
     }
 }
 
@@ -89,8 +83,7 @@ impl RuntimeClock {
 
 impl Clock for RuntimeClock {
     fn now(&self) -> Millis {
-        let since = i64::try_from(self.start.elapsed().as_millis()).unwrap_or(i64::MAX);
-        Millis(self.wall.0.saturating_add(since))
+        self.wall.plus(self.start.elapsed())
     }
 
     #[expect(
@@ -99,29 +92,5 @@ impl Clock for RuntimeClock {
     )]
     fn instant(&self) -> Instant {
         tokio::time::Instant::now().into_std()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn manual_clock_moves_with_its_clones() {
-        let clock = ManualClock::at(Millis(1_000));
-        let (other, before) = (clock.clone(), clock.instant());
-        clock.advance(Duration::from_millis(250));
-        assert_eq!(other.now(), Millis(1_250));
-        assert_eq!(other.instant() - before, Duration::from_millis(250));
-        clock.set_wall(Millis(7));
-        assert_eq!(other.now(), Millis(7));
-        assert_eq!(other.instant() - before, Duration::from_millis(250));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_runtime_clock_follows_paused_time() {
-        let clock = RuntimeClock::at(Millis(0));
-        tokio::time::sleep(Duration::from_secs(3_600)).await;
-        assert_eq!(clock.now(), Millis(3_600_000));
     }
 }

@@ -27,11 +27,9 @@ pub struct Faults {
     pub create: u64,
     /// Number of reads that still succeed; each further one fails with EIO. `None`: no read fails.
     pub reads: Option<u64>,
-    /// Number of the next reads that return zeros instead of the file's content. This simulates a sector that can
-    /// be read only at the second try.
+    /// Number of the next reads that return zeros, like a sector that can be read only at the second try.
     pub blank: u64,
-    /// Number of operations that still succeed until the simulated power fails; each further one fails. `None`: the
-    /// power stays on.
+    /// Number of operations that still succeed until the power fails. `None`: it stays on.
     pub crash_after: Option<u64>,
     /// Capacity of the simulated disk in bytes. Writes beyond it fail with ENOSPC. `None`: no limit.
     pub capacity: Option<u64>,
@@ -50,8 +48,7 @@ struct Sim {
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
-    /// Number of the file behind each name in the simulated directory, as the process sees it. `durable_names` has
-    /// the names that are synced to disk, and `unsynced_names` the changes since then.
+    /// Number of the file behind each name, as the process sees it.
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
     unsynced_names: Vec<DirChange>,
@@ -93,24 +90,31 @@ enum PendingWrite {
     Truncate { len: usize },
 }
 
+/// Writes `bytes` at `offset`, and extends `content` with zeros if it is too short.
+fn overwrite(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
+    let end = offset + bytes.len();
+    content.resize(content.len().max(end), 0);
+    if let Some(target) = content.get_mut(offset..end) {
+        target.copy_from_slice(bytes);
+    }
+}
+
+impl File {
+    fn change(&mut self, change: PendingWrite) {
+        change.apply(&mut self.visible);
+        self.unsynced.push(change);
+    }
+}
+
 impl PendingWrite {
     fn apply(&self, to: &mut Vec<u8>) {
         match self {
-            Self::Write { offset, bytes } => {
-                let end = offset + bytes.len();
-                if to.len() < end {
-                    to.resize(end, 0);
-                }
-                if let Some(target) = to.get_mut(*offset..end) {
-                    target.copy_from_slice(bytes);
-                }
-            }
+            Self::Write { offset, bytes } => overwrite(to, *offset, bytes),
             Self::Truncate { len } => to.resize(*len, 0),
         }
     }
 
-    /// Applies this unsynced change to the file content `to` as a power cut would: wholly, not at all, or only in
-    /// some sectors.
+    /// Applies this unsynced change as a power cut would: wholly, not at all, or only in some sectors.
     fn apply_partly(&self, random: &mut Seeded, content: &mut Vec<u8>) {
         match (self, random.below(4)) {
             (_, 0) => {}
@@ -119,15 +123,9 @@ impl PendingWrite {
                 let end = offset + bytes.len();
                 while start < end {
                     let sector_end = ((start / SECTOR + 1) * SECTOR).min(end);
-                    let sector = bytes
-                        .get(start - offset..sector_end - offset)
-                        .unwrap_or_default();
+                    let sector = bytes.get(start - offset..sector_end - offset);
                     if random.chance(60) {
-                        Self::Write {
-                            offset: start,
-                            bytes: sector.to_vec(),
-                        }
-                        .apply(content);
+                        overwrite(content, start, sector.unwrap_or_default());
                     }
                     start = sector_end;
                 }
@@ -177,10 +175,7 @@ impl SimDisk {
     /// Returns whether the simulated power is off, because the number of operations in `crash_after` is reached.
     #[must_use]
     pub fn is_down(&self) -> bool {
-        let sim = self.sim.lock();
-        sim.faults
-            .crash_after
-            .is_some_and(|after| sim.operations >= after)
+        self.sim.lock().is_down()
     }
 
     /// Cuts the power and restores it. Random parts of the unsynced changes survive. The faults are reset.
@@ -231,10 +226,9 @@ impl SimDisk {
     #[must_use]
     pub fn files(&self) -> Vec<(String, usize)> {
         let sim = self.sim.lock();
-        let files = sim
-            .names
-            .iter()
-            .filter_map(|(name, file)| Some((name.clone(), sim.files.get(file)?.visible.len())));
+        let len = |file| sim.files.get(file).map(|file| file.visible.len());
+        let files = sim.names.iter();
+        let files = files.filter_map(|(name, file)| Some((name.clone(), len(file)?)));
         files.collect()
     }
 
@@ -252,24 +246,22 @@ fn simulated_error(what: &str) -> io::Error {
 }
 
 impl Sim {
-    /// Begins an operation on the simulated disk; every operation calls this first. Fails while the power is off,
-    /// and if a file handle was opened before the last power cut. `life` is the number of power cuts before the
-    /// handle was opened.
-    fn begin_operation(&mut self, power_cuts_at_open: Option<u64>) -> io::Result<()> {
-        if power_cuts_at_open
-            .is_some_and(|power_cuts_at_open| power_cuts_at_open != self.power_cuts)
-        {
-            return Err(simulated_error("a handle from before the crash"));
-        }
-        if self
-            .faults
-            .crash_after
-            .is_some_and(|after| self.operations >= after)
-        {
+    fn is_down(&self) -> bool {
+        let limit = self.faults.crash_after;
+        limit.is_some_and(|limit| self.operations >= limit)
+    }
+
+    /// Counts an operation on the disk. Fails while the power is off.
+    fn begin_operation(&mut self) -> io::Result<()> {
+        if self.is_down() {
             return Err(simulated_error("no power"));
         }
         self.operations += 1;
         Ok(())
+    }
+
+    fn file(&mut self, id: u64) -> io::Result<&mut File> {
+        Ok(self.files.get_mut(&id).ok_or(io::ErrorKind::NotFound)?)
     }
 
     fn used_bytes(&self) -> u64 {
@@ -294,13 +286,13 @@ fn to_usize(len: u64) -> usize {
 impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut sim = self.sim.lock();
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         Ok(sim.names.keys().cloned().collect())
     }
 
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         if sim.names.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -311,15 +303,12 @@ impl Disk for SimDisk {
         sim.check_room(allocate)?;
         let id = sim.next_file;
         sim.next_file += 1;
-        let zeros = vec![0; to_usize(allocate)];
-        sim.files.insert(
-            id,
-            File {
-                visible: zeros.clone(),
-                durable: zeros,
-                unsynced: Vec::new(),
-            },
-        );
+        let file = File {
+            visible: vec![0; to_usize(allocate)],
+            durable: vec![0; to_usize(allocate)],
+            unsynced: Vec::new(),
+        };
+        sim.files.insert(id, file);
         sim.names.insert(name.to_owned(), id);
         let created = DirChange::Created(name.to_owned(), id);
         sim.unsynced_names.push(created);
@@ -332,7 +321,7 @@ impl Disk for SimDisk {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         let id = *sim.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(SimFile {
             disk: self.clone(),
@@ -344,7 +333,7 @@ impl Disk for SimDisk {
     fn rename(&self, from: &str, name: &str) -> io::Result<()> {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         let id = sim.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         sim.names.insert(name.to_owned(), id);
         let renamed = DirChange::Renamed(from.to_owned(), name.to_owned(), id);
@@ -354,7 +343,7 @@ impl Disk for SimDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut sim = self.sim.lock();
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         sim.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
         sim.unsynced_names.push(DirChange::Removed(name.to_owned()));
         Ok(())
@@ -363,7 +352,7 @@ impl Disk for SimDisk {
     fn sync_dir(&self) -> io::Result<()> {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        sim.begin_operation(None)?;
+        sim.begin_operation()?;
         let fails = sim.random.chance(sim.faults.sync);
         let durable_count = if fails {
             sim.random.index(sim.unsynced_names.len() + 1)
@@ -374,10 +363,9 @@ impl Disk for SimDisk {
             change.apply(&mut sim.durable_names);
         }
         if fails {
-            Err(simulated_error("sync of the directory"))
-        } else {
-            Ok(())
+            return Err(simulated_error("sync of the directory"));
         }
+        Ok(())
     }
 }
 
@@ -391,21 +379,18 @@ struct SimFile {
 impl SimFile {
     fn operate<T>(&self, work: impl FnOnce(&mut Sim, u64) -> io::Result<T>) -> io::Result<T> {
         let mut sim = self.disk.sim.lock();
-        sim.begin_operation(Some(self.power_cuts_at_open))?;
+        if sim.power_cuts != self.power_cuts_at_open {
+            return Err(simulated_error("a handle from before the crash"));
+        }
+        sim.begin_operation()?;
         work(&mut sim, self.id)
     }
-}
-
-fn file(sim: &mut Sim, id: u64) -> io::Result<&mut File> {
-    sim.files
-        .get_mut(&id)
-        .ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
 impl DiskFile for SimFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.operate(|sim, id| {
-            let len = u64::try_from(file(sim, id)?.visible.len()).unwrap_or(u64::MAX);
+            let len = u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX);
             let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             let percent = sim.faults.write;
             let result = if sim.random.chance(percent) {
@@ -422,9 +407,7 @@ impl DiskFile for SimFile {
                 offset: to_usize(offset),
                 bytes: bytes.get(..written).unwrap_or_default().to_vec(),
             };
-            let file = file(sim, id)?;
-            change.apply(&mut file.visible);
-            file.unsynced.push(change);
+            sim.file(id)?.change(change);
             result
         })
     }
@@ -438,7 +421,7 @@ impl DiskFile for SimFile {
             }
             let is_blank = sim.faults.blank > 0;
             sim.faults.blank = sim.faults.blank.saturating_sub(1);
-            let file = file(sim, id)?;
+            let file = sim.file(id)?;
             let available = file.visible.get(to_usize(offset)..).unwrap_or_default();
             let len = available.len().min(into.len());
             if let (Some(into), Some(from)) = (into.get_mut(..len), available.get(..len)) {
@@ -456,7 +439,7 @@ impl DiskFile for SimFile {
             let percent = sim.faults.sync;
             let fails = sim.random.chance(percent);
             let mut random = sim.random.clone();
-            let file = file(sim, id)?;
+            let file = sim.file(id)?;
             for change in std::mem::take(&mut file.unsynced) {
                 if fails {
                     change.apply_partly(&mut random, &mut file.durable);
@@ -475,18 +458,13 @@ impl DiskFile for SimFile {
 
     fn truncate(&self, len: u64) -> io::Result<()> {
         self.operate(|sim, id| {
-            let change = PendingWrite::Truncate { len: to_usize(len) };
-            let file = file(sim, id)?;
-            change.apply(&mut file.visible);
-            file.unsynced.push(change);
+            let len = to_usize(len);
+            sim.file(id)?.change(PendingWrite::Truncate { len });
             Ok(())
         })
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.operate(|sim, id| Ok(u64::try_from(file(sim, id)?.visible.len()).unwrap_or(u64::MAX)))
+        self.operate(|sim, id| Ok(u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX)))
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use crate::IngestorUid;
 
-/// A generator of pseudo-random choices for tests. The same seed gives the same choices.
 #[derive(Clone, Debug)]
 pub struct Seeded(u64);
 
 impl Seeded {
-    /// Creates a generator whose choices follow from `seed`.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
