@@ -16,8 +16,7 @@ pub use BatchCounts as Taken;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     pub ingestor: IngestorUid,
-    /// The core that owns the Ingestor's bucket. `epoch` is the number of this ownership: the journal refuses the
-    /// events if another core has taken over the bucket since.
+    /// The core that owns the Ingestor's bucket under `epoch`. The events are refused if it has lost the bucket.
     pub holder: Holder,
     pub epoch: Epoch,
     pub accepted_at: Millis,
@@ -28,8 +27,7 @@ pub struct Batch {
 /// fields of an event, such as the settings by which it is processed (the Ingestor's decision spec).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sourced {
-    /// The event's id, which begins with its origin: `object/…` for a version of a Kubernetes object, and `line/…`
-    /// for a line of a container's log.
+    /// The event's id, which begins with its origin: `object/…` for an object's version, `line/…` for a log line.
     pub id: Arc<str>,
     /// Key that recognises the event when it comes again, whatever its payload: an API server may write one version
     /// of an object in several ways.

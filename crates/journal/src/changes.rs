@@ -13,30 +13,25 @@ use std::{
     hash::Hash,
 };
 
-/// Maximum number of keys of a table that are remembered as changed, such as Ingestors with new event counts. A
-/// reader that missed more changes looks at the whole table, which then costs little more.
+/// Maximum number of changed keys that are remembered. A reader that missed more reads the whole table, which then
+/// costs little more.
 const MAX_REMEMBERED: usize = 4_096;
 
-/// Position up to which a reader has seen the changes of a table, such as that with the event counts of all
-/// Ingestors. The default has seen none.
+/// Position up to which a reader has seen the changes of a table. The default has seen none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor(u64);
 
-/// Answer to a reader that asks which keys of a table have new values, such as which Ingestors have new event
-/// counts.
+/// Keys of a table that have new values, such as the Ingestors with new event counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Since<K> {
-    /// Every value in the table, such as the event counts of each Ingestor, may have changed. For example, the
-    /// reader is new, or missed more changes than are remembered.
+    /// Any value may have changed: the reader is new, or missed more changes than are remembered.
     All,
-    /// Only the values of these keys of the table have changed or were removed, such as the event counts of these
-    /// Ingestors.
+    /// Only the values of these keys have changed or were removed.
     These(Vec<K>),
 }
 
 impl<K> Since<K> {
-    /// Converts each changed key with the function `convert`, such as an Ingestor's UID into the UID with the
-    /// Ingestor's new state. `All` stays as it is.
+    /// Converts each changed key. `All` stays as it is.
     pub fn map<T>(self, convert: impl FnMut(K) -> T) -> Since<T> {
         match self {
             Self::All => Since::All,
@@ -45,18 +40,15 @@ impl<K> Since<K> {
     }
 }
 
-/// Remembers which keys of a table changed last, each once. Any number of readers can ask for the changes since
-/// their last look.
+/// Remembers which keys of a table changed last, each once, for any number of readers.
 #[derive(Debug)]
 pub struct Changes<K> {
-    /// Number of the latest recorded change, such as that of an Ingestor's event counts. Later changes get higher
-    /// numbers.
+    /// Number of the latest change. Later changes get higher numbers.
     latest: u64,
     /// Number of the latest change (`latest`) when a reader last asked for changes. A key that has changed since then
     /// keeps its number if it changes again, because no reader has seen the first change yet.
     last_read: u64,
-    /// Number of the latest change whose key isn't remembered any more. A reader that last looked before that
-    /// change must look at the whole table.
+    /// Number of the latest change whose key is forgotten. A reader that hasn't seen it must read the whole table.
     newest_forgotten: u64,
     number_by_key: HashMap<K, u64>,
     key_by_number: BTreeMap<u64, K>,
@@ -135,16 +127,13 @@ mod tests {
         for _ in 0..20_000 {
             if random.random_ratio(1, 5_000) {
                 changes.note_all();
-                readers
-                    .iter_mut()
-                    .for_each(|(_, expected)| *expected = None);
+                for (_, expected) in &mut readers {
+                    *expected = None;
+                }
             } else if random.random_ratio(3, 4) {
                 let key = random.random_range(0..50);
                 changes.note(&key);
-                for expected in readers
-                    .iter_mut()
-                    .filter_map(|(_, expected)| expected.as_mut())
-                {
+                for expected in readers.iter_mut().filter_map(|reader| reader.1.as_mut()) {
                     expected.insert(key);
                 }
             } else {

@@ -17,8 +17,7 @@ pub enum End {
     DeadLettered,
 }
 
-/// Number of items of one event for each outcome ([`End`]). The items are the parts into which the event was
-/// exploded.
+/// Number of items, the parts into which one event was exploded, for each outcome ([`End`]).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Items {
     pub observed: u32,
@@ -33,11 +32,9 @@ pub struct Ended {
     pub position: Position,
     pub end: End,
     pub items: Items,
-    /// Dead letters: the parts of the event that could not be processed, each with the reason. The journal keeps
-    /// the event's body with them.
+    /// Dead letters: the items that could not be processed. The journal keeps the event's body with them.
     pub letters: Vec<Letter>,
-    /// Name of the event's Observation, if there is exactly one. It is not stored: only callers that wait for this
-    /// outcome get it.
+    /// Name of the event's Observation, if there is exactly one. It is not stored: only waiting callers get it.
     pub observation: Option<Box<str>>,
 }
 
@@ -46,8 +43,7 @@ pub struct Ended {
 pub struct Tally {
     /// Number of accepted events that are no replays: they came from webhook requests or from inside the cluster.
     pub requests: u64,
-    /// Number of events that `zen-fabric events replay` has created from dead letters, which are events that could
-    /// not be processed.
+    /// Number of events that `zen-fabric events replay` has created from dead letters.
     pub replays: u64,
     pub observed: u64,
     pub filtered: u64,

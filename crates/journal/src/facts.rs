@@ -15,22 +15,15 @@ pub enum SecretState {
     #[default]
     Usable,
     /// The Secret does not exist.
-    Missing {
-        /// Name of the missing Secret, from which the gateway would take the keys that verify requests.
-        name: String,
-    },
+    Missing { name: String },
     /// The Secret can be read, but holds nothing that the Ingestor's signature scheme can use.
     Unfit {
-        /// The Secret's name.
         name: String,
         /// Fault of the Secret: no such key, a value that is too short or in another format.
         why: String,
     },
     /// The gateway may not read the Secret.
-    Forbidden {
-        /// The Secret's name.
-        name: String,
-    },
+    Forbidden { name: String },
     /// Keys in a `ConfigMap` or at a URL can't be used.
     NoKeys {
         /// Text that names the `ConfigMap` or URL with the senders' keys, and says why the keys can't be used.
@@ -81,7 +74,6 @@ impl SecretState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unused {
     pub secret: String,
-    /// Number of the Secret's values that the gateway doesn't use as keys, for example because they are too short.
     pub values: usize,
 }
 
@@ -114,8 +106,7 @@ pub struct RefusedRequests {
     pub detail: String,
 }
 
-/// State of one Ingestor at a gateway, such as whether the endpoint accepts requests. A core writes it into the
-/// Ingestor's status.
+/// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its decision spec is in use, or
@@ -126,8 +117,7 @@ pub struct Facts {
     pub serving: bool,
     /// State of the keys of all `auth` entries. If some can't, the endpoint accepts requests by the other entries.
     pub secret: SecretState,
-    /// Values of Secrets that are not used as keys, for example because they are too short. There is one item for
-    /// each entry of `auth` whose Secret has such values.
+    /// Values of Secrets that are not used as keys: one item for each entry of `auth` whose Secret has any.
     pub unused: Vec<Unused>,
     /// Messages that say which values of a Secret are used as keys. There is one for each Secret with several
     /// values, if the `auth` entry doesn't name its keys in `key`.
@@ -147,8 +137,7 @@ pub struct Facts {
     pub writes_held: Option<String>,
 }
 
-/// Provides the state of each Ingestor at the gateway. The gateway implements it; the engine's status updates and
-/// `events replay` read it.
+/// Provides the state of each Ingestor at the gateway, for the engine's status updates and `events replay`.
 pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     /// Returns the state of one Ingestor. `None`: the gateway doesn't know the Ingestor.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
@@ -163,7 +152,6 @@ pub trait FactSource: Send + Sync + fmt::Debug + 'static {
         (Cursor::default(), Since::All)
     }
 
-    /// Returns a counter that rises whenever the state of an Ingestor at the gateway changes, so that a reader can
-    /// wait for it.
+    /// Returns a counter that rises whenever the state of an Ingestor changes, so that a reader can wait for it.
     fn changes(&self) -> tokio::sync::watch::Receiver<u64>;
 }

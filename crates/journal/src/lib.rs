@@ -50,8 +50,8 @@ pub use source::{Claim, Local, News, NewsCursor, Subscription};
 pub use whole::{Journal, Source};
 
 use base::{
-    Bucket, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, Position, Record,
-    RecordId, SpecDigest,
+    Bucket, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, Record, RecordId,
+    SpecDigest,
 };
 
 /// Name of [`EarlierDelivery`] in earlier releases.
@@ -68,7 +68,7 @@ pub use NewsCursor as Heard;
 #[error("bucket {} is held by {} at epoch {}", bucket.0, holder.0, epoch.0)]
 pub struct Fenced {
     pub bucket: Bucket,
-    /// Epoch that the journal has stored for the bucket. It rises whenever the bucket gets another owner.
+    /// Epoch that the journal has stored for the bucket.
     pub epoch: Epoch,
     /// The core that the journal has stored as the bucket's owner.
     pub holder: Holder,
@@ -109,8 +109,7 @@ pub struct Fetched {
     pub end: bool,
 }
 
-/// The decision spec that is in force for an Ingestor: the settings on which the outcome of its events depends, as
-/// JSON.
+/// The decision spec that is in force for an Ingestor, as JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpecText {
     pub digest: SpecDigest,
@@ -123,8 +122,7 @@ pub struct Stats {
     pub disk_bytes: u64,
     /// Maximum size of the journal on disk, in bytes.
     pub limit_bytes: u64,
-    /// Bytes that the journal must keep: unfinished events, settings of Ingestors (decision specs), idempotency
-    /// keys, dead letters and event counts.
+    /// Bytes that must be kept: unfinished events, decision specs, idempotency keys, dead letters and event counts.
     pub live_bytes: u64,
     /// Bytes of further events that fit into the journal before it is full.
     pub room_bytes: u64,
@@ -152,14 +150,11 @@ pub struct Stats {
     pub appended: u64,
     /// Number of buckets that have a core at present, which processes the events that this journal has for them.
     pub served: u64,
-    /// Number of claims of a bucket by a core that the journal has stored since it was opened. A repeated claim
-    /// under the same epoch doesn't count.
+    /// Number of claims of a bucket that were stored since start. A repeated one under the same epoch doesn't count.
     pub claims: u64,
-    /// Number of times since the journal was opened that a core could not take over a bucket, because another core
-    /// owns it.
+    /// Number of claims since start that were refused, because another core owns the bucket.
     pub claims_refused: u64,
-    /// Number of times since the journal was opened that a core could not store outcomes of events, because it had
-    /// lost their bucket: the bucket had been claimed again, usually by another core.
+    /// Number of commits of outcomes since start that were refused, because their bucket had been claimed again.
     pub commits_refused: u64,
     /// Reason why the journal accepts no events now; `None` while it does.
     pub unavailable: Option<String>,

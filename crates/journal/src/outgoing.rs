@@ -1,5 +1,4 @@
-//! Defines the calls by which a core lets a gateway send Observations to a Destination, and tells it how many are
-//! stored.
+//! Defines the calls by which a core sends Observations to a Destination through a gateway, and reports their number.
 
 use std::{fmt, time::Duration};
 
@@ -18,8 +17,7 @@ pub struct StoredObservations {
     pub limit: u64,
 }
 
-/// Request of a core to a gateway to send Observations to a Destination. The gateway reads the Destination's
-/// address by itself.
+/// Request of a core to send Observations to a Destination. The gateway reads the Destination's address by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sending {
     /// UID of the Destination. A Destination belongs to a bucket, as an Ingestor does.
@@ -28,15 +26,12 @@ pub struct Sending {
     pub name: Box<str>,
     /// The Destination's generation that the core knows. The gateway uses no older one.
     pub generation: i64,
-    /// The core that owns the Destination's bucket. `epoch` is the number of this ownership, which rises with each
-    /// new owner.
+    /// The core that owns the Destination's bucket under `epoch`.
     pub holder: Holder,
     pub epoch: Epoch,
-    /// Observations to send, as JSON. If the list is empty, nothing is sent, and the gateway only answers whether
-    /// it could send Observations to the Destination.
+    /// Observations to send, as JSON. If there are none, the gateway only answers whether it could send.
     pub observations: Vec<Bytes>,
-    /// Number of further Observations by severity, the most severe first. The message to the receiver says how many
-    /// there are, but doesn't show them.
+    /// Number of further Observations by severity, the most severe first. The message only says how many there are.
     pub others: [u64; 5],
 }
 
@@ -67,10 +62,8 @@ pub enum NotSent {
     Fenced(#[from] Fenced),
     #[error("the gateway can't be reached: {0}")]
     Unreachable(String),
-    /// The gateway runs an older release that can't send Observations.
     #[error("the gateways are of a release that knows no Destinations: update them")]
     Unsupported,
-    /// The gateway is stopping.
     #[error("the gateway stops")]
     Closing,
 }

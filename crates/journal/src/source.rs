@@ -8,7 +8,7 @@
 //! A core has one subscription per log. It gains and loses buckets one by one, each under an epoch
 //! of its own; when another core takes a bucket, all other buckets go on.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, future::ready, sync::Arc};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
@@ -23,8 +23,7 @@ use super::{
     outgoing::{Answer, NotSent, Sender, Sending, StoredObservations},
     port::{IngestorStates, Intake, Queues},
 };
-use base::SpecDigest;
-use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position};
+use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
 
 /// Name of [`NewsCursor`] in earlier releases.
 #[doc(hidden)]
@@ -34,30 +33,25 @@ pub use NewsCursor as Heard;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     pub bucket: Bucket,
-    /// Epoch under which the core claims the bucket. `None`: the journal chooses a new one, which is the same for
-    /// all claims of one call of `Subscription::claim`.
+    /// `None`: the journal chooses a new epoch, the same for all claims of one call of [`Subscription::claim`].
     pub epoch: Option<Epoch>,
 }
 
-/// Marks which changes a reader has already seen: those of Ingestors' event counts, and those of their states at
-/// the gateway ([`Facts`]). The default has seen none.
+/// Marks which changes of Ingestors' event counts and [`Facts`] a reader has seen. The default has seen none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewsCursor {
     pub tallies: Cursor,
     pub facts: Cursor,
 }
 
-/// Ingestors whose event counts or states at the gateway ([`Facts`]) changed since a core last asked. If a field is
-/// [`Since::All`], those of any Ingestor may have changed, and the core has to read them all.
+/// Ingestors whose event counts or states at the gateway ([`Facts`]) changed since a core last asked.
 #[derive(Debug)]
 pub struct News {
     /// Mark for the reader's next call, which then returns only later changes.
     pub heard: NewsCursor,
-    /// Ingestors with new event counts, such as the number of accepted events. `None`: the journal has nothing of
-    /// the Ingestor any more.
+    /// Ingestors with new event counts. `None`: the journal has nothing of the Ingestor any more.
     pub tallies: Since<(IngestorUid, Option<Tally>)>,
-    /// Ingestors with a new state at the gateway ([`Facts`]). `None`: the gateway doesn't know the Ingestor any
-    /// more.
+    /// Ingestors with a new state. `None`: the gateway doesn't know the Ingestor any more.
     pub facts: Since<(IngestorUid, Option<Facts>)>,
 }
 
@@ -171,10 +165,8 @@ impl Local {
     /// Sets the name of the Pod whose gateway has this journal. Cores know the gateway by this name.
     #[must_use]
     pub fn of_gateway(self, pod: Arc<str>) -> Self {
-        Self {
-            gateway: Some(pod),
-            ..self
-        }
+        let gateway = Some(pod);
+        Self { gateway, ..self }
     }
 }
 
@@ -187,13 +179,11 @@ impl Queues for Local {
         &self,
         holder: Holder,
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
-        let opened = self.journal.subscribe(holder);
-        async move { opened }.boxed()
+        ready(self.journal.subscribe(holder)).boxed()
     }
 
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
-        let epoch = self.journal.highest_epoch();
-        async move { Ok(epoch) }.boxed()
+        ready(Ok(self.journal.highest_epoch())).boxed()
     }
 
     fn is_local(&self) -> bool {
@@ -237,8 +227,7 @@ impl IngestorStates for Local {
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
-        let spec = self.journal.spec_in_force(ingestor);
-        async move { spec }.boxed()
+        ready(self.journal.spec_in_force(ingestor)).boxed()
     }
 }
 

@@ -1,19 +1,17 @@
-//! Subscribes to a journal as a core that claims the buckets (shards) that it wants, for tests without a fleet of
-//! cores.
+//! Subscribes to a journal as a core does, for tests without a fleet of cores.
 
 use std::sync::Arc;
 
 use crate::{Claim, Journal, Subscription, SubscriptionError};
 use base::{BUCKETS, Bucket, Holder};
 
-/// Returns claims for all buckets, by which one core takes over the events of all Ingestors. The journal chooses
-/// the epoch, which is the number of the new ownership.
+/// Returns claims for all buckets. The journal chooses the epoch.
 #[must_use]
 pub fn everything() -> Vec<Claim> {
     claims((0..BUCKETS).map(Bucket))
 }
 
-/// Returns claims for these buckets. The journal chooses the epoch, which is the number of the new ownership.
+/// Returns claims for these buckets. The journal chooses the epoch.
 pub fn claims(buckets: impl IntoIterator<Item = Bucket>) -> Vec<Claim> {
     let claim = |bucket| Claim {
         bucket,

@@ -1,5 +1,4 @@
-//! Adds up the event counts and the facts of an Ingestor over all journals and their gateways, for the Ingestor's
-//! status. Does no I/O.
+//! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
 use crate::{
     Tally,
@@ -71,8 +70,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
     })
 }
 
-/// Adds `one`, the requests that one gateway refused for one reason, to `sum`, the totals of all gateways by
-/// reason. The details of the latest refused request are kept.
+/// Adds the requests that one gateway refused to the totals by reason. The details of the latest request are kept.
 fn add_refused_requests(totals: &mut Vec<RefusedRequests>, requests: RefusedRequests) {
     let Some(total) = totals
         .iter_mut()

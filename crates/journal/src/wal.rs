@@ -41,24 +41,23 @@ mod wait;
 use std::{
     fmt,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     thread::{self, JoinHandle},
 };
 
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    disk::{Disk, OpenDirError, RealDisk},
-    engine::{Engine, Next},
+    disk::{OpenDirError, RealDisk},
+    engine::{Engine, lock},
     entry::headers_of,
     format::Kind,
+    index::keys::KeySlot,
     read::{Entry, read_off_thread},
+    recover::SPEC_IN_FORCE,
     stage::{Admission, Effect, Prepared},
 };
-use super::{
-    AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, Position, RecordId,
-    SpecDigest,
-};
+use super::{AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
 
 #[cfg(feature = "testing")]
@@ -111,12 +110,8 @@ impl Wal {
         options.validate()?;
         let disk = Arc::new(RealDisk::open(dir)?);
         let new_identity = (LogId(rand::random()), rand::random());
-        Self::start(Engine::new(
-            Arc::<RealDisk>::clone(&disk) as Arc<dyn Disk>,
-            options.clone(),
-            Arc::clone(&clock),
-            recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?,
-        ))
+        let recovered = recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?;
+        Self::start(Engine::new(disk, options, clock, recovered))
     }
 
     /// Opens the journal on any disk, also a simulated one, with a thread that writes and syncs.
@@ -125,7 +120,7 @@ impl Wal {
     /// The journal can't be opened, for the reasons that [`Wal::open`] names.
     #[cfg(feature = "testing")]
     pub fn open_on(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
@@ -140,7 +135,7 @@ impl Wal {
     /// The journal can't be opened, for the reasons that [`Wal::open`] names.
     #[cfg(feature = "testing")]
     pub fn open_manual(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
@@ -155,7 +150,7 @@ impl Wal {
 
     #[cfg(feature = "testing")]
     fn engine_on(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
@@ -174,7 +169,7 @@ impl Wal {
     /// to do.
     #[cfg(feature = "testing")]
     pub fn step(&self) -> bool {
-        self.engine.cycle() == Next::Again
+        self.engine.cycle() == engine::Next::Again
     }
 
     fn start(engine: Engine) -> Result<Arc<Self>, OpenError> {
@@ -204,25 +199,11 @@ impl Wal {
     /// Subscriptions that still exist find the journal closed.
     fn stop(&self) {
         let mut state = self.engine.state();
-        state.is_closing = true;
-        for subscriber in state.subscribers.by_id.values() {
-            subscriber.notify.notify_waiters();
-        }
-        // Dropping the senders tells those who wait for an end that none will come.
-        state.waiters.clear();
+        state.close();
         self.engine.wake_committer(&mut state);
         drop(state);
-        let committer = self
-            .committer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
-        if let Some(committer) = committer {
-            // The committer has logged its panic itself, if it had one.
-            drop(committer.join());
-        } else {
-            while !self.engine.state().staged.is_empty() && self.engine.cycle() == Next::Again {}
-        }
+        let committer = lock(&self.committer).take();
+        committer::finish(&self.engine, committer);
         self.engine.disk.release();
     }
 
@@ -250,25 +231,16 @@ impl Wal {
                     commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
-                Admission::RetryAfter(commit) => {
-                    // Whether that commit failed or not, the next try sees what became of the key.
-                    drop(commit.wait().await);
-                }
+                // Whether that commit failed or not, the next try sees what became of the key.
+                Admission::RetryAfter(commit) => drop(commit.wait().await),
                 Admission::KnownKey {
                     slot,
-                    is_same_payload: same,
-                } => {
-                    if let Some(earlier) = self
-                        .read_earlier_delivery(slot.position, slot.location())
-                        .await?
-                    {
-                        return if same {
-                            Ok(Appended::Replayed(earlier))
-                        } else {
-                            Err(AppendError::Conflict(earlier))
-                        };
-                    }
-                }
+                    is_same_payload,
+                } => match self.read_earlier_delivery(&slot).await? {
+                    Some(earlier) if is_same_payload => return Ok(Appended::Replayed(earlier)),
+                    Some(earlier) => return Err(AppendError::Conflict(earlier)),
+                    None => {}
+                },
             }
             admission = self.engine.admit(&prepared)?;
         }
@@ -278,34 +250,23 @@ impl Wal {
     /// `None`: the key's entry on disk was moved or lost since it was looked up.
     async fn read_earlier_delivery(
         &self,
-        position: u64,
-        location: format::EntryLocation,
+        key: &KeySlot,
     ) -> Result<Option<EarlierDelivery>, AppendError> {
-        let source = self.engine.state().entry_source(location);
-        let entry = read_off_thread(vec![source], self.engine.seed).await.pop();
-        let record = RecordId {
-            log: self.engine.log,
-            position: Position(position),
+        let source = self.engine.state().entry_source(key.location);
+        let entry = match read_off_thread(vec![source], self.engine.seed).await.pop() {
+            Some(Entry::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
+            None => return Err(AppendError::Disk("reading a key's entry failed".to_owned())),
+            Some(entry) => entry,
         };
-        match entry {
-            Some(Entry::Failed(error)) => Err(AppendError::Disk(error.to_string())),
-            Some(entry) => {
-                let earlier = Engine::earlier_delivery(record, &entry);
-                if earlier.is_none() {
-                    let mut state = self.engine.state();
-                    let still = state
-                        .index
-                        .keys
-                        .by_position(position)
-                        .is_some_and(|key| key.location() == location);
-                    if still {
-                        state.index.forget_key(position);
-                    }
-                }
-                Ok(earlier)
+        let earlier = entry.earlier_delivery(self.engine.record_id(key.position));
+        if earlier.is_none() {
+            let index = &mut self.engine.state().index;
+            let current = index.keys.by_position(key.position);
+            if current.is_some_and(|current| current.location == key.location) {
+                index.forget_key(key.position);
             }
-            None => Err(AppendError::Disk("reading a key's entry failed".to_owned())),
         }
+        Ok(earlier)
     }
 
     async fn store_spec(
@@ -315,19 +276,15 @@ impl Wal {
     ) -> Result<SpecDigest, AppendError> {
         let digest = SpecDigest::of(&text);
         let size = text.len() + ingestor.0.len();
-        if size > self.engine.options.record_bytes {
-            return Err(AppendError::TooLarge {
-                size,
-                limit: self.engine.options.record_bytes,
-            });
+        let limit = self.engine.options.record_bytes;
+        if size > limit {
+            return Err(AppendError::TooLarge { size, limit });
         }
         let commit = {
             let mut state = self.engine.state();
             state.check_accepting()?;
-            if state
-                .spec_in_force(&ingestor)
-                .is_some_and(|spec| spec.digest == digest)
-            {
+            let in_force = state.spec_in_force(&ingestor);
+            if in_force.is_some_and(|spec| spec.digest == digest) {
                 return Ok(digest);
             }
             let number = state.index.number_or_insert(&ingestor);
@@ -338,13 +295,8 @@ impl Wal {
                 digest,
                 text,
             };
-            self.engine.stage(
-                &mut state,
-                Kind::Spec,
-                recover::SPEC_IN_FORCE,
-                &payload,
-                effect,
-            )
+            self.engine
+                .stage(&mut state, Kind::Spec, SPEC_IN_FORCE, &payload, effect)
         };
         commit.wait().await?;
         Ok(digest)
@@ -357,11 +309,8 @@ impl Wal {
             let Some(number) = state.index.number_of(&ingestor) else {
                 return Ok(());
             };
-            if state
-                .index
-                .ingestor(number)
-                .is_none_or(|ingestor| ingestor.is_deleted)
-            {
+            let known = state.index.ingestor(number);
+            if known.is_none_or(|ingestor| ingestor.is_deleted) {
                 return Ok(());
             }
             let effect = Effect::Forget { ingestor: number };

@@ -33,14 +33,10 @@ impl State {
 
     /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it.
     fn mark_queue_dirty(&mut self, number: u32) {
-        let Some(bucket) = self
-            .index
-            .ingestor(number)
-            .map(|ingestor| ingestor.bucket.0)
-        else {
+        let Some(ingestor) = self.index.ingestor(number) else {
             return;
         };
-        let Some(ids) = self.subscribers.by_bucket.get(&bucket) else {
+        let Some(ids) = self.subscribers.by_bucket.get(&ingestor.bucket.0) else {
             return;
         };
         for id in ids {
@@ -87,8 +83,8 @@ impl State {
                     ends,
                     reply,
                 } => {
-                    let result = self.may_commit(ingestor, epoch);
-                    self.release_ends(ends.iter());
+                    let result = self.check_commit(ingestor, epoch);
+                    self.release_ends(&ends);
                     if result.is_ok() {
                         for ended in ends {
                             self.apply_end(ingestor, ended);
@@ -100,14 +96,25 @@ impl State {
                     ingestor,
                     epoch,
                     ended,
-                    replays,
-                    at,
+                    replay_of,
+                    failed_at,
                     reply,
                 } => {
-                    let result = self.may_commit(ingestor, epoch);
-                    self.release_ends([ended.as_ref()].into_iter());
+                    let result = self.check_commit(ingestor, epoch);
+                    self.release_ends([ended.as_ref()]);
                     if result.is_ok() {
-                        self.apply_letter(ingestor, *ended, replays, (at, location));
+                        let items = ended.letters.iter().map(|letter| (letter.index, false));
+                        let letters = Letters {
+                            location,
+                            failed_at,
+                            ingestor,
+                            items: items.collect(),
+                            replay_of,
+                        };
+                        let position = ended.position.0;
+                        if self.apply_end(ingestor, *ended) {
+                            self.index.add_letters(position, letters);
+                        }
                     }
                     send_reply(reply, result);
                 }
@@ -117,9 +124,7 @@ impl State {
                     epoch,
                     buckets,
                     reply,
-                } => {
-                    self.apply_claim(subscriber, &holder, epoch, &buckets, reply);
-                }
+                } => self.apply_claim(subscriber, &holder, epoch, &buckets, reply),
                 Effect::Forget { ingestor } => self.index.forget(ingestor, now),
                 Effect::Moved { from, kind } => self.apply_move(kind, from, location),
                 Effect::Event(_) => {}
@@ -131,7 +136,8 @@ impl State {
         }
     }
 
-    fn may_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
+    /// Checks that the Ingestor's bucket is still held under `epoch`, and counts a refusal.
+    fn check_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
         let result = self.index.check_commit(ingestor, epoch);
         if result.is_err() {
             self.claim_stats.commits_refused += 1;
@@ -139,6 +145,7 @@ impl State {
         Ok(result?)
     }
 
+    /// Stores an event's outcome and passes it to those who wait for it. Returns false if the event had one already.
     fn apply_end(&mut self, ingestor: u32, ended: Ended) -> bool {
         let plain = PlainEnd {
             position: ended.position.0,
@@ -155,39 +162,11 @@ impl State {
         is_first_end
     }
 
-    fn apply_letter(
-        &mut self,
-        ingestor: u32,
-        ended: Ended,
-        replays: Option<u64>,
-        (at, location): (Millis, EntryLocation),
-    ) {
-        let position = ended.position.0;
-        let items = ended
-            .letters
-            .iter()
-            .map(|letter| (letter.index, false))
-            .collect();
-        if self.apply_end(ingestor, ended) {
-            self.index.add_letters(
-                position,
-                Letters {
-                    location,
-                    failed_at: at,
-                    ingestor,
-                    items,
-                    replay_of: replays,
-                },
-            );
-        }
-    }
-
     pub(super) fn apply_carried(&mut self, mut carried: Staged) {
         for (to, op) in carried.control.take_ops() {
-            let Effect::Moved { from, kind } = op.effect else {
-                continue;
-            };
-            self.apply_move(kind, from, to);
+            if let Effect::Moved { from, kind } = op.effect {
+                self.apply_move(kind, from, to);
+            }
         }
     }
 

@@ -45,12 +45,8 @@ async fn stage_events(
     let mut counts = BatchCounts::default();
     for sourced in events {
         let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
-        let prepared = match Prepared::new(
-            &event,
-            headers_of(&event),
-            true,
-            engine.options.record_bytes,
-        ) {
+        let limit = engine.options.record_bytes;
+        let prepared = match Prepared::new(&event, headers_of(&event), true, limit) {
             Err(AppendError::TooLarge { .. }) => {
                 counts.too_large += 1;
                 continue;
@@ -61,10 +57,8 @@ async fn stage_events(
             match engine.admit(&prepared)? {
                 Admission::Staged(commit, _) => {
                     counts.accepted += 1;
-                    if commits
-                        .last()
-                        .is_none_or(|last| !Arc::ptr_eq(last, &commit))
-                    {
+                    let last = commits.last();
+                    if last.is_none_or(|last| !Arc::ptr_eq(last, &commit)) {
                         commits.push(commit);
                     }
                     break;
@@ -88,8 +82,7 @@ fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
     Ok(index.check_claim(&batch.holder, batch.epoch, bucket)?)
 }
 
-/// Returns the decision spec by which the Ingestor's new events are processed. Fails if the batch, which has events
-/// from inside the cluster, doesn't come from the core that owns the Ingestor's bucket.
+/// Returns the decision spec for the Ingestor's new events. Fails unless the batch comes from the bucket's owner.
 fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
     check_owner(engine, batch)?;
     let state = engine.state();

@@ -9,13 +9,12 @@ use super::format::{EntryLocation, SegmentId};
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
     pub(super) segment: SegmentId,
-    /// Offset of the first byte of this batch of events in the segment, which is a file of the journal.
+    /// Offset of this batch of events in the segment.
     pub(super) offset: u32,
     pub(super) bytes: Bytes,
 }
 
-/// Keeps the events that were written last in memory, in batches of up to `limit` bytes in all; the oldest are
-/// dropped first.
+/// The batches of events that were written last. The oldest are dropped first.
 #[derive(Debug)]
 pub(super) struct Cache {
     chunks: VecDeque<Chunk>,
@@ -71,8 +70,7 @@ impl Cache {
         self.used_bytes = self.chunks.iter().map(|chunk| chunk.bytes.len()).sum();
     }
 
-    /// Drops all events from the cache. Called when all events of the journal are processed, because no core will
-    /// fetch them again.
+    /// Drops all events, when all are processed and no core will fetch them again.
     pub(super) fn clear(&mut self) {
         self.chunks.clear();
         self.used_bytes = 0;

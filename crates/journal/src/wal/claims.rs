@@ -1,5 +1,4 @@
-//! Keeps the subscriptions of cores with the buckets (shards) that each core has claimed, and moves buckets from
-//! one core to another.
+//! Keeps the subscriptions of cores with the buckets that each has claimed, and moves buckets between them.
 //!
 //! The epochs that the log has stored (`index::epochs`) decide. This is the memory beside them: who
 //! is served now. A subscriber holds a bucket only under the stored epoch.
@@ -96,9 +95,8 @@ impl Subscribers {
         }
     }
 
-    /// Takes a bucket away from the cores that claimed it under a lower epoch, because the core `holder` has
-    /// claimed it under `epoch`. Each core is connected to the journal by a subscription, and `except` is that of
-    /// `holder`.
+    /// Takes a bucket away from the subscriptions that claimed it under a lower epoch than the core `holder`, whose own
+    /// subscription is `except`.
     fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
         for id in ids.into_iter().filter(|id| *id != except) {
@@ -145,7 +143,7 @@ impl State {
         holder: &Holder,
         epoch: Epoch,
         buckets: &[u16],
-        reply: Option<ClaimReply>,
+        reply: ClaimReply,
     ) {
         let refused = self.index.claim(holder, epoch, buckets);
         let is_granted = |bucket: &u16| refused.iter().all(|fenced| fenced.bucket.0 != *bucket);
@@ -156,8 +154,7 @@ impl State {
         send_reply(reply, Ok(refused));
     }
 
-    /// Gives the core `holder` the buckets that it has claimed under `epoch`. Cores that claimed them under a lower
-    /// epoch lose them.
+    /// Gives the core `holder` the buckets that it has claimed under `epoch`. Those who had a lower epoch lose them.
     fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
         let mut gained = BTreeSet::new();
         for bucket in buckets {
@@ -183,8 +180,8 @@ impl State {
     }
 }
 
-/// State of a call that claims buckets: the claims that were refused at once, and channels for the results of those
-/// that are being written.
+/// Claims of one call: those that were refused at once, and channels for the results of those being written.
+#[derive(Default)]
 struct Claiming {
     refused: Vec<Fenced>,
     staged: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
@@ -199,10 +196,8 @@ pub(super) async fn claim(
 ) -> Result<Vec<Fenced>, SubscriptionError> {
     let mut claiming = stage_claims(engine, id, &claims)?;
     for answer in claiming.staged {
-        let refused = answer
-            .await
-            .map_err(|_lost| SubscriptionError::Disk("the claim was lost".to_owned()))??;
-        claiming.refused.extend(refused);
+        let lost = |_dropped| SubscriptionError::Disk("the claim was lost".to_owned());
+        claiming.refused.extend(answer.await.map_err(lost)??);
     }
     Ok(claiming.refused)
 }
@@ -215,19 +210,15 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
         Some(subscriber) if !state.is_closing => subscriber.holder.clone(),
         _ => return Err(SubscriptionError::Closing),
     };
-    let mut claiming = Claiming {
-        refused: Vec::new(),
-        staged: Vec::new(),
-    };
+    let mut claiming = Claiming::default();
     for (epoch, buckets) in group_by_epoch(&mut state, claims) {
         let mut unstored = Vec::new();
         let mut stored = Vec::new();
         for bucket in buckets {
+            let stored_epoch = state.index.epoch(bucket).map(|(epoch, _)| *epoch);
             match state.index.check_claim(&holder, epoch, bucket) {
                 Err(fenced) => claiming.refused.push(fenced),
-                Ok(()) if state.index.epoch(bucket).is_some_and(|(e, _)| *e == epoch) => {
-                    stored.push(bucket);
-                }
+                Ok(()) if stored_epoch == Some(epoch) => stored.push(bucket),
                 Ok(()) => unstored.push(bucket),
             }
         }
@@ -242,7 +233,7 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
                 holder: holder.clone(),
                 epoch,
                 buckets: unstored,
-                reply: Some(reply),
+                reply,
             };
             engine.stage(&mut state, Kind::Epochs, 0, &payload, effect);
             claiming.staged.push(answer);
@@ -252,8 +243,7 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
     Ok(claiming)
 }
 
-/// Groups the claimed buckets by epoch. A bucket that is claimed several times counts once, under its highest
-/// epoch.
+/// Groups the claimed buckets by epoch. A bucket that is claimed several times counts under its highest one.
 fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
     let without_epoch = claims.iter().filter(|claim| claim.epoch.is_none());
     let mut without_epoch = without_epoch.map(|claim| claim.bucket.0).peekable();

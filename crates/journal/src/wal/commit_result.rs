@@ -13,8 +13,7 @@ pub(super) enum CommitFailure {
     Disk(Arc<str>),
 }
 
-/// Pending result of a group commit to the journal. All callers whose entries are in the commit share it: one
-/// allocation for hundreds of them.
+/// Pending result of a group commit. All callers with entries in it share it: one allocation for hundreds of them.
 #[derive(Debug, Default)]
 pub(super) struct CommitResult {
     result: OnceLock<Result<(), CommitFailure>>,
@@ -37,10 +36,8 @@ impl CommitResult {
             return result.clone();
         }
         notified.await;
-        self.result
-            .get()
-            .cloned()
-            .unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))
+        let result = self.result.get().cloned();
+        result.unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))
     }
 }
 

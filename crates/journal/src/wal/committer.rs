@@ -1,5 +1,4 @@
-//! Runs the thread that writes the journal. It does one group commit after the other, and sleeps when nothing waits
-//! to be written.
+//! Runs the thread that writes the journal: one group commit after the other, and sleep when nothing waits.
 //!
 //! Only this thread answers appends and commits, so if it panics, everyone who waits must be told.
 
@@ -7,7 +6,7 @@ use std::{
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, MutexGuard, PoisonError},
-    thread,
+    thread::{self, JoinHandle},
     time::Duration,
 };
 
@@ -33,8 +32,7 @@ const PAUSE: Duration = Duration::from_micros(400);
 /// longer than a commit of several hundred events takes to be written.
 const PAUSES: u32 = 5;
 
-/// Runs the thread that writes the journal, until the journal closes. A panic closes the journal too and cancels
-/// `broken`.
+/// Writes the journal until it closes. A panic closes the journal too and cancels `broken`.
 pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
     if catch_unwind(AssertUnwindSafe(|| commit_until_closed(engine))).is_err() {
         engine.close_after_panic();
@@ -42,9 +40,8 @@ pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
     }
 }
 
-/// Results of the current group commit for the callers that wait for it: one for callers with events, and one for
-/// callers with other entries, such as outcomes of events. If the thread that writes the journal panics, both say
-/// that the commit failed, although the entries may be on disk.
+/// Guard that fails both results of the current group commit, for events and for other entries, if the thread that
+/// writes the journal panics. The entries may be on disk all the same.
 pub(super) struct FailOnPanic([Arc<CommitResult>; 2]);
 
 impl FailOnPanic {
@@ -60,6 +57,15 @@ impl Drop for FailOnPanic {
                 commit.complete(Err(panic_failure()));
             }
         }
+    }
+}
+
+/// Waits until a closing journal has written what is staged. Without a `committer` thread, writes it itself.
+pub(super) fn finish(engine: &Engine, committer: Option<JoinHandle<()>>) {
+    match committer {
+        // The committer has logged its panic itself, if it had one.
+        Some(committer) => drop(committer.join()),
+        None => while !engine.state().staged.is_empty() && engine.cycle() == Next::Again {},
     }
 }
 
@@ -81,11 +87,9 @@ fn commit_until_closed(engine: &Engine) {
         if next == Next::Idle {
             state.committer_idle = true;
             // A timeout or a spurious wake-up does no harm: the loop only looks again.
-            let mut woken = engine
-                .work_added
-                .wait_timeout(state, idle_wait)
-                .unwrap_or_else(PoisonError::into_inner);
-            woken.0.committer_idle = false;
+            let woken = engine.work_added.wait_timeout(state, idle_wait);
+            let (mut state, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            state.committer_idle = false;
         }
     }
 }
@@ -122,14 +126,9 @@ impl Engine {
         error!("the journal's committer panicked: the journal is closed");
         let failure = panic_failure();
         let mut state = self.state();
-        state.is_closing = true;
         state.refusal = Some(failure.clone());
         let mut staged = mem::take(&mut state.staged);
         state.fail_commit(&mut staged, &failure);
-        for subscriber in state.subscribers.by_id.values() {
-            subscriber.notify.notify_waiters();
-        }
-        // Dropping the senders tells those who wait for an end that none will come.
-        state.waiters.clear();
+        state.close();
     }
 }

@@ -32,7 +32,7 @@ use super::{
     trim::Trim,
 };
 use crate::Ended;
-use base::{LogId, Millis, time::Clock};
+use base::{LogId, Millis, Position, RecordId, time::Clock};
 
 #[cfg(feature = "testing")]
 use super::options::Mutant;
@@ -65,8 +65,7 @@ pub(super) struct Io {
     pub(super) previous_end: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
     pub(super) trim: Option<Trim>,
-    /// Time at which the journal failed to free disk space, because it could not read or remove a segment. `None`:
-    /// it hasn't failed, or may try again.
+    /// Time at which a segment could not be read or removed to free disk space. `None`: trimming may go on.
     pub(super) trim_failed_at: Option<Millis>,
     /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
     pub(super) removal_unsynced: bool,
@@ -134,20 +133,18 @@ impl Engine {
                 churn_bytes: 0,
                 last_live_bytes: recovered.index.live_bytes,
             }),
-            state: Mutex::new(State::new(
-                recovered.index,
-                recovered.next_position,
-                recovered.files,
-                recovered.torn_bytes,
-                Cache::new(options.cache_bytes),
-            )),
+            state: Mutex::new(State::new(recovered, Cache::new(options.cache_bytes))),
             work_added: Condvar::new(),
             options,
         };
-        // Without room for a segment the log opens all the same, because it can still
-        // serve its records.
+        // Without room for a segment the log opens all the same, because it can still serve its records.
         engine.probe_disk(&mut lock(&engine.io), now);
         engine
+    }
+
+    pub(super) fn record_id(&self, position: u64) -> RecordId {
+        let (log, position) = (self.log, Position(position));
+        RecordId { log, position }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -219,12 +216,11 @@ impl Engine {
 
     fn commit(&self, io: &mut Io, staged: &mut Staged, mut carried: Staged, now: Millis) {
         let needed_bytes = to_u64(carried.len() + staged.len() + 3 * BATCH_HEADER);
-        let would_exceed = |io: &Io, limit: u64| {
-            io.active
-                .as_ref()
-                .is_none_or(|active| active.len + needed_bytes > limit)
+        let has_room = |io: &Io, bytes: u64, limit: u64| {
+            let active = io.active.as_ref();
+            active.is_some_and(|active| active.len + bytes <= limit)
         };
-        if would_exceed(io, self.options.append_limit())
+        if !has_room(io, needed_bytes, self.options.append_limit())
             && let Err(error) = self.rotate(io, now)
         {
             let failure = to_failure(&error);
@@ -233,9 +229,8 @@ impl Engine {
             // room: ends first, then what trimming carries.
             self.state().fail_events(staged, &failure);
             let fits = |io: &Io, bytes: usize| {
-                io.active.as_ref().is_some_and(|active| {
-                    active.len + to_u64(bytes + 2 * BATCH_HEADER) <= self.options.segment_bytes
-                })
+                let bytes = to_u64(bytes + 2 * BATCH_HEADER);
+                has_room(io, bytes, self.options.segment_bytes)
             };
             if !fits(io, carried.len() + staged.len()) {
                 carried = Staged::default();
@@ -254,8 +249,8 @@ impl Engine {
         self.write_and_apply(io, active, staged, carried, now);
     }
 
-    /// Writes up to three batches: old entries that are still needed, then outcomes of events, cores' claims of
-    /// buckets and settings of Ingestors, and then new events. Then syncs once and applies them.
+    /// Writes up to three batches: old entries that are still needed, then entries that are no events, and then new
+    /// events. Then syncs once and applies them.
     fn write_and_apply(
         &self,
         io: &mut Io,
@@ -332,18 +327,17 @@ impl Engine {
     }
 
     fn record_written(&self, io: &mut Io, active: ActiveSegment, len: u64) {
-        let bytes = len.max(self.options.segment_bytes);
-        self.state()
-            .index
-            .segments
-            .entry(active.id)
-            .or_default()
-            .bytes = bytes;
+        self.set_segment_size(active.id, len);
         io.active = Some(ActiveSegment { len, ..active });
     }
 
-    /// Closes a segment after a failure: it ends at its last durable byte, and is
-    /// never written again.
+    /// Records the size of a segment on disk: `written_len`, or what was allocated for it if that is more.
+    fn set_segment_size(&self, id: SegmentId, written_len: u64) {
+        let segments = &mut self.state().index.segments;
+        segments.entry(id).or_default().bytes = written_len.max(self.options.segment_bytes);
+    }
+
+    /// Closes a segment after a failure: it ends at its last durable byte, and is never written again.
     pub(super) fn close_segment(
         &self,
         io: &mut Io,
@@ -360,12 +354,7 @@ impl Engine {
             return;
         }
         // Count the failed write too: it takes room on disk as long as the file exists.
-        self.state()
-            .index
-            .segments
-            .entry(active.id)
-            .or_default()
-            .bytes = written_len.max(self.options.segment_bytes);
+        self.set_segment_size(active.id, written_len);
         io.previous_end = Some(SegmentEnd {
             segment: active.id,
             len: durable_len,
@@ -409,19 +398,16 @@ pub(super) fn to_failure(error: &io::Error) -> CommitFailure {
     }
 }
 
-/// Callers that wait for the outcome of an event, by the event's position in the journal. Each caller has a number,
-/// by which it is removed when it stops waiting.
+/// Callers that wait for the outcome of an event, by its position. Each has a token, by which it is removed.
 pub(super) type Waiters = HashMap<u64, Vec<(u64, oneshot::Sender<Ended>)>>;
 
-/// Ingestors of recent events, by the events' positions in the journal. For an older event, the queues of all
-/// Ingestors are searched.
+/// Ingestors of recent events, by position. For an older event, the queues of all Ingestors are searched.
 #[derive(Debug, Default)]
 pub(super) struct RecentEvents(VecDeque<(u64, u32)>);
 
 impl RecentEvents {
-    /// Maximum number of recent events whose Ingestors are remembered, so that the journal finds an event quickly
-    /// when a sender wants to wait until it is processed. 65,536 entries take 16 bytes each. At 30,000 events a
-    /// second they cover two seconds, and senders begin to wait sooner.
+    /// 65,536 entries take 16 bytes each. At 30,000 events a second they cover two seconds, and a sender that wants to
+    /// know an event's outcome begins to wait sooner.
     const MAX: usize = 1 << 16;
 
     pub(super) fn push(&mut self, position: u64, ingestor: u32) {
@@ -434,7 +420,7 @@ impl RecentEvents {
     pub(super) fn get(&self, position: u64) -> Option<u32> {
         let index = self
             .0
-            .binary_search_by_key(&position, |(position, _)| *position)
+            .binary_search_by_key(&position, |(key, _)| *key)
             .ok()?;
         self.0.get(index).map(|(_, ingestor)| *ingestor)
     }

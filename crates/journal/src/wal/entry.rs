@@ -39,8 +39,7 @@ fn read_letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
 
 // === Ends ===
 
-/// Flag of an event with exactly one item, because it wasn't split. The event and the item then have the same
-/// outcome.
+/// Flag of an event with exactly one item, which has the same outcome as the event.
 const SINGLE: u8 = 0x80;
 
 const ENDS: [End; 4] = [
@@ -63,8 +62,7 @@ pub(super) fn end_from_code(code: u8) -> Option<End> {
     ENDS.get(usize::from(code)).copied()
 }
 
-/// Returns the number of items for each outcome, for an event with only one item: 1 for the outcome `read_end`, and
-/// 0 for the others.
+/// Returns the item counts of an event with only one item: 1 for the outcome `end`, and 0 for the others.
 pub(super) fn single_item(end: End) -> Items {
     let mut items = Items::default();
     match end {
@@ -107,8 +105,7 @@ fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
     Some((end, items))
 }
 
-/// Outcome of one processed event, as it is read from the journal. The event's dead letters, which describe what
-/// could not be processed, are not in it.
+/// Outcome of one processed event without its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PlainEnd {
     pub(super) position: u64,

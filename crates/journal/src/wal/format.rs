@@ -41,11 +41,10 @@ pub(super) fn parse_file_name(name: &str) -> Option<SegmentId> {
 }
 
 /// Where an entry of the journal is on disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryLocation {
     pub(super) segment: SegmentId,
-    /// Offset of the entry's header in the segment, in bytes. 32 bits are enough for it, because a segment has at
-    /// most 1 GiB and one more batch of entries.
+    /// Offset of the entry's header. 32 bits are enough, because a segment has at most 1 GiB and one more batch.
     pub(super) offset: u32,
     /// Length of the entry in bytes, header and payload together.
     pub(super) len: u32,

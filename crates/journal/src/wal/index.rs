@@ -41,8 +41,7 @@ pub(super) type FastMap<K, V> = HashMap<K, V, DefaultHashBuilder>;
 /// request that began before may still bring an event for it: its body may take 10 s.
 const SPEC_GRACE_MS: i64 = 60_000;
 
-/// An Ingestor in the journal, with its queue and event counts. The rest of the journal refers to it by its index
-/// in `Index::ingestors`.
+/// An Ingestor in the journal. The rest of the journal refers to it by its number: its index in `Index::ingestors`.
 #[derive(Debug)]
 pub(super) struct Ingestor {
     pub(super) uid: IngestorUid,
@@ -63,8 +62,7 @@ pub(super) struct Spec {
     pub(super) ingestor: u32,
     /// Number of unfinished events that must be processed by this decision spec.
     record_count: u64,
-    /// Number of Ingestors whose new events are processed by this decision spec. It is 0 once newer settings have
-    /// replaced it.
+    /// Number of Ingestors whose new events are processed by this decision spec.
     in_force_count: u32,
     /// Time at which this decision spec last applied to new events of an Ingestor.
     last_used_at: Millis,
@@ -76,8 +74,7 @@ pub(super) struct Letters {
     pub(super) location: EntryLocation,
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
-    /// For each dead letter, the index of the item of the event that could not be processed, and whether the dead
-    /// letter was replayed.
+    /// For each dead letter, the index of its item in the event, and whether it was replayed.
     pub(super) items: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.
     pub(super) replay_of: Option<u64>,
@@ -101,8 +98,7 @@ pub(super) struct NewRecord {
     pub(super) origin: StoredOrigin,
     pub(super) key: Option<RecordKey>,
     pub(super) location: EntryLocation,
-    /// True if the event was copied from an old journal file, so that the file can be removed. The event counts
-    /// contain such an event already.
+    /// True if the event is a copy from an old segment, which the event counts contain already.
     pub(super) is_carried: bool,
 }
 
@@ -201,15 +197,24 @@ impl Index {
         self.ingestors.get(usize::try_from(number).ok()?)
     }
 
-    /// Returns an Ingestor to be changed, and notes the change for [`Index::tallies_since`]. Every change of an
-    /// Ingestor must go through this function.
+    /// Returns an Ingestor, and notes a change for [`Index::tallies_since`]. Every change must go through here.
     pub(super) fn ingestor_mut(&mut self, number: u32) -> Option<&mut Ingestor> {
         let ingestor = self.ingestors.get_mut(usize::try_from(number).ok()?)?;
         self.changed_tallies.note(&number);
         Some(ingestor)
     }
 
+    /// Returns the unfinished event at `position` in an Ingestor's queue.
+    pub(super) fn queued(&self, number: u32, position: u64) -> Option<Slot> {
+        self.ingestor(number)?.queue.get(position).copied()
+    }
+
     // === Live bytes ===
+
+    /// Returns the size of a segment and the number of its needed entries: zeros if it doesn't exist.
+    pub(super) fn segment(&self, id: SegmentId) -> Segment {
+        self.segments.get(&id).copied().unwrap_or_default()
+    }
 
     fn add_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
@@ -226,10 +231,7 @@ impl Index {
     // === Events ===
 
     pub(super) fn add_record(&mut self, record: &NewRecord) {
-        let known = self
-            .ingestor(record.ingestor)
-            .and_then(|ingestor| ingestor.queue.get(record.position).copied());
-        if let Some(slot) = known {
+        if let Some(slot) = self.queued(record.ingestor, record.position) {
             // Trimming wrote the record again, and its old segment still exists.
             self.relocate_record(record.ingestor, record.position, &slot, record.location);
             return;
@@ -239,12 +241,12 @@ impl Index {
         let Some(ingestor) = self.ingestor_mut(record.ingestor) else {
             return;
         };
-        ingestor.queue.push(Slot::new(
-            record.position,
-            record.accepted_at,
+        ingestor.queue.push(Slot {
+            position: record.position,
+            accepted_at: record.accepted_at,
             location,
             spec,
-        ));
+        });
         let tally = &mut ingestor.tally;
         tally.backlog_bytes += u64::from(location.len);
         if !record.is_carried {
@@ -283,16 +285,12 @@ impl Index {
         slot: &Slot,
         location: EntryLocation,
     ) {
-        self.remove_live(slot.location().segment, slot.location().len);
+        self.remove_live(slot.location.segment, slot.location.len);
         self.add_live(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(number) {
             ingestor.queue.relocate(position, location);
         }
-        if self
-            .keys
-            .by_position(position)
-            .is_some_and(|key| !key.is_ended())
-        {
+        if self.keys.is_unfinished(position) {
             self.keys.relocate(position, location);
         }
     }
@@ -322,13 +320,10 @@ impl Index {
     }
 
     fn end_key(&mut self, position: u64, end: End, items: Items) {
-        if self
-            .keys
-            .by_position(position)
-            .is_some_and(|key| !key.is_ended())
+        if self.keys.is_unfinished(position)
             && let Some(key) = self.keys.set_end(position, end, items)
         {
-            self.add_live(key.location().segment, key.compact_bytes);
+            self.add_live(key.location.segment, key.compact_bytes);
         }
     }
 
@@ -348,11 +343,9 @@ impl Index {
     fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
         let ingestor = self.ingestor_mut(number)?;
         let slot = ingestor.queue.finish(position)?;
-        let location = slot.location();
-        ingestor.tally.backlog_bytes = ingestor
-            .tally
-            .backlog_bytes
-            .saturating_sub(u64::from(location.len));
+        let location = slot.location;
+        let backlog_bytes = &mut ingestor.tally.backlog_bytes;
+        *backlog_bytes = backlog_bytes.saturating_sub(u64::from(location.len));
         self.backlog = self.backlog.saturating_sub(1);
         self.remove_live(location.segment, location.len);
         if let Some(spec) = self.spec_mut(slot.spec) {
@@ -368,7 +361,7 @@ impl Index {
         if let Some(existing) = self.keys.by_position(key.position).copied() {
             // Trimming wrote the key again.
             if existing.is_ended() {
-                self.remove_live(existing.location().segment, existing.compact_bytes);
+                self.remove_live(existing.location.segment, existing.compact_bytes);
                 self.add_live(key.location.segment, existing.compact_bytes);
             } else if let Some((end, items)) = key.end {
                 self.keys.set_end(key.position, end, items);
@@ -394,7 +387,7 @@ impl Index {
 
     fn release_key(&mut self, key: &KeySlot) {
         if key.is_ended() {
-            self.remove_live(key.location().segment, key.compact_bytes);
+            self.remove_live(key.location.segment, key.compact_bytes);
         }
     }
 
@@ -408,47 +401,36 @@ impl Index {
 
     // === Time ===
 
-    /// Drops idempotency keys, dead letters and decision specs that are too old, and tenants whose Ingestors are
-    /// gone.
+    /// Drops idempotency keys, dead letters and decision specs that are too old, and tenants without Ingestors.
     pub(super) fn expire(&mut self, now: Millis) {
         let ingestors = &self.ingestors;
         self.tenants.retain(|number| {
             let index = usize::try_from(number).unwrap_or(usize::MAX);
-            ingestors.get(index).is_some_and(|it| !Self::is_gone(it))
+            !ingestors.get(index).is_none_or(Ingestor::is_gone)
         });
-        for holder in self.keys.ingestors() {
-            while let Some(left) = self.keys.pop_expired(holder, now) {
-                self.release_key(&left);
+        for number in self.keys.ingestors() {
+            while let Some(expired) = self.keys.pop_expired(number, now) {
+                self.release_key(&expired);
             }
         }
         self.evict_excess_letters(now);
+        let is_unused = |spec: &mut Spec| {
+            let idle_ms = now.0.saturating_sub(spec.last_used_at.0);
+            spec.record_count == 0 && spec.in_force_count == 0 && idle_ms > SPEC_GRACE_MS
+        };
         for index in 0..self.specs.len() {
-            let location = self
-                .specs
-                .get(index)
-                .and_then(Option::as_ref)
-                .filter(|spec| {
-                    spec.record_count == 0
-                        && spec.in_force_count == 0
-                        && now.0.saturating_sub(spec.last_used_at.0) > SPEC_GRACE_MS
-                });
-            let Some((digest, location)) = location.map(|spec| (spec.digest, spec.location)) else {
-                continue;
-            };
-            self.remove_live(location.segment, location.len);
-            self.spec_numbers.remove(&digest);
-            if let Some(spec) = self.specs.get_mut(index) {
-                *spec = None;
+            let slot = self.specs.get_mut(index);
+            if let Some(spec) = slot.and_then(|slot| slot.take_if(is_unused)) {
+                self.remove_live(spec.location.segment, spec.location.len);
+                self.spec_numbers.remove(&spec.digest);
                 self.free_specs.extend(u32::try_from(index).ok());
             }
         }
     }
 
     pub(super) fn record_id(&self, position: u64) -> RecordId {
-        RecordId {
-            log: self.log,
-            position: Position(position),
-        }
+        let (log, position) = (self.log, Position(position));
+        RecordId { log, position }
     }
 }
 

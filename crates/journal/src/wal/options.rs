@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::index::to_u64;
+
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
@@ -22,11 +24,9 @@ pub struct Options {
     /// Maximum size of an encoded event. 32 MiB: above the 25 MiB that an endpoint may take, so that headers and
     /// encoding fit.
     pub record_bytes: usize,
-    /// Maximum number of idempotency keys that the journal remembers. A million keys take about 110 bytes of memory
-    /// each.
+    /// Maximum number of idempotency keys that the journal remembers. Each takes about 110 bytes of memory.
     pub keys: usize,
-    /// Maximum number of idempotency keys that the journal remembers for one Ingestor. A quarter of all, so that
-    /// one Ingestor can't push out the keys of all others.
+    /// A quarter of all keys, so that one Ingestor can't push out the keys of all others.
     pub keys_per_ingestor: usize,
     /// Maximum size of all dead letters on disk, in bytes.
     pub letter_bytes: u64,
@@ -54,23 +54,20 @@ pub enum Durability {
 #[cfg(feature = "testing")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// Deliberate mistake: data is never synced.
+    /// Data is never synced.
     NoDataSync,
-    /// Deliberate mistake, which the crash tests must find: the directory is not synced after a new segment was
-    /// created.
+    /// The directory is not synced after a new segment was created.
     NoDirectorySync,
-    /// Deliberate mistake: events are acknowledged before they are synced.
+    /// Events are acknowledged before they are synced.
     AnswerBeforeSync,
-    /// Deliberate mistake, which the crash tests must find: after a failed sync, the journal goes on writing to the
-    /// same segment.
+    /// After a failed sync, the journal goes on writing to the same segment.
     ReuseAfterFailedSync,
-    /// Deliberate mistake: if a new segment can't be begun, its header is left on disk.
+    /// If a new segment can't be begun, its header is left on disk.
     KeepHeaderAfterFailedSync,
-    /// Deliberate mistake: at start, data that a crash may have left unsynced is only synced. After a failed sync,
-    /// that isn't enough: the data must be written again first.
+    /// At start, data that a crash may have left unsynced is only synced. After a failed sync, that isn't enough: the
+    /// data must be written again first.
     TrustCleanPages,
-    /// Deliberate mistake, which the crash tests must find: a segment is removed before the removal of the previous
-    /// one is durable.
+    /// A segment is removed before the removal of the previous one is durable.
     UnorderedRemovals,
 }
 
@@ -109,61 +106,36 @@ impl Options {
     /// # Errors
     /// An option has a value that isn't allowed. The error names the first such option and its rule.
     pub fn validate(&self) -> Result<(), OptionsError> {
-        let size = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
-        let rules = [
-            (
-                "segment_bytes",
-                self.segment_bytes,
-                self.segment_bytes >= 4 * KIB,
-                "at least 4 KiB",
-            ),
-            (
-                "segment_bytes",
-                self.segment_bytes,
-                self.segment_bytes <= GIB,
-                "at most 1 GiB: offsets have 32 bits",
-            ),
-            (
-                "total_bytes",
-                self.total_bytes,
-                self.total_bytes / 8 >= self.segment_bytes,
-                "at least eight segments, else trimming has no room",
-            ),
-            (
-                "share_bytes",
-                self.share_bytes,
-                self.share_bytes <= self.total_bytes,
-                "at most the total",
-            ),
-            (
-                "record_bytes",
-                size(self.record_bytes),
-                size(self.record_bytes) <= 64 * MIB,
-                "at most 64 MiB",
-            ),
-            (
-                "keys",
-                size(self.keys),
-                size(self.keys) <= size(1 << 26),
-                "at most 67,108,864",
-            ),
-            (
-                "keys_per_ingestor",
-                size(self.keys_per_ingestor),
-                self.keys_per_ingestor <= self.keys,
-                "at most `keys`",
-            ),
-            (
-                "letter_bytes",
-                self.letter_bytes,
-                self.letter_bytes <= self.total_bytes / 2,
-                "at most half of the total",
-            ),
-        ];
-        for (field, value, holds, rule) in rules {
-            if !holds {
-                return Err(OptionsError { field, value, rule });
-            }
+        let invalid = |field, value, rule| Err(OptionsError { field, value, rule });
+        let (segment, total) = (self.segment_bytes, self.total_bytes);
+        let (record, keys) = (to_u64(self.record_bytes), to_u64(self.keys));
+        if segment < 4 * KIB {
+            return invalid("segment_bytes", segment, "at least 4 KiB");
+        }
+        if segment > GIB {
+            let rule = "at most 1 GiB: offsets have 32 bits";
+            return invalid("segment_bytes", segment, rule);
+        }
+        if total / 8 < segment {
+            let rule = "at least eight segments, else trimming has no room";
+            return invalid("total_bytes", total, rule);
+        }
+        if self.share_bytes > total {
+            return invalid("share_bytes", self.share_bytes, "at most the total");
+        }
+        if record > 64 * MIB {
+            return invalid("record_bytes", record, "at most 64 MiB");
+        }
+        if keys > 1 << 26 {
+            return invalid("keys", keys, "at most 67,108,864");
+        }
+        if self.keys_per_ingestor > self.keys {
+            let value = to_u64(self.keys_per_ingestor);
+            return invalid("keys_per_ingestor", value, "at most `keys`");
+        }
+        if self.letter_bytes > total / 2 {
+            let rule = "at most half of the total";
+            return invalid("letter_bytes", self.letter_bytes, rule);
         }
         Ok(())
     }

@@ -1,17 +1,13 @@
 //! Implements the journal's traits (`Log`, `Endpoints`, `Intake` and `Letters`) for the journal on disk.
 
-use std::{
-    borrow::Cow,
-    future,
-    sync::{Arc, PoisonError},
-};
+use std::{borrow::Cow, future, sync::Arc};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
 use super::{
-    Wal, batch,
-    engine::Next,
-    index::Index,
+    Wal, batch, committer,
+    engine::lock,
+    index::Ingestor,
     read,
     stage::{Admission, Prepared},
     subscription,
@@ -98,21 +94,13 @@ impl Log for Wal {
     fn close(&self) -> BoxFuture<'_, ()> {
         async move {
             let engine = Arc::clone(&self.engine);
-            let committer = {
-                let mut state = self.engine.state();
+            {
+                let mut state = engine.state();
                 state.is_closing = true;
-                self.engine.wake_committer(&mut state);
-                drop(state);
-                self.committer
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .take()
-            };
-            let finish = move || match committer {
-                // The committer has logged its panic itself, if it had one.
-                Some(committer) => drop(committer.join()),
-                None => while !engine.state().staged.is_empty() && engine.cycle() == Next::Again {},
-            };
+                engine.wake_committer(&mut state);
+            }
+            let thread = lock(&self.committer).take();
+            let finish = move || committer::finish(&engine, thread);
             // The log is closed even if the runtime stopped before this was done.
             let _finished: Option<()> = read::off_thread(finish).await;
             self.stop();
@@ -125,21 +113,12 @@ impl Endpoints for Wal {
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
         let state = self.engine.state();
         let number = state.index.number_of(ingestor);
-        number
-            .and_then(|number| state.index.ingestor(number))
-            .map_or_else(Tally::default, |ingestor| state.index.tally(ingestor))
+        let known = number.and_then(|number| state.index.ingestor(number));
+        known.map_or_else(Tally::default, Ingestor::current_tally)
     }
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
-        let state = self.engine.state();
-        let known = state
-            .index
-            .ingestors
-            .iter()
-            .filter(|ingestor| !Index::is_gone(ingestor));
-        known
-            .map(|ingestor| (ingestor.uid.clone(), state.index.tally(ingestor)))
-            .collect()
+        self.engine.state().index.tallies().collect()
     }
 
     fn tallies_since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
@@ -184,9 +163,10 @@ impl Letters for Wal {
     }
 
     fn unsettled(&self, record: RecordId) -> Vec<LetterId> {
-        let ours = record.log == self.engine.log;
-        let state = ours.then(|| self.engine.state());
-        state.map_or_else(Vec::new, |state| state.index.unsettled(record.position.0))
+        if record.log != self.engine.log {
+            return Vec::new();
+        }
+        self.engine.state().index.unsettled(record.position.0)
     }
 
     fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>> {

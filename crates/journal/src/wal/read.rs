@@ -1,7 +1,6 @@
-//! Reads events back from the journal: the newest from memory, others from disk, on a thread that delays no network
-//! task.
+//! Reads events back from the journal: the newest from memory, others from disk, on a blocking thread.
 
-use std::sync::Arc;
+use std::{io, ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use tracing::warn;
@@ -16,8 +15,7 @@ use super::{
 use crate::{DeadLetter, EarlierDelivery, LetterSummary};
 use base::{IngestorUid, LetterId, RecordId};
 
-/// Largest gap in bytes between two entries of the journal that are read in one go: the disk reads about as much
-/// anyway.
+/// Largest gap in bytes between two entries that are read in one go: the disk reads about as much anyway.
 const MAX_GAP: u32 = 16 * 1024;
 
 /// Maximum number of bytes of a segment that are read in one go.
@@ -43,13 +41,12 @@ impl State {
     }
 }
 
-/// Result of reading an entry of the journal. `Damaged` means that the content is wrong; `Failed` is an error of
-/// the disk, which may pass.
+/// Result of reading an entry. `Damaged` means that the content is wrong; `Failed` is a disk error, which may pass.
 #[derive(Debug)]
 pub(super) enum Entry {
     Payload(Kind, Bytes),
     Damaged,
-    Failed(std::io::Error),
+    Failed(io::Error),
 }
 
 fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
@@ -66,32 +63,23 @@ fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
 /// entries that the journal has written again, so that it could delete an old file, are out of order.
 pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
     let mut entries = Vec::with_capacity(sources.len());
-    let mut remaining = sources;
-    while let Some((source, following)) = remaining.split_first() {
+    while let Some([source, following @ ..]) = sources.get(entries.len()..) {
         match source {
-            Source::Memory(bytes) => {
-                entries.push(verify_entry(bytes, seed));
-                remaining = following;
-            }
-            Source::Gone => {
-                entries.push(Entry::Damaged);
-                remaining = following;
-            }
-            Source::File(file, location) => {
-                let run = run_length(*location, following);
-                let (batch, following) = remaining.split_at(run);
-                read_run(file.as_ref(), *location, batch, seed, &mut entries);
-                remaining = following;
+            Source::Memory(bytes) => entries.push(verify_entry(bytes, seed)),
+            Source::Gone => entries.push(Entry::Damaged),
+            Source::File(file, first) => {
+                let run = run_of(*first, following);
+                entries.extend(read_run(file.as_ref(), &run, seed));
             }
         }
     }
     entries
 }
 
-/// Returns how many entries of the journal, counted from `first`, are read in one go.
-fn run_length(first: EntryLocation, following: &[Source]) -> usize {
+/// Returns the locations of `first` and of those entries behind it that are read with it in one go.
+fn run_of(first: EntryLocation, following: &[Source]) -> Vec<EntryLocation> {
     let mut end = first.offset.saturating_add(first.len);
-    let mut run = 1;
+    let mut run = vec![first];
     for source in following {
         let Source::File(_, location) = source else {
             break;
@@ -99,57 +87,40 @@ fn run_length(first: EntryLocation, following: &[Source]) -> usize {
         let is_near = location.segment == first.segment
             && location.offset >= end
             && location.offset - end <= MAX_GAP;
-        let span =
-            u64::from(location.offset.saturating_sub(first.offset)) + u64::from(location.len);
-        if !is_near || span > READ_MAX {
+        if !is_near
+            || u64::from(location.offset - first.offset) + u64::from(location.len) > READ_MAX
+        {
             break;
         }
         end = location.offset.saturating_add(location.len);
-        run += 1;
+        run.push(*location);
     }
     run
 }
 
-fn read_run(
-    file: &dyn DiskFile,
-    first: EntryLocation,
-    run: &[Source],
-    seed: Seed,
-    entries: &mut Vec<Entry>,
-) {
-    let last = run.iter().rev().find_map(|source| match source {
-        Source::File(_, location) => Some(*location),
-        Source::Memory(_) | Source::Gone => None,
-    });
-    let end = last.map_or(0, |location| location.offset.saturating_add(location.len));
-    let len = usize::try_from(end.saturating_sub(first.offset)).unwrap_or_default();
-    let mut bytes = vec![0; len];
-    match file.read_at(u64::from(first.offset), &mut bytes) {
-        Ok(read) => bytes.truncate(read),
+/// Reads entries that lie one behind the other in `file` by one call, and returns a result for each.
+fn read_run(file: &dyn DiskFile, run: &[EntryLocation], seed: Seed) -> Vec<Entry> {
+    let start = run.first().map_or(0, |first| first.offset);
+    let range_of = |location: &EntryLocation| {
+        let from = usize::try_from(location.offset - start).unwrap_or(usize::MAX);
+        from..from.saturating_add(usize::try_from(location.len).unwrap_or(usize::MAX))
+    };
+    let mut bytes = vec![0; run.last().map_or(0, |last| range_of(last).end)];
+    match file.read_at(u64::from(start), &mut bytes) {
+        Ok(count) => bytes.truncate(count),
         Err(error) => {
-            let kind = error.kind();
-            entries.extend(
-                run.iter()
-                    .map(|_| Entry::Failed(std::io::Error::new(kind, error.to_string()))),
-            );
-            return;
+            let failed = |_| Entry::Failed(io::Error::new(error.kind(), error.to_string()));
+            return run.iter().map(failed).collect();
         }
     }
     let bytes = Bytes::from(bytes);
-    for source in run {
-        let Source::File(_, location) = source else {
-            continue;
-        };
-        let from =
-            usize::try_from(location.offset.saturating_sub(first.offset)).unwrap_or(usize::MAX);
-        let to = from.saturating_add(usize::try_from(location.len).unwrap_or(usize::MAX));
-        let inside = to <= bytes.len();
-        entries.push(if inside {
-            verify_entry(&bytes.slice(from..to), seed)
-        } else {
-            Entry::Damaged
-        });
-    }
+    let verify = |range: Range<usize>| {
+        if range.end > bytes.len() {
+            return Entry::Damaged;
+        }
+        verify_entry(&bytes.slice(range), seed)
+    };
+    run.iter().map(range_of).map(verify).collect()
 }
 
 /// Runs work that may wait for the disk on a blocking thread, or right here if there is no runtime.
@@ -164,16 +135,37 @@ pub(super) async fn off_thread<T: Send + 'static>(
 }
 
 pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Entry> {
-    if sources
-        .iter()
-        .all(|source| matches!(source, Source::Memory(_)))
-    {
+    let is_cached = |source: &Source| matches!(source, Source::Memory(_));
+    if sources.iter().all(is_cached) {
         return read_all(&sources, seed);
     }
     let count = sources.len();
-    let failed = || Entry::Failed(std::io::Error::other("the reader was stopped"));
+    let failed = || Entry::Failed(io::Error::other("the reader was stopped"));
     let entries = off_thread(move || read_all(&sources, seed)).await;
     entries.unwrap_or_else(|| std::iter::repeat_with(failed).take(count).collect())
+}
+
+impl Entry {
+    /// Returns what this entry, an event or an idempotency key, says of the first delivery of the event `record`.
+    pub(super) fn earlier_delivery(&self, record: RecordId) -> Option<EarlierDelivery> {
+        let (event_id, spec, named) = match self {
+            Self::Payload(Kind::Event | Kind::CarriedEvent, payload) => {
+                let head = entry::read_event_head(payload)?;
+                (head.event_id, head.spec, head.named)
+            }
+            Self::Payload(Kind::Key, payload) => {
+                let key = entry::read_key(payload)?;
+                (key.event_id, key.spec, key.named)
+            }
+            Self::Payload(..) | Self::Damaged | Self::Failed(_) => return None,
+        };
+        Some(EarlierDelivery {
+            record,
+            event_id: event_id.into(),
+            spec,
+            named,
+        })
+    }
 }
 
 impl Engine {
@@ -181,12 +173,10 @@ impl Engine {
     /// Ingestor's queue and returns true. Returns false if the event may still be readable.
     pub(super) fn confirm_damaged(&self, number: u32, position: u64) -> bool {
         let mut state = self.state();
-        let still = state
-            .index
-            .ingestor(number)
-            .and_then(|ingestor| ingestor.queue.get(position).copied());
-        let Some(slot) = still else { return true };
-        let reread = read_all(&[state.entry_source(slot.location())], self.seed);
+        let Some(slot) = state.index.queued(number, position) else {
+            return true;
+        };
+        let reread = read_all(&[state.entry_source(slot.location)], self.seed);
         // Trimming may have moved the record since, or the disk may have recovered.
         let is_damaged = match reread.first() {
             Some(Entry::Payload(_, payload)) => entry::read_event(payload).is_none(),
@@ -200,52 +190,18 @@ impl Engine {
         is_damaged
     }
 
-    /// Returns what the journal remembers of the first delivery with an idempotency key, such as the event's id.
-    /// `entry` is the journal entry that has the key.
-    pub(super) fn earlier_delivery(record: RecordId, entry: &Entry) -> Option<EarlierDelivery> {
-        let Entry::Payload(kind, payload) = entry else {
-            return None;
-        };
-        let (event_id, spec, named) = match kind {
-            Kind::Event | Kind::CarriedEvent => {
-                let head = entry::read_event_head(payload)?;
-                (head.event_id, head.spec, head.named)
-            }
-            Kind::Key => {
-                let key = entry::read_key(payload)?;
-                (key.event_id, key.spec, key.named)
-            }
-            Kind::Letter
-            | Kind::Spec
-            | Kind::Commit
-            | Kind::Epochs
-            | Kind::Tally
-            | Kind::Forget => return None,
-        };
-        Some(EarlierDelivery {
-            record,
-            event_id: event_id.into(),
-            spec,
-            named,
-        })
-    }
-
     /// Lists at most `limit` dead letters behind `after`. Only one event is in memory at a time.
     pub(super) fn list_letters(&self, after: Option<LetterId>, limit: usize) -> Vec<LetterSummary> {
         let mut letters = Vec::new();
         let mut from = after.map_or(0, |after| after.record.position.0);
-        while letters.len() < limit {
-            let Some(position) = self.next_letter(from) else {
-                break;
-            };
+        while letters.len() < limit
+            && let Some(position) = self.next_letter(from)
+        {
             let stored = self.read_letters(position);
-            let summaries = stored
-                .as_ref()
-                .and_then(StoredLetters::summaries)
-                .unwrap_or_default();
+            let summaries = stored.and_then(|stored| stored.summaries());
             let is_after_cursor =
                 |letter: &LetterSummary| after.is_none_or(|after| letter.id > after);
-            letters.extend(summaries.into_iter().filter(is_after_cursor));
+            letters.extend(summaries.into_iter().flatten().filter(is_after_cursor));
             from = position.saturating_add(1);
         }
         letters.truncate(limit);
@@ -274,10 +230,7 @@ impl Engine {
         };
         match read_all(&[source], self.seed).pop() {
             Some(Entry::Payload(_, payload)) => Some(StoredLetters {
-                record: RecordId {
-                    log: self.log,
-                    position: base::Position(position),
-                },
+                record: self.record_id(position),
                 payload,
                 items,
             }),
@@ -290,8 +243,7 @@ impl Engine {
 struct StoredLetters {
     record: RecordId,
     payload: Bytes,
-    /// For each dead letter, the index of the item of the event that could not be processed, and whether the dead
-    /// letter was replayed.
+    /// For each dead letter, the index of its item in the event, and whether it was replayed.
     items: Vec<(u32, bool)>,
 }
 

@@ -1,5 +1,4 @@
-//! Reads the journal at start: finds the files (segments) that belong to it and the place where it ends, and builds
-//! the index of its content.
+//! Reads the journal at start: finds its segments and the place where it ends, and builds the index.
 
 mod entries;
 
@@ -32,40 +31,23 @@ pub enum RecoverError {
         #[source]
         source: io::Error,
     },
-    /// No segment has a readable header, but one holds data.
     #[error(
         "no segment of the journal has a readable header, but {file} holds data; restore the directory, or move it away"
     )]
-    Unreadable {
-        /// Name of a journal file whose header can't be read, although data follows it.
-        file: String,
-    },
+    Unreadable { file: String },
     /// A newer build has written the journal, in a format that this build can't read.
     #[error(
         "{file} has format {format} of the journal, and this build reads format {FORMAT}: start the build that wrote it, or a newer one; nothing was changed"
     )]
-    Newer {
-        /// Name of the journal file that this build can't read.
-        file: String,
-        /// Format version that the file's header names.
-        format: u8,
-    },
+    Newer { file: String, format: u8 },
     /// The directory holds segments of two journals.
     #[error("{file} belongs to another log than the newest segment; move one of the two away")]
-    Mixed {
-        /// Name of a file that belongs to another journal than the newest file in the directory.
-        file: String,
-    },
+    Mixed { file: String },
     /// A segment in the middle of the journal is missing.
     #[error(
         "{file} of the journal is missing, but the older {older} exists. Restore it, or move {older} and all older files away, which loses their events"
     )]
-    Missing {
-        /// The name of the missing file.
-        file: String,
-        /// The name of the newest file that is older than the missing one.
-        older: String,
-    },
+    Missing { file: String, older: String },
 }
 
 #[derive(Debug)]
@@ -86,7 +68,7 @@ struct Candidate {
     header: Option<SegmentHeader>,
 }
 
-/// A segment. `cut` is the offset at which it ends according to the next segment's header.
+/// A segment. `closed_len` is the offset at which it ends according to the next segment's header.
 struct ChainedSegment {
     id: SegmentId,
     file: Arc<dyn DiskFile>,
@@ -255,8 +237,7 @@ fn recover_empty(
     })
 }
 
-/// Returns the segments of the journal, oldest first. It follows them from the newest back, because each names the
-/// one before it.
+/// Returns the segments of the journal, oldest first. Each names the one before it, from the newest back.
 fn segment_chain(
     candidates: &BTreeMap<SegmentId, Candidate>,
     newest: SegmentHeader,

@@ -11,8 +11,7 @@ use super::{
     index::to_u64,
 };
 
-/// How many bytes of a segment are read at once: enough for full disk speed, little beside the memory of the
-/// process.
+/// How many bytes are read at once: enough for full disk speed, little beside the memory of the process.
 const CHUNK: usize = 256 * 1024;
 
 /// Next finding of a scanner in a segment: a batch's header, an entry, damage, or an incomplete write.
@@ -41,12 +40,10 @@ pub(super) struct Scanner<'f> {
     segment: SegmentId,
     /// Offset at which the segment ends. Data behind it is ignored.
     end: u64,
-    /// Offset up to which the segment was surely synced. Invalid data before it is damage; behind it, it is a torn
-    /// write.
+    /// Offset up to which the segment was surely synced. Invalid data before it is damage; behind it, a torn write.
     durable_len: u64,
     offset: u64,
-    /// Offset at which the current batch of entries ends. If `offset` has reached it, the header of the next batch
-    /// follows.
+    /// Offset at which the current batch of entries ends, and the header of the next one follows.
     batch_end: u64,
     is_done: bool,
 }
@@ -120,7 +117,7 @@ impl<'f> Scanner<'f> {
         }
     }
 
-    /// Continues where another scanner of the same segment stopped. `progress` comes from the other scanner's `progress`.
+    /// Continues where another scanner of the same segment stopped.
     pub(super) fn resume(mut self, progress: (u64, u64)) -> Self {
         (self.offset, self.batch_end) = progress;
         self
@@ -220,8 +217,7 @@ impl<'f> Scanner<'f> {
         }))
     }
 
-    /// Reports an invalid entry of the journal and skips it. `next_entry` is where the following entry begins, if the
-    /// header could be read.
+    /// Reports an invalid entry and skips it. `next_entry` is where the following one begins, if that is known.
     fn skip_bad_entry(&mut self, next_entry: Option<u64>) -> io::Result<Option<Item<'_>>> {
         let offset = self.offset;
         if offset >= self.durable_len {
@@ -279,8 +275,7 @@ pub(super) fn holds_entries(
     Ok(has_entries)
 }
 
-/// Passes the headers of a segment's batches to `more`, also those behind damage,
-/// until it returns false.
+/// Passes the headers of a segment's batches to `visit`, also those behind damage, until it returns false.
 fn visit_batches(
     file: &dyn DiskFile,
     seed: Seed,

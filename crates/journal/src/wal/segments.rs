@@ -9,7 +9,7 @@ use super::{
     engine::{ActiveSegment, Engine, Io},
     entry::{self, IngestorSnapshot},
     format::{self, BatchHeader, Kind, SegmentEnd, SegmentHeader, SegmentId},
-    index::{Index, Segment, to_u64},
+    index::{Segment, to_u64},
 };
 use base::Millis;
 
@@ -63,13 +63,11 @@ impl Engine {
             let mut state = self.state();
             state.files.insert(id, Arc::clone(&file));
             state.snapshot_bytes = to_u64(snapshot.len());
-            state.index.segments.insert(
-                id,
-                Segment {
-                    bytes: len.max(self.options.segment_bytes),
-                    live_entries: 0,
-                },
-            );
+            let segment = Segment {
+                bytes: len.max(self.options.segment_bytes),
+                live_entries: 0,
+            };
+            state.index.segments.insert(id, segment);
         }
         io.previous_end = None;
         io.active = Some(ActiveSegment { id, file, len });
@@ -113,8 +111,7 @@ impl Engine {
                 "a segment could be neither begun nor taken back; the one before it is closed for good"
             );
             self.close_segment(io, &active, end.len, end.len);
-            // Entries read from it to be carried are not written in this round, so
-            // trimming must begin anew.
+            // Entries read from it to be carried are not written in this round, so trimming must begin anew.
             io.trim = None;
         }
         if let Err(error) = self.disk.remove(name) {
@@ -130,32 +127,17 @@ impl Engine {
         let index = &state.index;
         let (mut out, mut entries, mut payload) = (Vec::new(), 0, Vec::new());
         let mut push = |kind, payload: &mut Vec<u8>| {
-            format::push_entry(
-                &mut out,
-                self.seed,
-                kind,
-                0,
-                payload,
-                crc32c::crc32c(payload),
-            );
+            let crc = crc32c::crc32c(payload);
+            format::push_entry(&mut out, self.seed, kind, 0, payload, crc);
             payload.clear();
             entries += 1;
         };
-        for ingestor in index
-            .ingestors
-            .iter()
-            .filter(|ingestor| !Index::is_gone(ingestor))
-        {
+        for ingestor in index.ingestors.iter().filter(|known| !known.is_gone()) {
+            let in_force = ingestor.in_force.and_then(|number| index.spec_at(number));
             let counters = IngestorSnapshot {
                 ingestor: &ingestor.uid.0,
                 tally: ingestor.tally,
-                in_force: ingestor.in_force.and_then(|number| {
-                    index
-                        .specs
-                        .get(usize::try_from(number).ok()?)?
-                        .as_ref()
-                        .map(|spec| spec.digest)
-                }),
+                in_force: in_force.map(|spec| spec.digest),
                 is_deleted: ingestor.is_deleted,
             };
             entry::put_snapshot(&mut payload, &counters);
@@ -168,8 +150,7 @@ impl Engine {
         (out, entries, state.next_position)
     }
 
-    /// Removes a segment of which no entry is needed any more. Returns false if that failed and must be tried
-    /// again.
+    /// Removes a segment of which no entry is needed any more. Returns false if that failed and must be retried.
     ///
     /// A segment is removed only once the removal of the previous one is durable. So a power
     /// cut always leaves an unbroken run of segments, and a gap in it means that a segment was

@@ -23,6 +23,7 @@ use super::{
     entry::StoredOrigin,
     format::{self, BATCH_HEADER, EntryLocation, Kind, SegmentId},
     index::{FastMap, Index, NewRecord, to_u64},
+    recover::Recovered,
 };
 use crate::{AppendError, Ended, Fenced, SpecText, SubscriptionError};
 use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
@@ -45,23 +46,23 @@ pub(super) enum Effect {
         ingestor: u32,
         epoch: Epoch,
         ends: Vec<Ended>,
-        reply: Option<Reply>,
+        reply: Reply,
     },
     Letter {
         ingestor: u32,
         epoch: Epoch,
         ended: Box<Ended>,
         /// If the event is itself a replay: position of the event whose dead letter it replayed.
-        replays: Option<u64>,
-        at: Millis,
-        reply: Option<Reply>,
+        replay_of: Option<u64>,
+        failed_at: Millis,
+        reply: Reply,
     },
     Claim {
         subscriber: u64,
         holder: Holder,
         epoch: Epoch,
         buckets: Vec<u16>,
-        reply: Option<ClaimReply>,
+        reply: ClaimReply,
     },
     Forget {
         ingestor: u32,
@@ -98,8 +99,7 @@ pub(super) struct StagedBatch {
 }
 
 impl StagedBatch {
-    /// Creates an empty batch that writes its entries into `buffer`. Reserves memory for `ops` entries with `bytes`
-    /// bytes in all.
+    /// Creates an empty batch in `buffer`, with memory for `ops` entries of `bytes` bytes in all.
     fn with_capacity(mut buffer: Vec<u8>, bytes: usize, ops: usize) -> Self {
         if buffer.capacity() < bytes {
             buffer = Vec::with_capacity(bytes);
@@ -128,14 +128,8 @@ impl StagedBatch {
         effect: Effect,
     ) {
         let offset = self.next_offset();
-        let len = format::push_entry(
-            &mut self.bytes,
-            engine.seed,
-            kind,
-            position,
-            payload,
-            crc32c::crc32c(payload),
-        );
+        let crc = crc32c::crc32c(payload);
+        let len = format::push_entry(&mut self.bytes, engine.seed, kind, position, payload, crc);
         self.ops.push(Op {
             offset,
             len,
@@ -150,43 +144,36 @@ impl StagedBatch {
 
     /// Removes the entries from the batch and returns them, each with the place where it was written.
     pub(super) fn take_ops(&mut self) -> Vec<(EntryLocation, Op)> {
-        let at = self.written_to;
-        std::mem::take(&mut self.ops)
-            .into_iter()
-            .map(|op| (location_of(at, &op), op))
-            .collect()
+        let (segment, batch_offset) = self.written_to;
+        let location_of = |op: &Op| EntryLocation {
+            segment,
+            offset: u32::try_from(batch_offset + to_u64(op.offset)).unwrap_or(u32::MAX),
+            len: op.len,
+        };
+        let ops = std::mem::take(&mut self.ops).into_iter();
+        ops.map(|op| (location_of(&op), op)).collect()
     }
 
     pub(super) fn into_chunk(self) -> Option<Chunk> {
-        let start = u32::try_from(self.written_to.1).ok()?;
+        let (segment, offset) = self.written_to;
+        let offset = u32::try_from(offset).ok()?;
         (!self.bytes.is_empty()).then(|| Chunk {
-            segment: self.written_to.0,
-            offset: start,
+            segment,
+            offset,
             bytes: Bytes::from(self.bytes),
         })
-    }
-}
-
-fn location_of((segment, at): (SegmentId, u64), op: &Op) -> EntryLocation {
-    let offset = u32::try_from(at + to_u64(op.offset)).unwrap_or(u32::MAX);
-    EntryLocation {
-        segment,
-        offset,
-        len: op.len,
     }
 }
 
 /// Everything that waits to be written to the journal by the next group commit.
 #[derive(Debug, Default)]
 pub(super) struct Staged {
-    /// Entries that are no events: outcomes of events, cores' claims of buckets, and decision specs. They may also
-    /// use the last sixteenth of a segment, which takes no events: an event with an outcome isn't needed any more,
-    /// so outcomes help to free room.
+    /// Entries that are no events: outcomes, claims and decision specs. They may also use the last sixteenth of a
+    /// segment, which takes no events, because outcomes help to free room.
     pub(super) control: StagedBatch,
     pub(super) events: StagedBatch,
-    /// Result of the group commit for the callers that store events. Callers that store other entries, such as
-    /// outcomes, wait for `control_result`. The results may differ: if the disk has no room for another segment,
-    /// events fail, but other entries may succeed.
+    /// Result for the callers that store events. It may differ from `control_result`: if the disk has no room for
+    /// another segment, events fail, but other entries may succeed.
     pub(super) events_result: Arc<CommitResult>,
     pub(super) control_result: Arc<CommitResult>,
 }
@@ -201,12 +188,6 @@ impl Staged {
     }
 }
 
-/// An idempotency key whose event is being written.
-#[derive(Debug)]
-struct PendingKey {
-    events_result: Arc<CommitResult>,
-}
-
 /// Everything that the journal has in memory, behind one lock.
 #[derive(Debug)]
 pub(super) struct State {
@@ -214,7 +195,8 @@ pub(super) struct State {
     pub(super) staged: Staged,
     /// Empty buffer of an earlier group commit, which the next one uses again.
     pub(super) spare_buffer: Vec<u8>,
-    pending_keys: HashMap<(u32, KeyHash), PendingKey>,
+    /// Idempotency keys whose events are being written, each with the result of its group commit.
+    pending_keys: HashMap<(u32, KeyHash), Arc<CommitResult>>,
     pending_bytes: FastMap<u32, u64>,
     pending_total_bytes: u64,
     pending_replays: HashSet<LetterId>,
@@ -241,8 +223,7 @@ pub(super) struct State {
     pub(super) claim_stats: ClaimStats,
 }
 
-/// Counts since the journal was opened: buckets that cores have claimed, refused claims, and refused attempts to
-/// store outcomes, because the core had lost the bucket.
+/// Counts since the journal was opened.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClaimStats {
     pub(super) granted: u64,
@@ -251,15 +232,9 @@ pub(super) struct ClaimStats {
 }
 
 impl State {
-    pub(super) fn new(
-        index: Index,
-        next_position: u64,
-        files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
-        torn_bytes: u64,
-        cache: Cache,
-    ) -> Self {
+    pub(super) fn new(recovered: Recovered, cache: Cache) -> Self {
         Self {
-            index,
+            index: recovered.index,
             staged: Staged::default(),
             spare_buffer: Vec::new(),
             pending_keys: HashMap::new(),
@@ -267,9 +242,9 @@ impl State {
             pending_total_bytes: 0,
             pending_replays: HashSet::new(),
             pending_ends: HashMap::new(),
-            next_position,
+            next_position: recovered.next_position,
             last_epoch: 0,
-            files,
+            files: recovered.files,
             cache,
             recent_events: RecentEvents::default(),
             waiters: Waiters::new(),
@@ -279,7 +254,7 @@ impl State {
             is_closing: false,
             committer_idle: false,
             last_commit_events: 0,
-            torn_bytes,
+            torn_bytes: recovered.torn_bytes,
             snapshot_bytes: 0,
             syncs: 0,
             appended: 0,
@@ -293,50 +268,37 @@ impl State {
         if self.staged.is_empty() {
             return Staged::default();
         }
-        // The next commit is likely as large; without this its buffers would be copied several
-        // times as they grow.
+        // The next commit is likely as large; without this its buffers would be copied several times as they grow.
         let next = Staged {
-            control: StagedBatch::default(),
             events: StagedBatch::with_capacity(
                 std::mem::take(&mut self.spare_buffer),
                 self.staged.events.bytes.len(),
                 self.staged.events.ops.len(),
             ),
-            events_result: Arc::default(),
-            control_result: Arc::default(),
+            ..Staged::default()
         };
         std::mem::replace(&mut self.staged, next)
     }
 
     pub(super) fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
         let number = self.index.number_of(ingestor)?;
-        let spec = usize::try_from(self.index.ingestor(number)?.in_force?).ok()?;
-        let spec = self
-            .index
-            .specs
-            .get(spec)?
-            .as_ref()
-            .filter(|spec| spec.location.len > 0)?;
-        Some(SpecText {
+        let spec = self.index.spec_at(self.index.ingestor(number)?.in_force?)?;
+        spec.has_text().then(|| SpecText {
             digest: spec.digest,
             text: Arc::clone(&spec.text),
         })
     }
 
+    /// Returns the bytes of an Ingestor's unfinished events, those that are being written included.
     pub(super) fn used_share(&self, ingestor: u32) -> u64 {
-        let durable = self
-            .index
-            .ingestor(ingestor)
-            .map_or(0, |ingestor| ingestor.tally.backlog_bytes);
+        let known = self.index.ingestor(ingestor);
+        let durable = known.map_or(0, |ingestor| ingestor.tally.backlog_bytes);
         durable + self.pending_bytes.get(&ingestor).copied().unwrap_or(0)
     }
 
     pub(super) fn disk_bytes(&self) -> u64 {
-        self.index
-            .segments
-            .values()
-            .map(|segment| segment.bytes)
-            .sum()
+        let segments = self.index.segments.values();
+        segments.map(|segment| segment.bytes).sum()
     }
 
     pub(super) fn live_bytes(&self) -> u64 {
@@ -368,11 +330,11 @@ impl State {
         for (_, op) in staged.control.take_ops() {
             match op.effect {
                 Effect::Commit { reply, ends, .. } => {
-                    self.release_ends(ends.iter());
+                    self.release_ends(&ends);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Letter { reply, ended, .. } => {
-                    self.release_ends([ended.as_ref()].into_iter());
+                    self.release_ends([ended.as_ref()]);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
@@ -397,26 +359,33 @@ impl State {
     }
 
     /// Records that the outcomes of these events wait to be written, so that no event gets a second outcome.
-    pub(super) fn reserve_ends(&mut self, positions: impl Iterator<Item = u64>) {
-        for position in positions {
-            self.pending_ends
-                .insert(position, Arc::clone(&self.staged.control_result));
+    pub(super) fn reserve_ends(&mut self, ends: &[Ended]) {
+        for ended in ends {
+            let commit = Arc::clone(&self.staged.control_result);
+            self.pending_ends.insert(ended.position.0, commit);
         }
     }
 
-    pub(super) fn release_ends<'a>(&mut self, ends: impl Iterator<Item = &'a Ended>) {
+    pub(super) fn release_ends<'a>(&mut self, ends: impl IntoIterator<Item = &'a Ended>) {
         for ended in ends {
             self.pending_ends.remove(&ended.position.0);
         }
     }
 
-    /// Returns the group commit that is writing an outcome of one of the events at these positions, if there is
-    /// one.
-    pub(super) fn pending_end(
-        &self,
-        mut positions: impl Iterator<Item = u64>,
-    ) -> Option<Arc<CommitResult>> {
-        positions.find_map(|position| self.pending_ends.get(&position).map(Arc::clone))
+    /// Returns the group commit that is writing another outcome of one of these events, if there is one.
+    pub(super) fn pending_end(&self, ends: &[Ended]) -> Option<Arc<CommitResult>> {
+        let commit_of = |ended: &Ended| self.pending_ends.get(&ended.position.0);
+        ends.iter().find_map(commit_of).cloned()
+    }
+
+    /// Marks the journal as closing, and wakes all who wait for new events or for outcomes.
+    pub(super) fn close(&mut self) {
+        self.is_closing = true;
+        for subscriber in self.subscribers.by_id.values() {
+            subscriber.notify.notify_waiters();
+        }
+        // Dropping the senders tells those who wait for an end that none will come.
+        self.waiters.clear();
     }
 
     pub(super) fn check_accepting(&self) -> Result<(), AppendError> {
@@ -429,8 +398,7 @@ impl State {
         }
     }
 
-    /// Returns a new epoch for buckets that get a new owner. It is higher than any that was ever stored for them or
-    /// waits to be stored.
+    /// Returns an epoch for these buckets that is higher than any that was stored for them or waits to be stored.
     pub(super) fn next_epoch(&mut self, buckets: impl Iterator<Item = u16>) -> Epoch {
         let stored = buckets
             .filter_map(|bucket| self.index.epoch(bucket))
@@ -439,19 +407,13 @@ impl State {
         Epoch(self.last_epoch)
     }
 
-    /// Remembers an epoch (number of a bucket's ownership) that is about to be stored. If a core later claims a
-    /// bucket without naming an epoch, the journal gives it a higher one.
+    /// Remembers an epoch that is about to be stored, so that [`State::next_epoch`] returns a higher one.
     pub(super) fn note_epoch(&mut self, epoch: Epoch) {
         self.last_epoch = self.last_epoch.max(epoch.0);
     }
 }
 
-pub(super) fn send_reply<T>(
-    reply: Option<oneshot::Sender<Result<T, SubscriptionError>>>,
-    result: Result<T, SubscriptionError>,
-) {
-    if let Some(reply) = reply {
-        // The caller may have stopped waiting.
-        drop(reply.send(result));
-    }
+/// Answers a caller, which may have stopped waiting.
+pub(super) fn send_reply<T>(reply: oneshot::Sender<T>, result: T) {
+    drop(reply.send(result));
 }

@@ -1,5 +1,3 @@
-use std::time::Duration;
-
 use super::{engine::Engine, index::to_u64};
 use crate::{AppendError, Stats};
 
@@ -8,11 +6,8 @@ impl Engine {
     pub(super) fn stats(&self) -> Stats {
         let state = self.state();
         let now = self.clock.now();
-        let window = state
-            .index
-            .keys
-            .oldest_accepted_at()
-            .map(|at| now.0.saturating_sub(at.0));
+        let oldest_key = state.index.keys.oldest_accepted_at();
+        let refusal = state.refusal.clone().map(AppendError::from);
         Stats {
             disk_bytes: state.disk_bytes(),
             limit_bytes: self.options.total_bytes,
@@ -22,8 +17,7 @@ impl Engine {
             backlog: state.index.backlog,
             keys: to_u64(state.index.keys.len()),
             keys_evicted: state.index.keys.evicted,
-            key_window: window
-                .map(|window| Duration::from_millis(u64::try_from(window).unwrap_or(0))),
+            key_window: oldest_key.map(|accepted_at| now.since(accepted_at)),
             letters: state.index.letter_count,
             letters_evicted: state.index.letters_evicted,
             torn_bytes: state.torn_bytes,
@@ -34,10 +28,7 @@ impl Engine {
             claims: state.claim_stats.granted,
             claims_refused: state.claim_stats.refused,
             commits_refused: state.claim_stats.commits_refused,
-            unavailable: state
-                .refusal
-                .as_ref()
-                .map(|failure| AppendError::from(failure.clone()).to_string()),
+            unavailable: refusal.map(|error| error.to_string()),
         }
     }
 }

@@ -1,9 +1,8 @@
-//! Implements a core's subscription to the journal: the queues of the Ingestors whose buckets (shards) the core has
-//! claimed.
+//! Implements a core's subscription to the journal: the queues of the Ingestors whose buckets it has claimed.
 
 mod commit;
 
-use std::sync::Arc;
+use std::{future::ready, num::NonZeroU32, sync::Arc};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
@@ -24,21 +23,17 @@ pub(super) struct WalSubscription {
     id: u64,
 }
 
-/// Text of the error if an event could not be read from the journal at first, and then could. It may have been
-/// moved meanwhile, or the disk has recovered.
+/// Error text for an event that could be read only at the second try: it was moved, or the disk has recovered.
 const FLAKY_READ: &str = "a record could not be read at first, and then could";
 
 pub(super) fn subscribe(
     engine: Arc<Engine>,
     holder: Holder,
 ) -> Result<Arc<dyn Subscription>, SubscriptionError> {
-    let id = {
-        let mut state = engine.state();
-        if state.is_closing {
-            return Err(SubscriptionError::Closing);
-        }
-        state.subscribers.add(holder)
-    };
+    let mut state = engine.state();
+    WalSubscription::ensure_open(&state)?;
+    let id = state.subscribers.add(holder);
+    drop(state);
     Ok(Arc::new(WalSubscription { engine, id }))
 }
 
@@ -75,8 +70,7 @@ impl WalSubscription {
         state.subscribers.by_id.get(&self.id)?.epoch(bucket)
     }
 
-    /// Finds the queue of an Ingestor's events. Fails if the core that has this subscription doesn't own the
-    /// Ingestor's bucket.
+    /// Finds the queue of an Ingestor's events. Fails unless this subscription holds the Ingestor's bucket.
     fn claimed_queue(
         &self,
         state: &State,
@@ -101,46 +95,43 @@ impl WalSubscription {
     }
 
     async fn ready_queues(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
+        let notify = {
+            let state = self.engine.state();
+            let subscriber = state.subscribers.by_id.get(&self.id);
+            Arc::clone(&subscriber.ok_or(SubscriptionError::Closing)?.notify)
+        };
         loop {
-            let notify = {
-                let state = self.engine.state();
-                state
-                    .subscribers
-                    .by_id
-                    .get(&self.id)
-                    .map(|subscriber| Arc::clone(&subscriber.notify))
-            };
-            let notify = notify.ok_or(SubscriptionError::Closing)?;
             let notified = notify.notified();
             tokio::pin!(notified);
             // Register before the look below, so that no record slips in between unnoticed.
             notified.as_mut().enable();
-            {
-                let mut guard = self.engine.state();
-                let state = &mut *guard;
-                Self::ensure_open(state)?;
-                let Some(subscriber) = state.subscribers.by_id.get_mut(&self.id) else {
-                    return Err(SubscriptionError::Closing);
-                };
-                if let Some(fenced) = subscriber.pop_lost_bucket() {
-                    return Err(fenced.into());
-                }
-                let dirty = std::mem::take(&mut subscriber.dirty_queues);
-                let queues = dirty.into_iter().filter_map(|number| {
-                    let ingestor = state.index.ingestor(number)?;
-                    let named =
-                        !ingestor.queue.is_empty() && subscriber.epoch(ingestor.bucket).is_some();
-                    named.then(|| ingestor.uid.clone())
-                });
-                let queues: Vec<IngestorUid> = queues.collect();
-                if !queues.is_empty() {
-                    return Ok(queues);
-                }
+            let queues = self.take_ready_queues()?;
+            if !queues.is_empty() {
+                return Ok(queues);
             }
             notified.await;
         }
     }
 
+    /// Returns the Ingestors that got new events since the last call. Fails once for each bucket that was lost.
+    fn take_ready_queues(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
+        let state = &mut *self.engine.state();
+        Self::ensure_open(state)?;
+        let subscriber = state.subscribers.by_id.get_mut(&self.id);
+        let subscriber = subscriber.ok_or(SubscriptionError::Closing)?;
+        if let Some(fenced) = subscriber.pop_lost_bucket() {
+            return Err(fenced.into());
+        }
+        let dirty = std::mem::take(&mut subscriber.dirty_queues);
+        let queues = dirty.into_iter().filter_map(|number| {
+            let ingestor = state.index.ingestor(number)?;
+            let is_held = subscriber.epoch(ingestor.bucket).is_some();
+            (is_held && !ingestor.queue.is_empty()).then(|| ingestor.uid.clone())
+        });
+        Ok(queues.collect())
+    }
+
+    /// Chooses the unfinished events behind `after` that fit into `limit`. `None`: the Ingestor's queue has none.
     fn plan_fetch(
         &self,
         ingestor: &IngestorUid,
@@ -163,10 +154,9 @@ impl WalSubscription {
         let records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
         for slot in queue.iter_after(after).take(records) {
             plan.positions.push(slot.position);
-            plan.sources.push(state.entry_source(slot.location()));
-            // An entry is a little longer than its body, so this may stop early; the next round
-            // fetches the rest.
-            bytes += u64::from(slot.location().len);
+            plan.sources.push(state.entry_source(slot.location));
+            // An entry is a little longer than its body, so this may stop early; the next round fetches the rest.
+            bytes += u64::from(slot.location.len);
             if bytes > to_u64(limit.bytes) {
                 break;
             }
@@ -197,15 +187,12 @@ impl WalSubscription {
         let mut after = after.map(|after| after.0);
         let mut bytes = 0;
         loop {
-            let left = limit
-                .records
-                .get()
-                .saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
-            let Some(left) = std::num::NonZeroU32::new(left) else {
+            let count = u32::try_from(records.len()).unwrap_or(u32::MAX);
+            let Some(remaining) = NonZeroU32::new(limit.records.get().saturating_sub(count)) else {
                 return Ok(partial(records));
             };
             let round_limit = FetchLimit {
-                records: left,
+                records: remaining,
                 bytes: limit.bytes.saturating_sub(bytes),
             };
             let Some(plan) = self.plan_fetch(&ingestor, after, round_limit)? else {
@@ -214,24 +201,20 @@ impl WalSubscription {
             let entries = read_off_thread(plan.sources, self.engine.seed).await;
             for (position, entry) in plan.positions.into_iter().zip(entries) {
                 after = Some(position);
-                match entry {
-                    Entry::Payload(_, payload) => {
-                        let Some(event) = entry::read_event(&payload) else {
-                            if self.engine.confirm_damaged(plan.number, position) {
-                                continue;
-                            }
-                            return stop_early(records, FLAKY_READ);
-                        };
-                        bytes += event.body.len();
-                        records.push(Record {
-                            id: self.engine.state().index.record_id(position),
-                            event,
-                        });
-                    }
-                    Entry::Damaged if self.engine.confirm_damaged(plan.number, position) => {}
-                    Entry::Damaged => return stop_early(records, FLAKY_READ),
+                let event = match entry {
+                    Entry::Payload(_, payload) => entry::read_event(&payload),
+                    Entry::Damaged => None,
                     Entry::Failed(error) => return stop_early(records, &error.to_string()),
-                }
+                };
+                let Some(event) = event else {
+                    if self.engine.confirm_damaged(plan.number, position) {
+                        continue;
+                    }
+                    return stop_early(records, FLAKY_READ);
+                };
+                bytes += event.body.len();
+                let id = self.engine.record_id(position);
+                records.push(Record { id, event });
                 if bytes > limit.bytes {
                     return Ok(partial(records));
                 }
@@ -242,9 +225,8 @@ impl WalSubscription {
     fn spec_text(&self, digest: SpecDigest) -> Result<Option<Arc<str>>, SubscriptionError> {
         let state = self.engine.state();
         Self::ensure_open(&state)?;
-        let spec = state.index.spec(&digest);
-        let kept = spec.filter(|spec| spec.location.len > 0);
-        Ok(kept.map(|spec| Arc::clone(&spec.text)))
+        let spec = state.index.spec(&digest).filter(|spec| spec.has_text());
+        Ok(spec.map(|spec| Arc::clone(&spec.text)))
     }
 
     fn oldest_accepted_at(
@@ -295,16 +277,14 @@ impl Subscription for WalSubscription {
         &self,
         digest: SpecDigest,
     ) -> BoxFuture<'_, Result<Option<Arc<str>>, SubscriptionError>> {
-        let text = self.spec_text(digest);
-        async move { text }.boxed()
+        ready(self.spec_text(digest)).boxed()
     }
 
     fn oldest(
         &self,
         ingestor: &IngestorUid,
     ) -> BoxFuture<'_, Result<Option<Millis>, SubscriptionError>> {
-        let oldest = self.oldest_accepted_at(ingestor);
-        async move { oldest }.boxed()
+        ready(self.oldest_accepted_at(ingestor)).boxed()
     }
 
     fn commit(

@@ -29,12 +29,10 @@ pub(super) struct Trim {
     is_read: bool,
 }
 
-/// Maximum number of bytes of old entries that one group commit writes again to free disk space, so that its
-/// callers don't wait long.
+/// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
 const CARRY_MAX: usize = 1024 * 1024;
 
-/// Minimum number of bytes of old segments that are read in one attempt to free disk space, so that space is freed
-/// even if little is written.
+/// Minimum number of bytes of old segments that one attempt reads, so that space is freed even if little is written.
 const READ_MIN: u64 = 256 * 1024;
 
 impl Engine {
@@ -49,22 +47,15 @@ impl Engine {
         let active = io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let state = self.state();
         let live = state.live_bytes();
-        let closed: u64 = state
-            .index
-            .segments
-            .iter()
-            .filter(|(id, _)| **id != active.id)
-            .map(|(_, segment)| segment.bytes)
-            .sum();
+        let active_bytes = state.index.segment(active.id).bytes;
+        let closed = state.disk_bytes() - active_bytes;
         drop(state);
         // Near the total size, only what the total leaves may be dead.
-        let bound = (2 * live)
-            .min(
-                self.options
-                    .total_bytes
-                    .saturating_sub(2 * self.options.segment_bytes),
-            )
-            .max(live);
+        let options = &self.options;
+        let usable = options
+            .total_bytes
+            .saturating_sub(2 * options.segment_bytes);
+        let bound = (2 * live).min(usable).max(live);
         let threshold = live + (bound - live) / 2;
         if closed <= threshold {
             return None;
@@ -112,8 +103,7 @@ impl Engine {
                 is_read: false,
             });
             if trim.is_read {
-                // The last entries of this segment are written in this round, so it is
-                // removed in the next one.
+                // The last entries of this segment are written in this round, so it is removed in the next one.
                 break;
             }
             match self.copy_live_entries(trim, &mut carried.control, budget) {
@@ -122,8 +112,7 @@ impl Engine {
                     budget = budget.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
-                    // The segment stays. When it is read again, what was carried before is
-                    // recognised by its new place.
+                    // The segment stays. When it is read again, what was carried is recognised by its new place.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
                     io.trim = None;
                     io.trim_failed_at = Some(now);
@@ -134,15 +123,12 @@ impl Engine {
         carried
     }
 
-    /// Removes the oldest segments as long as no entry in them is needed, even if the journal has enough disk
-    /// space.
+    /// Removes the oldest segments as long as no entry in them is needed, even if there is enough disk space.
     fn remove_dead_segments(&self, io: &mut Io, now: Millis) {
         while let Some((id, true)) = self.oldest_closed_segment(io)
             && self.remove_segment(io, id, now)
         {
-            if io.trim.is_some_and(|trim| trim.segment == id) {
-                io.trim = None;
-            }
+            io.trim = io.trim.filter(|trim| trim.segment != id);
         }
     }
 
@@ -167,19 +153,12 @@ impl Engine {
         let Some(trim) = io.trim.filter(|trim| trim.is_read) else {
             return;
         };
-        let lost = {
-            let mut state = self.state();
-            let live = state
-                .index
-                .segments
-                .get(&trim.segment)
-                .map_or(0, |segment| segment.live_entries);
-            if live == 0 {
-                0
-            } else {
-                state.index.lose_segment(trim.segment)
-            }
+        let mut state = self.state();
+        let lost = match state.index.segment(trim.segment).live_entries {
+            0 => 0,
+            _ => state.index.lose_segment(trim.segment),
         };
+        drop(state);
         if lost > 0 {
             warn!(
                 segment = trim.segment,
@@ -195,49 +174,24 @@ impl Engine {
         }
     }
 
-    /// Writes those decision specs again whose entries in `segment`, an old journal file, were lost; their texts
-    /// are still in memory. Returns true if there are any. The file then stays until they are durable in a newer
-    /// one.
+    /// Writes those decision specs again whose entries in `segment` were lost; their texts are still in memory.
+    /// Returns true if there are any. The segment then stays until they are durable in a newer one.
     fn restore_specs(&self, segment: SegmentId) -> bool {
-        let mut guard = self.state();
-        let state = &mut *guard;
-        let lost: Vec<_> = state
-            .index
-            .specs
-            .iter()
-            .flatten()
-            .filter(|spec| spec.location.segment == segment)
-            .map(|spec| {
-                (
-                    spec.digest,
-                    spec.location,
-                    spec.ingestor,
-                    Arc::clone(&spec.text),
-                )
-            })
-            .collect();
-        let any = !lost.is_empty();
-        for (digest, from, ingestor, text) in lost {
-            let uid = state
-                .index
-                .ingestor(ingestor)
-                .map(|ingestor| ingestor.uid.clone());
+        let State { index, staged, .. } = &mut *self.state();
+        let mut has_lost_specs = false;
+        let specs = index.specs.iter().flatten();
+        for spec in specs.filter(|spec| spec.location.segment == segment) {
+            let ingestor = index.ingestor(spec.ingestor);
+            let uid = ingestor.map_or_else(|| IngestorUid("".into()), |known| known.uid.clone());
             let mut payload = Vec::new();
-            entry::put_spec(
-                &mut payload,
-                &uid.unwrap_or_else(|| IngestorUid("".into())),
-                &text,
-            );
-            let effect = Effect::Moved {
-                from,
-                kind: Moved::Spec { digest },
-            };
-            state
-                .staged
-                .control
-                .push(self, Kind::Spec, 0, &payload, effect);
+            entry::put_spec(&mut payload, &uid, &spec.text);
+            let (from, digest) = (spec.location, spec.digest);
+            let kind = Moved::Spec { digest };
+            let effect = Effect::Moved { from, kind };
+            staged.control.push(self, Kind::Spec, 0, &payload, effect);
+            has_lost_specs = true;
         }
-        any
+        has_lost_specs
     }
 
     /// Reads at most `budget` more bytes of an old segment, and writes the entries again that are still needed.
@@ -247,18 +201,10 @@ impl Engine {
         out: &mut StagedBatch,
         budget: u64,
     ) -> io::Result<(Trim, u64)> {
-        let (file, end) = {
-            let state = self.state();
-            let file = state.files.get(&trim.segment).map(Arc::clone);
-            (
-                file,
-                state
-                    .index
-                    .segments
-                    .get(&trim.segment)
-                    .map_or(0, |segment| segment.bytes),
-            )
-        };
+        let state = self.state();
+        let file = state.files.get(&trim.segment).map(Arc::clone);
+        let end = state.index.segment(trim.segment).bytes;
+        drop(state);
         let done = Trim {
             is_read: true,
             ..trim
@@ -294,13 +240,8 @@ impl Engine {
             let progress = scanner.progress();
             let bytes_read = progress.0.saturating_sub(from);
             if bytes_read >= budget || out.bytes.len() >= CARRY_MAX {
-                return Ok((
-                    Trim {
-                        progress: Some(progress),
-                        ..trim
-                    },
-                    bytes_read,
-                ));
+                let progress = Some(progress);
+                return Ok((Trim { progress, ..trim }, bytes_read));
             }
         }
     }
@@ -341,19 +282,16 @@ impl State {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
                 let is_live = self.index.spec(&digest)?.location == location;
-                // Position 0 says that this entry doesn't put the spec in force: another may be in
-                // force by now.
+                // Position 0 says that this entry doesn't put the spec in force: another may be in force by now.
                 is_live.then(|| verbatim(Kind::Spec, 0, Moved::Spec { digest }))
             }
-            // These are never carried: the snapshot at the head of every later segment holds what they
-            // say.
+            // These are never carried: the snapshot at the head of every later segment holds what they say.
             Kind::Commit | Kind::Epochs | Kind::Tally | Kind::Forget => None,
         }
     }
 
-    /// Returns what must be copied of an event before its old journal file is removed. That is the whole event
-    /// until a core has processed it, and then only its idempotency key, as long as that is remembered. `None`:
-    /// nothing.
+    /// Returns what must be copied of an event before its segment is removed: the whole event until a core has
+    /// processed it, and then only its idempotency key, as long as that is remembered. `None`: nothing.
     fn carried_event<'a>(
         &self,
         position: u64,
@@ -363,8 +301,8 @@ impl State {
         let head = entry::read_event_head(payload)?;
         let uid = IngestorUid(head.ingestor.into());
         let ingestor = self.index.number_of(&uid)?;
-        let slot = self.index.ingestor(ingestor)?.queue.get(position).copied();
-        if slot.is_some_and(|slot| slot.location() == location) {
+        let slot = self.index.queued(ingestor, position);
+        if slot.is_some_and(|slot| slot.location == location) {
             return Some(Carried {
                 kind: Kind::CarriedEvent,
                 position,
@@ -409,13 +347,9 @@ impl State {
         if letters.location != location {
             return None;
         }
-        let is_replayed = |index| {
-            let mut items = letters.items.iter();
-            items.any(|(item, replayed)| *item == index && *replayed)
-        };
         let entry = entry::read_letter(payload)?;
         let marked = entry.letters.into_iter().map(|(letter, _)| {
-            let replayed = is_replayed(letter.index);
+            let replayed = letters.items.contains(&(letter.index, true));
             (letter, replayed)
         });
         let carried = LetterEntry {
@@ -434,9 +368,7 @@ impl State {
     }
 
     fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
-        self.index
-            .keys
-            .by_position(position)
-            .is_some_and(|key| key.is_ended() && key.location() == location)
+        let key = self.index.keys.by_position(position);
+        key.is_some_and(|key| key.is_ended() && key.location == location)
     }
 }

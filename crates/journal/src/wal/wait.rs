@@ -24,21 +24,16 @@ impl Wal {
             let token = state.next_waiter;
             state.next_waiter += 1;
             let (sender, answer) = oneshot::channel();
-            state
-                .waiters
-                .entry(position)
-                .or_default()
-                .push((token, sender));
+            let waiters = state.waiters.entry(position).or_default();
+            waiters.push((token, sender));
             (token, answer)
         };
-        let guard = WaiterGuard {
+        let _guard = WaiterGuard {
             engine: &self.engine,
             position,
             token,
         };
-        let ended = answer.await.ok();
-        drop(guard);
-        ended
+        answer.await.ok()
     }
 }
 
@@ -75,18 +70,10 @@ impl State {
     }
 
     fn is_unfinished(&self, position: u64) -> bool {
-        let holds = |number| {
-            self.index
-                .ingestor(number)
-                .is_some_and(|ingestor| ingestor.queue.get(position).is_some())
-        };
-        match self.recent_events.get(position) {
-            Some(number) => holds(number),
-            None => self
-                .index
-                .ingestors
-                .iter()
-                .any(|ingestor| ingestor.queue.get(position).is_some()),
+        if let Some(number) = self.recent_events.get(position) {
+            return self.index.queued(number, position).is_some();
         }
+        let mut ingestors = self.index.ingestors.iter();
+        ingestors.any(|ingestor| ingestor.queue.get(position).is_some())
     }
 }

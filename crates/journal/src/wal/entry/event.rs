@@ -25,8 +25,7 @@ pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) event_id: &'a str,
 }
 
-/// Origin of an event: a request, or the replay of a dead letter. Unlike [`Origin`], this type is `Copy`, for the
-/// journal's index.
+/// Like [`Origin`], but `Copy`, for the journal's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) enum StoredOrigin {
     Request,
@@ -34,8 +33,7 @@ pub(in crate::wal) enum StoredOrigin {
 }
 
 impl StoredOrigin {
-    /// Returns the position of the earlier event whose dead letter was replayed as this event. `None`: this event
-    /// is no replay.
+    /// Returns the position of the event whose dead letter was replayed as this event. `None`: this is no replay.
     pub(in crate::wal) fn replayed_position(self) -> Option<u64> {
         match self {
             Self::Request => None,

@@ -15,14 +15,12 @@ pub(in crate::wal) struct CompactKey<'a> {
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) window_ms: u64,
     pub(in crate::wal) end: Option<(End, Items)>,
-    /// True if the name of the event's Observation follows from the event's id, as in
-    /// [`Key::named`](base::Key::named).
+    /// True if the name of the event's Observation follows from its id, as in [`Key::named`](base::Key::named).
     pub(in crate::wal) named: bool,
     pub(in crate::wal) event_id: &'a str,
 }
 
-/// Maximum size, in bytes, of a stored idempotency key without its two texts: the Ingestor's UID and the event's
-/// id.
+/// Maximum size in bytes of a stored idempotency key without its two texts: the Ingestor's UID and the event's id.
 pub(in crate::wal) const COMPACT_KEY_FIXED: usize = 4 + 16 + 32 + 32 + 8 + 8 + 18;
 
 pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {

@@ -22,8 +22,7 @@ pub(in crate::wal) struct LetterEntry<'a> {
     pub(in crate::wal) event: &'a [u8],
 }
 
-/// Maximum length, in bytes, of a dead letter's error message in the journal. Longer ones are cut, but those of the
-/// cores, which process the events, are far shorter.
+/// Maximum length in bytes of a dead letter's message. Longer ones are cut, but those of the cores are far shorter.
 const MESSAGE_MAX: usize = 4096;
 
 /// Maximum length, in bytes, of all error messages for one event together. If very many parts of the event failed,

@@ -1,5 +1,4 @@
-//! Keeps the epoch and the core that are stored for each bucket (shard), to refuse the calls of cores that have
-//! lost the bucket.
+//! Keeps the epoch and the core that are stored for each bucket, to refuse the calls of cores that have lost it.
 
 use std::collections::BTreeMap;
 
@@ -65,10 +64,6 @@ impl Index {
         let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
             return Ok(());
         };
-        self.check_epoch(bucket, epoch)
-    }
-
-    pub(in crate::wal) fn check_epoch(&self, bucket: Bucket, epoch: Epoch) -> Result<(), Fenced> {
         match self.epoch(bucket.0) {
             Some((stored, holder)) if *stored != epoch => Err(Fenced {
                 bucket,
@@ -79,8 +74,7 @@ impl Index {
         }
     }
 
-    /// Returns all buckets by the core that owns them and the epoch of its claim, for the snapshot at the beginning
-    /// of a journal file.
+    /// Returns all buckets by their owner and the epoch of its claim, for the snapshot at the beginning of a segment.
     pub(in crate::wal) fn buckets_by_holder(&self) -> BTreeMap<(Epoch, Holder), Vec<u16>> {
         let mut buckets: BTreeMap<_, Vec<u16>> = BTreeMap::new();
         for (bucket, claim) in (0..BUCKETS).zip(&self.epochs) {

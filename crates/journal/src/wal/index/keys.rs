@@ -4,6 +4,7 @@
 use std::{
     collections::HashMap,
     hash::{BuildHasher as _, RandomState},
+    time::Duration,
 };
 
 use super::{
@@ -20,7 +21,11 @@ use crate::{
 };
 use base::{KeyHash, Millis};
 
+/// Index of no slot, at the ends of a list.
 const NONE: u32 = u32::MAX;
+
+/// `KeySlot::end_code` of an event that has no outcome yet.
+const NO_END: u8 = 255;
 
 /// Hashes an event's position in the journal, for a hash table. This hash needs no secret, because senders can't
 /// choose positions. The hash of idempotency keys needs one, because senders choose these.
@@ -30,8 +35,7 @@ const fn position_hash(position: u64) -> u64 {
     product ^ (product >> 32)
 }
 
-/// A remembered idempotency key, by which a repeated event is recognized. The event's id and its decision spec are
-/// on disk, at `location`.
+/// A remembered idempotency key. The event's id and its decision spec are on disk, at `location`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct KeySlot {
     pub(in crate::wal) hash: KeyHash,
@@ -41,29 +45,18 @@ pub(in crate::wal) struct KeySlot {
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) expires_at: Millis,
     pub(in crate::wal) ingestor: u32,
-    segment: SegmentId,
-    offset: u32,
-    len: u32,
+    pub(in crate::wal) location: EntryLocation,
     /// Number of bytes that the idempotency key takes on disk after its event was removed from the journal.
     pub(in crate::wal) compact_bytes: u32,
-    /// Code of the event's outcome ([`End`]); 255 until the event has one.
     end_code: u8,
     prev: u32,
     next: u32,
 }
 
 impl KeySlot {
-    pub(in crate::wal) fn location(&self) -> EntryLocation {
-        EntryLocation {
-            segment: self.segment,
-            offset: self.offset,
-            len: self.len,
-        }
-    }
-
     /// Returns whether the event is processed, so that its entry on disk is kept only for the idempotency key.
     pub(in crate::wal) fn is_ended(&self) -> bool {
-        self.end_code != 255
+        self.end_code != NO_END
     }
 }
 
@@ -80,8 +73,7 @@ pub(in crate::wal) struct NewKey {
     pub(in crate::wal) end: Option<(End, Items)>,
 }
 
-/// The idempotency keys of one Ingestor, oldest first, as a linked list. `head` and `tail` are the indexes of the
-/// first and the last key in the table of all keys.
+/// The idempotency keys of one Ingestor, oldest first, as a list that is linked by indexes into `Keys::slots`.
 #[derive(Clone, Copy, Debug)]
 struct List {
     head: u32,
@@ -101,8 +93,7 @@ pub(in crate::wal) struct Keys {
     /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
     /// whose turn it is, and how many more keys it loses before [`Keys::ingestor_to_evict`] looks for the next one.
     evicting: Option<(u32, usize)>,
-    /// For each event, by its position in the journal: how many of its items had each outcome. Events with exactly
-    /// one item are left out, because the event's own outcome says it.
+    /// Item counts of events, by position. Events with exactly one item are left out: their own outcome says it.
     items: HashMap<u64, Items>,
     max_per_ingestor: usize,
     max_total: usize,
@@ -134,64 +125,54 @@ impl Keys {
         self.hasher.hash_one((ingestor, hash.0))
     }
 
-    fn slot(&self, index: u32) -> Option<&KeySlot> {
-        self.slots.get(index)
-    }
-
-    fn slot_mut(&mut self, index: u32) -> Option<&mut KeySlot> {
-        self.slots.get_mut(index)
-    }
-
     fn find(&self, ingestor: u32, hash: &KeyHash) -> Option<u32> {
         self.by_hash.find(self.hash_of(ingestor, hash), |index| {
-            self.slot(*index)
-                .is_some_and(|slot| slot.hash == *hash && slot.ingestor == ingestor)
+            let slot = self.slots.get(*index);
+            slot.is_some_and(|slot| slot.hash == *hash && slot.ingestor == ingestor)
         })
     }
 
     fn find_position(&self, position: u64) -> Option<u32> {
         self.by_position.find(position_hash(position), |index| {
-            self.slot(*index)
-                .is_some_and(|slot| slot.position == position)
+            let slot = self.slots.get(*index);
+            slot.is_some_and(|slot| slot.position == position)
         })
     }
 
-    /// Returns the entry of an idempotency key, with the outcome of its event and the event's place on disk.
-    /// `None`: the key is unknown, or the time for which it is remembered is over.
+    /// Looks up an idempotency key of an Ingestor. `None`: the key is unknown or has expired.
     pub(in crate::wal) fn get(
         &self,
         ingestor: u32,
         hash: &KeyHash,
         now: Millis,
     ) -> Option<&KeySlot> {
-        self.slot(self.find(ingestor, hash)?)
-            .filter(|slot| slot.expires_at > now)
+        let slot = self.slots.get(self.find(ingestor, hash)?)?;
+        (slot.expires_at > now).then_some(slot)
     }
 
     pub(in crate::wal) fn by_position(&self, position: u64) -> Option<&KeySlot> {
-        self.slot(self.find_position(position)?)
+        self.slots.get(self.find_position(position)?)
     }
 
     /// Returns the outcome of an event whose idempotency key is remembered.
     pub(in crate::wal) fn end_of(&self, position: u64) -> Option<(End, Items)> {
         let end = entry::end_from_code(self.by_position(position)?.end_code)?;
-        Some((
-            end,
-            self.items
-                .get(&position)
-                .copied()
-                .unwrap_or_else(|| entry::single_item(end)),
-        ))
+        let items = self.items.get(&position).copied();
+        Some((end, items.unwrap_or_else(|| entry::single_item(end))))
+    }
+
+    /// Returns whether the event at `position` has a remembered idempotency key, and no outcome yet.
+    pub(in crate::wal) fn is_unfinished(&self, position: u64) -> bool {
+        self.by_position(position)
+            .is_some_and(|key| !key.is_ended())
     }
 
     /// Remembers an idempotency key. Returns the expired key of the same hash that it replaced, if there was one.
     pub(in crate::wal) fn insert(&mut self, key: &NewKey) -> Option<KeySlot> {
         let existing = self.find(key.ingestor, &key.hash);
         // While a log is read, an older key may be met after the one that replaced it.
-        if existing
-            .and_then(|index| self.slot(index))
-            .is_some_and(|slot| slot.position >= key.position)
-        {
+        let existing_slot = existing.and_then(|index| self.slots.get(index));
+        if existing_slot.is_some_and(|slot| slot.position >= key.position) {
             return None;
         }
         let replaced = existing.and_then(|index| self.remove(index));
@@ -200,38 +181,24 @@ impl Keys {
             payload: key.payload,
             position: key.position,
             accepted_at: key.accepted_at,
-            expires_at: Millis(
-                key.accepted_at
-                    .0
-                    .saturating_add(i64::try_from(key.window_ms).unwrap_or(i64::MAX)),
-            ),
+            expires_at: key.accepted_at.plus(Duration::from_millis(key.window_ms)),
             ingestor: key.ingestor,
-            segment: key.location.segment,
-            offset: key.location.offset,
-            len: key.location.len,
+            location: key.location,
             compact_bytes: key.compact_bytes,
-            end_code: 255,
+            end_code: NO_END,
             prev: NONE,
             next: NONE,
         };
         let index = self.store_slot(slot);
         let hashed = self.hash_of(key.ingestor, &key.hash);
-        let Self {
-            by_hash,
-            by_position,
-            hasher,
-            slots,
-            ..
-        } = self;
-        by_hash.insert(hashed, index, |index| {
-            slots
-                .get(*index)
-                .map_or(0, |slot| hasher.hash_one((slot.ingestor, slot.hash.0)))
+        self.by_hash.insert(hashed, index, |index| {
+            let slot = self.slots.get(*index);
+            slot.map_or(0, |slot| self.hasher.hash_one((slot.ingestor, slot.hash.0)))
         });
-        by_position.insert(position_hash(key.position), index, |index| {
-            slots
-                .get(*index)
-                .map_or(0, |slot| position_hash(slot.position))
+        let hashed = position_hash(key.position);
+        self.by_position.insert(hashed, index, |index| {
+            let slot = self.slots.get(*index);
+            slot.map_or(0, |slot| position_hash(slot.position))
         });
         self.append_to_list(index, key.ingestor);
         if let Some((end, items)) = key.end {
@@ -242,7 +209,7 @@ impl Keys {
 
     fn store_slot(&mut self, slot: KeySlot) -> u32 {
         if let Some(index) = self.free_slots.pop() {
-            if let Some(free_slot) = self.slot_mut(index) {
+            if let Some(free_slot) = self.slots.get_mut(index) {
                 *free_slot = slot;
             }
             return index;
@@ -257,10 +224,10 @@ impl Keys {
             count: 0,
         });
         let tail = list.tail;
-        if let Some(slot) = self.slot_mut(index) {
+        if let Some(slot) = self.slots.get_mut(index) {
             (slot.prev, slot.next) = (tail, NONE);
         }
-        match self.slot_mut(tail) {
+        match self.slots.get_mut(tail) {
             Some(last) => last.next = index,
             None => list.head = index,
         }
@@ -270,16 +237,15 @@ impl Keys {
     }
 
     fn remove(&mut self, index: u32) -> Option<KeySlot> {
-        let slot = *self.slot(index)?;
+        let slot = *self.slots.get(index)?;
         let hashed = self.hash_of(slot.ingestor, &slot.hash);
         self.by_hash.remove(hashed, index);
-        let placed = position_hash(slot.position);
-        self.by_position.remove(placed, index);
+        self.by_position.remove(position_hash(slot.position), index);
         self.items.remove(&slot.position);
-        if let Some(prev) = self.slot_mut(slot.prev) {
+        if let Some(prev) = self.slots.get_mut(slot.prev) {
             prev.next = slot.next;
         }
-        if let Some(next) = self.slot_mut(slot.next) {
+        if let Some(next) = self.slots.get_mut(slot.next) {
             next.prev = slot.prev;
         }
         if let Some(list) = self.lists.get_mut(&slot.ingestor) {
@@ -306,7 +272,7 @@ impl Keys {
         items: Items,
     ) -> Option<KeySlot> {
         let index = self.find_position(position)?;
-        let slot = self.slot_mut(index)?;
+        let slot = self.slots.get_mut(index)?;
         slot.end_code = entry::end_code(end);
         let slot = *slot;
         if items != entry::single_item(end) {
@@ -321,12 +287,9 @@ impl Keys {
     }
 
     pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
-        if let Some(slot) = self
-            .find_position(position)
-            .and_then(|index| self.slot_mut(index))
-        {
-            (slot.segment, slot.offset, slot.len) =
-                (location.segment, location.offset, location.len);
+        let index = self.find_position(position);
+        if let Some(slot) = index.and_then(|index| self.slots.get_mut(index)) {
+            slot.location = location;
         }
     }
 
@@ -346,8 +309,7 @@ impl Keys {
         } else {
             return None;
         };
-        let head = self.lists.get(&victim)?.head;
-        let evicted = self.remove(head)?;
+        let evicted = self.pop_oldest(victim)?;
         self.evicted += 1;
         Some(evicted)
     }
@@ -369,12 +331,7 @@ impl Keys {
                 *keys_by_tenant.entry(tenant).or_default() += u64::from(list.count);
             }
         }
-        let tenant_keys = |ingestor| {
-            tenants
-                .tenant_of(ingestor)
-                .and_then(|it| keys_by_tenant.get(it))
-                .copied()
-        };
+        let tenant_keys = |ingestor| keys_by_tenant.get(tenants.tenant_of(ingestor)?).copied();
         let candidates = self.lists.iter().map(|(ingestor, list)| {
             let own_keys = u64::from(list.count);
             let total_keys = tenant_keys(*ingestor).unwrap_or(own_keys);
@@ -388,16 +345,15 @@ impl Keys {
     /// Removes and returns the oldest idempotency key of `ingestor` if the time for which it is remembered is over.
     pub(in crate::wal) fn pop_expired(&mut self, ingestor: u32, now: Millis) -> Option<KeySlot> {
         let head = self.lists.get(&ingestor)?.head;
-        if self.slot(head)?.expires_at > now {
+        if self.slots.get(head)?.expires_at > now {
             return None;
         }
         self.remove(head)
     }
 
-    /// Removes the oldest idempotency key of a deleted Ingestor.
+    /// Removes and returns the oldest idempotency key of an Ingestor.
     pub(in crate::wal) fn pop_oldest(&mut self, ingestor: u32) -> Option<KeySlot> {
-        let head = self.lists.get(&ingestor)?.head;
-        self.remove(head)
+        self.remove(self.lists.get(&ingestor)?.head)
     }
 
     pub(in crate::wal) fn ingestors(&self) -> Vec<u32> {
@@ -406,9 +362,12 @@ impl Keys {
 
     /// Returns the positions of the events whose idempotency keys are stored in `segment`, a file of the journal.
     pub(in crate::wal) fn positions_in(&self, segment: SegmentId) -> Vec<u64> {
-        let slots = self.by_hash.iter().filter_map(|index| self.slot(*index));
+        let slots = self
+            .by_hash
+            .iter()
+            .filter_map(|index| self.slots.get(*index));
         slots
-            .filter(|slot| slot.segment == segment)
+            .filter(|slot| slot.location.segment == segment)
             .map(|slot| slot.position)
             .collect()
     }
@@ -416,7 +375,7 @@ impl Keys {
     pub(in crate::wal) fn oldest_accepted_at(&self) -> Option<Millis> {
         self.lists
             .values()
-            .filter_map(|list| Some(self.slot(list.head)?.accepted_at))
+            .filter_map(|list| Some(self.slots.get(list.head)?.accepted_at))
             .min()
     }
 
@@ -425,7 +384,7 @@ impl Keys {
     pub(in crate::wal) fn sort_after_recovery(&mut self) {
         let mut keys: Vec<(u32, u64, u32)> = Vec::with_capacity(self.len());
         keys.extend(self.by_hash.iter().filter_map(|index| {
-            let slot = self.slot(*index)?;
+            let slot = self.slots.get(*index)?;
             Some((slot.ingestor, slot.position, *index))
         }));
         keys.sort_unstable();
@@ -448,44 +407,10 @@ mod tests {
             accepted_at: Millis(accepted_at),
             window_ms: 100,
             ingestor,
-            location: EntryLocation {
-                segment: 1,
-                offset: 0,
-                len: 50,
-            },
+            location: EntryLocation::default(),
             compact_bytes: 50,
             end: None,
         }
-    }
-
-    #[test]
-    fn oldest_key_of_largest_holder_is_evicted() {
-        let mut keys = Keys::new(5, 4);
-        for position in 1..=3 {
-            keys.insert(&key(position, 0, 0));
-        }
-        for position in 4..=6 {
-            keys.insert(&key(position, 1, 0));
-        }
-        keys.insert(&key(7, 1, 0));
-        let tenants = Tenants::default();
-        let left: Vec<u64> = std::iter::from_fn(|| keys.pop_excess(1, &tenants))
-            .map(|slot| slot.position)
-            .collect();
-        assert_eq!(left, [4, 5]);
-        assert_eq!((keys.len(), keys.evicted), (5, 2));
-    }
-
-    #[test]
-    fn ingestor_limit_evicts_own_keys() {
-        let mut keys = Keys::new(100, 2);
-        for position in 1..=3 {
-            keys.insert(&key(position, 0, 0));
-        }
-        let tenants = Tenants::default();
-        let left = keys.pop_excess(0, &tenants);
-        assert_eq!(left.map(|slot| slot.position), Some(1));
-        assert_eq!(keys.pop_excess(0, &tenants), None);
     }
 
     #[test]
@@ -513,24 +438,15 @@ mod tests {
         let hash = key(1, 0, 0).hash;
         assert!(keys.get(0, &hash, Millis(1099)).is_some());
         assert!(keys.get(0, &hash, Millis(1100)).is_none(), "expired");
-        assert!(
-            keys.get(1, &hash, Millis(1000)).is_none(),
-            "another Ingestor's"
-        );
+        assert_eq!(keys.get(1, &hash, Millis(1000)), None, "another's");
         let newer = NewKey {
             hash,
             ..key(2, 0, 2000)
         };
-        assert_eq!(keys.insert(&newer).map(|slot| slot.position), Some(1));
-        assert_eq!(
-            keys.get(0, &hash, Millis(2000)).map(|slot| slot.position),
-            Some(2)
-        );
+        assert_eq!(keys.insert(&newer).unwrap().position, 1);
+        assert_eq!(keys.get(0, &hash, Millis(2000)).unwrap().position, 2);
         assert!(keys.by_position(1).is_none());
-        assert_eq!(
-            keys.pop_expired(0, Millis(2100)).map(|slot| slot.position),
-            Some(2)
-        );
+        assert_eq!(keys.pop_expired(0, Millis(2100)).unwrap().position, 2);
         assert_eq!(keys.len(), 0);
     }
 

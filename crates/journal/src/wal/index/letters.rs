@@ -1,13 +1,11 @@
-//! Keeps an index of the dead letters (items of events that could not be processed). Their size and their age are
-//! limited, and the oldest are dropped first.
+//! Keeps an index of the dead letters. Their size and their age are limited, and the oldest are dropped first.
 
 use std::collections::BTreeSet;
 
 use super::{Index, Letters, to_u64};
 use base::{LetterId, Millis};
 
-/// Index of a dead letter that stands for a whole event, and not for one of the items into which it was split. If
-/// it is replayed, all dead letters of the event count as replayed.
+/// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
 
 impl Index {
@@ -16,11 +14,7 @@ impl Index {
     pub(in crate::wal) fn add_letters(&mut self, position: u64, letters: Letters) {
         let number = letters.ingestor;
         let location = letters.location;
-        let old = self.letters.remove(&position);
-        if let Some(old) = &old {
-            self.letter_order.remove(&(old.failed_at, position));
-            self.release_letters(old);
-        }
+        self.drop_letter(position);
         self.letter_bytes += u64::from(location.len);
         self.letter_count += to_u64(letters.items.len());
         self.add_live(location.segment, location.len);
@@ -31,10 +25,13 @@ impl Index {
         self.letters.insert(position, letters);
     }
 
-    fn release_letters(&mut self, letters: &Letters) {
-        self.letter_bytes = self
-            .letter_bytes
-            .saturating_sub(u64::from(letters.location.len));
+    pub(super) fn drop_letter(&mut self, position: u64) {
+        let Some(letters) = self.letters.remove(&position) else {
+            return;
+        };
+        self.letter_order.remove(&(letters.failed_at, position));
+        let bytes = u64::from(letters.location.len);
+        self.letter_bytes = self.letter_bytes.saturating_sub(bytes);
         self.letter_count = self
             .letter_count
             .saturating_sub(to_u64(letters.items.len()));
@@ -56,13 +53,6 @@ impl Index {
             }
             self.letter_order.pop_first();
             self.drop_letter(position);
-        }
-    }
-
-    pub(super) fn drop_letter(&mut self, position: u64) {
-        if let Some(letters) = self.letters.remove(&position) {
-            self.letter_order.remove(&(letters.failed_at, position));
-            self.release_letters(&letters);
         }
     }
 

@@ -1,5 +1,4 @@
-//! Updates the index when old entries are written again to free disk space, and counts entries that could not be
-//! read.
+//! Updates the index when old entries are copied to free disk space, and counts entries that could not be read.
 
 use super::{Index, SegmentId};
 use crate::wal::format::EntryLocation;
@@ -13,10 +12,8 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let slot = self
-            .ingestor(number)
-            .and_then(|ingestor| ingestor.queue.get(position).copied());
-        if let Some(slot) = slot.filter(|slot| slot.location() == from) {
+        let slot = self.queued(number, position);
+        if let Some(slot) = slot.filter(|slot| slot.location == from) {
             self.relocate_record(number, position, &slot, to);
         }
     }
@@ -27,12 +24,8 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        if let Some(key) = self
-            .keys
-            .by_position(position)
-            .copied()
-            .filter(|key| key.location() == from)
-        {
+        let key = self.keys.by_position(position).copied();
+        if let Some(key) = key.filter(|key| key.location == from) {
             self.remove_live(from.segment, key.compact_bytes);
             self.add_live(to.segment, key.compact_bytes);
             self.keys.relocate(position, to);
@@ -45,11 +38,8 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let Some(letters) = self
-            .letters
-            .get_mut(&position)
-            .filter(|letters| letters.location == from)
-        else {
+        let letters = self.letters.get_mut(&position);
+        let Some(letters) = letters.filter(|letters| letters.location == from) else {
             return;
         };
         letters.location = to;
@@ -65,9 +55,8 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let spec = self
-            .spec_number(digest)
-            .and_then(|number| self.spec_mut(number));
+        let number = self.spec_number(digest);
+        let spec = number.and_then(|number| self.spec_mut(number));
         if let Some(spec) = spec.filter(|spec| spec.location == from) {
             spec.location = to;
             self.remove_live(from.segment, from.len);
@@ -81,27 +70,22 @@ impl Index {
         let mut lost = 0;
         let mut records = Vec::new();
         for (number, ingestor) in (0..).zip(&self.ingestors) {
-            let gone = ingestor
-                .queue
-                .iter_after(None)
-                .filter(|slot| slot.location().segment == segment);
+            let slots = ingestor.queue.iter_after(None);
+            let gone = slots.filter(|slot| slot.location.segment == segment);
             records.extend(gone.map(|slot| (number, slot.position)));
         }
         for (number, position) in records {
             self.mark_damaged(number, position);
             lost += 1;
         }
-        let keys: Vec<u64> = self.keys.positions_in(segment);
-        for position in keys {
+        for position in self.keys.positions_in(segment) {
             if let Some(key) = self.keys.forget(position) {
                 self.release_key(&key);
                 lost += 1;
             }
         }
-        let gone = self
-            .letters
-            .iter()
-            .filter(|(_, letters)| letters.location.segment == segment);
+        let letters = self.letters.iter();
+        let gone = letters.filter(|(_, letters)| letters.location.segment == segment);
         let letters: Vec<u64> = gone.map(|(position, _)| *position).collect();
         for position in letters {
             self.drop_letter(position);

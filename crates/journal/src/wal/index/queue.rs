@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::wal::format::{EntryLocation, SegmentId};
+use crate::wal::format::EntryLocation;
 use base::Millis;
 
 /// An event that no core has finished yet. It has 32 bytes: a full journal of 1 KiB events has eight million of
@@ -11,40 +11,14 @@ use base::Millis;
 pub(in crate::wal) struct Slot {
     pub(in crate::wal) position: u64,
     pub(in crate::wal) accepted_at: Millis,
-    segment: SegmentId,
-    offset: u32,
-    /// Length of the event's entry on disk. 0: the event is processed.
-    len: u32,
+    /// Where the event's entry is on disk. A length of 0 marks an event that is finished.
+    pub(in crate::wal) location: EntryLocation,
     pub(in crate::wal) spec: u32,
 }
 
 impl Slot {
-    pub(in crate::wal) fn new(
-        position: u64,
-        accepted_at: Millis,
-        location: EntryLocation,
-        spec: u32,
-    ) -> Self {
-        Self {
-            position,
-            accepted_at,
-            segment: location.segment,
-            offset: location.offset,
-            len: location.len,
-            spec,
-        }
-    }
-
-    pub(in crate::wal) fn location(&self) -> EntryLocation {
-        EntryLocation {
-            segment: self.segment,
-            offset: self.offset,
-            len: self.len,
-        }
-    }
-
-    fn move_to(&mut self, location: EntryLocation) {
-        (self.segment, self.offset, self.len) = (location.segment, location.offset, location.len);
+    fn is_finished(&self) -> bool {
+        self.location.len == 0
     }
 }
 
@@ -72,11 +46,8 @@ impl Queue {
     }
 
     pub(in crate::wal) fn push(&mut self, slot: Slot) {
-        if self
-            .slots
-            .back()
-            .is_some_and(|last| last.position >= slot.position)
-        {
+        let last = self.slots.back();
+        if last.is_some_and(|last| last.position >= slot.position) {
             self.out_of_order.insert(slot.position, slot);
             return;
         }
@@ -102,10 +73,7 @@ impl Queue {
                 .binary_search_by_key(&position, |slot| slot.position)
                 .ok()?
         };
-        self.slots
-            .get(index)
-            .filter(|slot| slot.len != 0)
-            .map(|_| index)
+        (!self.slots.get(index)?.is_finished()).then_some(index)
     }
 
     pub(in crate::wal) fn get(&self, position: u64) -> Option<&Slot> {
@@ -121,32 +89,26 @@ impl Queue {
             None => self.out_of_order.get_mut(&position),
         };
         if let Some(slot) = slot {
-            slot.move_to(location);
+            slot.location = location;
         }
     }
 
-    /// Removes a finished event from the queue and returns it, or `None` if it was finished already or never was
-    /// here.
+    /// Removes an event from the queue and returns it. `None`: it was finished already, or never was here.
     pub(in crate::wal) fn finish(&mut self, position: u64) -> Option<Slot> {
         let Some(index) = self.index_of(position) else {
             return self.out_of_order.remove(&position);
         };
         let slot = self.slots.get_mut(index)?;
         let ended = *slot;
-        slot.len = 0;
+        slot.location.len = 0;
         self.unfinished -= 1;
-        if self
-            .oldest
-            .is_some_and(|oldest| oldest >= ended.accepted_at)
-        {
-            self.oldest = None;
-        }
-        while self.slots.front().is_some_and(|slot| slot.len == 0) {
+        self.oldest = self.oldest.filter(|oldest| *oldest < ended.accepted_at);
+        while self.slots.front().is_some_and(Slot::is_finished) {
             self.slots.pop_front();
         }
         // Drop ended records that pile up behind one that stays open.
         if self.slots.len() > 64 && self.slots.len() / 2 > self.unfinished {
-            self.slots.retain(|slot| slot.len != 0);
+            self.slots.retain(|slot| !slot.is_finished());
         }
         if self.slots.capacity() > 1024 && self.slots.len() < self.slots.capacity() / 8 {
             self.slots.shrink_to(self.slots.len() * 2);
@@ -159,7 +121,7 @@ impl Queue {
         let from = after.map_or(0, |after| {
             self.slots.partition_point(|slot| slot.position <= after)
         });
-        self.slots.range(from..).filter(|slot| slot.len != 0)
+        self.slots.range(from..).filter(|slot| !slot.is_finished())
     }
 
     /// Returns when the oldest event of the queue was accepted. This need not be the first event: a replayed one
@@ -177,12 +139,7 @@ impl Queue {
         if self.out_of_order.is_empty() {
             return;
         }
-        let mut slots: Vec<Slot> = self
-            .slots
-            .iter()
-            .copied()
-            .filter(|slot| slot.len != 0)
-            .collect();
+        let mut slots: Vec<Slot> = self.iter_after(None).copied().collect();
         slots.extend(std::mem::take(&mut self.out_of_order).into_values());
         slots.sort_unstable_by_key(|slot| slot.position);
         self.unfinished = slots.len();
@@ -203,12 +160,12 @@ mod tests {
             offset: 0,
             len: 100,
         };
-        Slot::new(
+        Slot {
             position,
-            Millis(i64::try_from(position).unwrap()),
+            accepted_at: Millis(i64::try_from(position).unwrap()),
             location,
-            0,
-        )
+            spec: 0,
+        }
     }
 
     proptest! {

@@ -1,5 +1,4 @@
-//! Keeps the texts of decision specs, the number of unfinished events that name each, and the Ingestors for which
-//! each is in force.
+//! Keeps the texts of decision specs, and counts the unfinished events and the Ingestors that use each.
 
 use std::sync::Arc;
 
@@ -7,10 +6,20 @@ use super::{Index, Spec};
 use crate::wal::format::EntryLocation;
 use base::{Millis, SpecDigest};
 
+impl Spec {
+    /// Returns whether the text is known. It may come later in a log that is being read, or be lost.
+    pub(in crate::wal) fn has_text(&self) -> bool {
+        self.location.len > 0
+    }
+}
+
 impl Index {
     pub(in crate::wal) fn spec(&self, digest: &SpecDigest) -> Option<&Spec> {
-        let number = usize::try_from(*self.spec_numbers.get(digest)?).ok()?;
-        self.specs.get(number)?.as_ref()
+        self.spec_at(self.spec_number(digest)?)
+    }
+
+    pub(in crate::wal) fn spec_at(&self, number: u32) -> Option<&Spec> {
+        self.specs.get(usize::try_from(number).ok()?)?.as_ref()
     }
 
     pub(in crate::wal) fn spec_mut(&mut self, number: u32) -> Option<&mut Spec> {
@@ -21,38 +30,35 @@ impl Index {
         self.spec_numbers.get(digest).copied()
     }
 
+    /// Counts one more unfinished event that needs a decision spec, and returns the spec's number.
     pub(super) fn reference_spec(&mut self, digest: SpecDigest) -> u32 {
-        let number = self.spec_numbers.get(&digest).copied().unwrap_or_else(|| {
-            // The text comes later in a log that is being read, or was lost. Until then
-            // the place is empty.
-            self.add_spec(Spec {
-                digest,
-                text: "".into(),
-                location: EntryLocation {
-                    segment: 0,
-                    offset: 0,
-                    len: 0,
-                },
-                ingestor: 0,
-                record_count: 0,
-                in_force_count: 0,
-                last_used_at: Millis(i64::MAX),
-            })
-        });
+        let number = self.spec_number_or_insert(digest);
         if let Some(spec) = self.spec_mut(number) {
             spec.record_count += 1;
         }
         number
     }
 
-    fn add_spec(&mut self, spec: Spec) -> u32 {
+    /// Returns the number of a decision spec. Adds the spec, without its text, if it is unknown.
+    fn spec_number_or_insert(&mut self, digest: SpecDigest) -> u32 {
+        if let Some(number) = self.spec_number(&digest) {
+            return number;
+        }
+        let spec = Spec {
+            digest,
+            text: "".into(),
+            location: EntryLocation::default(),
+            ingestor: 0,
+            record_count: 0,
+            in_force_count: 0,
+            last_used_at: Millis(i64::MAX),
+        };
         let next = u32::try_from(self.specs.len()).unwrap_or(u32::MAX);
         let free = self.free_specs.pop();
         let number = free.unwrap_or(next);
         self.spec_numbers.insert(spec.digest, number);
-        let place = free.and_then(|free| self.specs.get_mut(usize::try_from(free).ok()?));
-        match place {
-            Some(place) => *place = Some(spec),
+        match free.and_then(|free| self.specs.get_mut(usize::try_from(free).ok()?)) {
+            Some(slot) => *slot = Some(spec),
             None => self.specs.push(Some(spec)),
         }
         number
@@ -68,21 +74,7 @@ impl Index {
         now: Millis,
     ) {
         self.tenants.join(ingestor, &text);
-        let number = self.spec_numbers.get(&digest).copied().unwrap_or_else(|| {
-            self.add_spec(Spec {
-                digest,
-                text: "".into(),
-                location: EntryLocation {
-                    segment: 0,
-                    offset: 0,
-                    len: 0,
-                },
-                ingestor,
-                record_count: 0,
-                in_force_count: 0,
-                last_used_at: now,
-            })
-        });
+        let number = self.spec_number_or_insert(digest);
         let Some(spec) = self.spec_mut(number) else {
             return;
         };
@@ -102,7 +94,7 @@ impl Index {
         digest: Option<SpecDigest>,
         now: Millis,
     ) {
-        let new = digest.and_then(|digest| self.spec_numbers.get(&digest).copied());
+        let new = digest.and_then(|digest| self.spec_number(&digest));
         let Some(ingestor) = self.ingestor_mut(number) else {
             return;
         };

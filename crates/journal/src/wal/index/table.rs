@@ -42,9 +42,8 @@ impl Table {
             .copied()
     }
 
-    /// Adds an element that is not in the table yet. The elements themselves are in a list, and the table stores
-    /// only their indexes there. `rehash` returns the hash of the element with a given index, for when the table
-    /// grows.
+    /// Adds the index of a list's element that is not in the table yet. `rehash` returns the hash of the element with a
+    /// given index, for when the table grows.
     pub(super) fn insert(&mut self, hash: u64, index: u32, rehash: impl Fn(&u32) -> u64) {
         if let Some(part) = self.parts.get_mut(Self::part_index(hash)) {
             part.insert_unique(hash, index, rehash);
@@ -65,16 +64,14 @@ impl Table {
     }
 }
 
-/// A list that can only grow. It consists of chunks that never move, so that
-/// growing copies nothing.
+/// A list that can only grow. It consists of chunks that never move, so that growing copies nothing.
 #[derive(Debug)]
 pub(super) struct Chunks<T> {
     chunks: Vec<Vec<T>>,
 }
 
 impl<T> Chunks<T> {
-    /// Number of elements in a chunk, which is one allocation of memory. For the list of idempotency keys, with 104
-    /// bytes each, a chunk has 416 KiB.
+    /// Number of elements in a chunk. With idempotency keys of 104 bytes each, a chunk has 416 KiB.
     const LEN: usize = 4_096;
 
     pub(super) fn new() -> Self {

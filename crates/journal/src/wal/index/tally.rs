@@ -7,13 +7,28 @@ use crate::{
 };
 use base::IngestorUid;
 
-impl Index {
-    #[expect(clippy::unused_self, reason = "a question to the index")]
-    pub(in crate::wal) fn tally(&self, ingestor: &Ingestor) -> Tally {
+impl Ingestor {
+    /// Returns the event counts, with the length of the queue as the backlog.
+    pub(in crate::wal) fn current_tally(&self) -> Tally {
         Tally {
-            backlog: to_u64(ingestor.queue.len()),
-            ..ingestor.tally
+            backlog: to_u64(self.queue.len()),
+            ..self.tally
         }
+    }
+
+    /// Returns whether the journal needs to keep nothing of the Ingestor any more. It then has no unfinished
+    /// events, and either never had any events and settings, or was deleted and has no dead letters.
+    pub(in crate::wal) fn is_gone(&self) -> bool {
+        let is_unused = self.in_force.is_none() && self.tally == Tally::default();
+        self.queue.is_empty() && (is_unused || (self.is_deleted && self.letter_entries == 0))
+    }
+}
+
+impl Index {
+    /// Returns the event counts of all Ingestors of which the journal keeps anything.
+    pub(in crate::wal) fn tallies(&self) -> impl Iterator<Item = (IngestorUid, Tally)> {
+        let kept = self.ingestors.iter().filter(|ingestor| !ingestor.is_gone());
+        kept.map(|ingestor| (ingestor.uid.clone(), ingestor.current_tally()))
     }
 
     /// Returns the event counts of Ingestors that changed since a cursor was given, and the next cursor, for
@@ -28,18 +43,10 @@ impl Index {
         };
         let changed = numbers.into_iter().filter_map(|number| {
             let ingestor = self.ingestor(number)?;
-            let tally = (!Self::is_gone(ingestor)).then(|| self.tally(ingestor));
+            let tally = (!ingestor.is_gone()).then(|| ingestor.current_tally());
             Some((ingestor.uid.clone(), tally))
         });
         (cursor, Since::These(changed.collect()))
-    }
-
-    /// Returns whether the journal needs to keep nothing of an Ingestor any more. The Ingestor then has no
-    /// unfinished events, and either never had any events and settings, or was deleted and has no dead letters.
-    pub(in crate::wal) fn is_gone(ingestor: &Ingestor) -> bool {
-        let is_unused = ingestor.in_force.is_none() && ingestor.tally == Tally::default();
-        ingestor.queue.is_empty()
-            && (is_unused || (ingestor.is_deleted && ingestor.letter_entries == 0))
     }
 }
 
@@ -97,8 +104,6 @@ mod tests {
     };
     use base::{LogId, Millis, SpecDigest};
 
-    /// A reader that asks only for changed event counts has the same counts in the end as one that reads those of
-    /// all Ingestors.
     #[test]
     fn following_changes_equals_reading_all() {
         let mut random = StdRng::seed_from_u64(5);
@@ -107,9 +112,8 @@ mod tests {
         let mut unfinished: Vec<(u32, u64)> = Vec::new();
         for position in 1..5_000 {
             let location = EntryLocation {
-                segment: 1,
-                offset: 0,
                 len: 100,
+                ..EntryLocation::default()
             };
             let ingestor = index.number_by_name(&random.random_range(0..30).to_string());
             let spec = SpecDigest([u8::try_from(ingestor).unwrap(); 32]);
@@ -149,9 +153,7 @@ mod tests {
             if position % 5 > 0 {
                 continue;
             }
-            let all = index.ingestors.iter().filter(|one| !Index::is_gone(one));
-            let all = all.map(|one| (one.uid.clone(), index.tally(one)));
-            let all: HashMap<IngestorUid, Tally> = all.collect();
+            let all: HashMap<IngestorUid, Tally> = index.tallies().collect();
             let (now, since) = index.tallies_since(cursor);
             cursor = now;
             match since {

@@ -24,8 +24,7 @@ struct Identity {
 }
 
 impl Tenants {
-    /// Records to which tenant an Ingestor belongs, according to the text of one of its decision specs. If the text
-    /// names none, the Ingestor belongs to no tenant.
+    /// Adds an Ingestor to the tenant that the text of its decision spec names, if that names one.
     pub(super) fn join(&mut self, ingestor: u32, spec_text: &str) {
         if self.by_ingestor.contains_key(&ingestor) {
             return;

@@ -3,7 +3,7 @@
 
 use std::{cell::Cell, sync::Arc};
 
-use super::{Effect, Op, PendingKey, State};
+use super::{Effect, Op, State};
 use crate::{
     AppendError,
     wal::{
@@ -11,11 +11,11 @@ use crate::{
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
         format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
-        index::{self, NewRecord, RecordKey, keys::KeySlot, to_u64},
+        index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
 };
-use base::{Event, IngestorUid, KeyHash, Millis, Origin, Position, RecordId, SpecDigest};
+use base::{Event, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest};
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
 const MAX_SPARE_BUFFER: usize = 16 * 1_024;
@@ -25,8 +25,7 @@ thread_local! {
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An event that is ready for the next group commit. It is encoded and checksummed without holding the journal's
-/// lock.
+/// An event that is ready for the next group commit: encoded and checksummed without holding the journal's lock.
 #[derive(Debug)]
 pub(in crate::wal) struct Prepared {
     ingestor: IngestorUid,
@@ -42,13 +41,11 @@ pub(in crate::wal) struct Prepared {
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
 pub(in crate::wal) enum Admission {
-    /// The event is accepted, and waits for the group commit that writes it. The `CommitResult` reports when the
-    /// event is durable, or that the commit failed.
+    /// The event is accepted, and waits for this group commit.
     Staged(Arc<CommitResult>, RecordId),
-    /// The event must wait for a group commit under way, which writes the same idempotency key or is full. The
-    /// caller tries again after it.
+    /// This group commit writes the same idempotency key, or is full.
     RetryAfter(Arc<CommitResult>),
-    /// The event's idempotency key is remembered. `same` says whether the payload is the same, too.
+    /// The event's idempotency key is remembered.
     KnownKey {
         slot: KeySlot,
         is_same_payload: bool,
@@ -113,25 +110,18 @@ impl Engine {
         state.check_accepting()?;
         let ingestor = state.index.number_or_insert(&prepared.ingestor);
         if let Some(key) = &prepared.key {
-            if let Some(slot) = state
-                .index
-                .keys
-                .get(ingestor, &key.hash, prepared.accepted_at)
-            {
+            let keys = &state.index.keys;
+            if let Some(slot) = keys.get(ingestor, &key.hash, prepared.accepted_at) {
                 return Ok(Admission::KnownKey {
                     slot: *slot,
                     is_same_payload: slot.payload == key.payload,
                 });
             }
-            if let Some(pending) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(Admission::RetryAfter(Arc::clone(&pending.events_result)));
+            if let Some(commit) = state.pending_keys.get(&(ingestor, key.hash)) {
+                return Ok(Admission::RetryAfter(Arc::clone(commit)));
             }
         }
-        if state
-            .index
-            .spec(&prepared.spec)
-            .is_none_or(|spec| spec.location.len == 0)
-        {
+        if !state.index.spec(&prepared.spec).is_some_and(Spec::has_text) {
             return Err(AppendError::UnknownSpec(prepared.spec));
         }
         if let StoredOrigin::Replay(letter) = prepared.origin
@@ -143,9 +133,8 @@ impl Engine {
         if state.staged.events.bytes.len() + len > self.options.stage_bytes()
             && !state.staged.events.ops.is_empty()
         {
-            return Ok(Admission::RetryAfter(Arc::clone(
-                &state.staged.events_result,
-            )));
+            let commit = Arc::clone(&state.staged.events_result);
+            return Ok(Admission::RetryAfter(commit));
         }
         if state.used_share(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
@@ -225,11 +214,8 @@ impl Engine {
             accepted_at: prepared.accepted_at,
             origin: prepared.origin,
             key: prepared.key,
-            location: EntryLocation {
-                segment: 0,
-                offset: 0,
-                len,
-            },
+            // Known only once the event is written.
+            location: EntryLocation::default(),
             is_carried: false,
         };
         events.ops.push(Op {
@@ -241,23 +227,13 @@ impl Engine {
         state.pending_total_bytes += u64::from(len);
         let commit = Arc::clone(&state.staged.events_result);
         if let Some(key) = &prepared.key {
-            state.pending_keys.insert(
-                (ingestor, key.hash),
-                PendingKey {
-                    events_result: Arc::clone(&commit),
-                },
-            );
+            let key = (ingestor, key.hash);
+            state.pending_keys.insert(key, Arc::clone(&commit));
         }
         if let StoredOrigin::Replay(letter) = prepared.origin {
             state.pending_replays.insert(letter);
         }
-        Admission::Staged(
-            commit,
-            RecordId {
-                log: self.log,
-                position: Position(position),
-            },
-        )
+        Admission::Staged(commit, self.record_id(position))
     }
 
     /// Adds an entry that is not an event to the next group commit.
@@ -269,10 +245,8 @@ impl Engine {
         payload: &[u8],
         effect: Effect,
     ) -> Arc<CommitResult> {
-        state
-            .staged
-            .control
-            .push(self, kind, position, payload, effect);
+        let batch = &mut state.staged.control;
+        batch.push(self, kind, position, payload, effect);
         self.wake_committer(state);
         Arc::clone(&state.staged.control_result)
     }

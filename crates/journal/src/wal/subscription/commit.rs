@@ -1,12 +1,12 @@
 //! Stores the outcomes of events that a core commits through its subscription.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, slice, sync::Arc};
 
 use tokio::sync::oneshot;
 
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
-    Ended, SubscriptionError,
+    Ended, Subscription as _, SubscriptionError,
     wal::{
         commit_result::CommitResult,
         entry::{self, LetterEntry},
@@ -22,13 +22,8 @@ enum Staging {
     /// There is nothing to store: all events whose outcomes the core reports have outcomes already.
     Nothing,
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
-    /// The outcome of one of these events is already being written. The core's call waits until that is done, and
-    /// then tries again.
+    /// This group commit is writing another outcome of one of the events.
     RetryAfter(Arc<CommitResult>),
-}
-
-fn commit_lost<E>(_: E) -> SubscriptionError {
-    SubscriptionError::Disk("the commit was lost".to_owned())
 }
 
 impl WalSubscription {
@@ -42,37 +37,33 @@ impl WalSubscription {
         for ended in with_letters {
             self.commit_letter(&ingestor, ended).await?;
         }
+        self.commit_with(&ingestor, || self.stage_ends(&ingestor, &plain))
+            .await
+    }
+
+    /// Lets `stage` add outcomes to the next group commit, and waits until they are durable. Tries again if they
+    /// are fenced only because this core itself has claimed the Ingestor's bucket again, under a higher epoch.
+    async fn commit_with(
+        &self,
+        ingestor: &IngestorUid,
+        stage: impl Fn() -> Result<Staging, SubscriptionError>,
+    ) -> Result<(), SubscriptionError> {
+        let lost = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
         loop {
-            match self.stage_ends(&ingestor, &plain)? {
+            match stage()? {
                 Staging::Nothing => return Ok(()),
-                Staging::Staged(answer) => {
-                    let result = answer.await.map_err(commit_lost)?;
-                    if !self.should_retry_commit(&ingestor, &result) {
-                        return result;
-                    }
-                }
+                Staging::Staged(answer) => match answer.await.map_err(lost)? {
+                    Err(SubscriptionError::Fenced(_))
+                        if self.epoch(Bucket::of(ingestor)).is_some() => {}
+                    result => return result,
+                },
                 // Whether that commit failed or not, the next try sees what became of the ends.
                 Staging::RetryAfter(commit) => drop(commit.wait().await),
             }
         }
     }
 
-    /// Returns whether to try again to store outcomes of events that the journal has refused, because they came
-    /// under an outdated claim to the Ingestor's bucket. A new attempt helps if this core itself has claimed the
-    /// bucket again, under a higher epoch, and so still has it.
-    fn should_retry_commit(
-        &self,
-        ingestor: &IngestorUid,
-        result: &Result<(), SubscriptionError>,
-    ) -> bool {
-        matches!(result, Err(SubscriptionError::Fenced(_)))
-            && self
-                .claimed_epoch(&self.engine.state(), Bucket::of(ingestor))
-                .is_some()
-    }
-
-    /// Adds the outcomes of processed events to the next group commit. Events for which the journal already has an
-    /// outcome are left out.
+    /// Adds the outcomes of processed events to the next group commit, unless the journal has one for them already.
     fn stage_ends(
         &self,
         ingestor: &IngestorUid,
@@ -83,23 +74,19 @@ impl WalSubscription {
         let Some(number) = claimed.number else {
             return Ok(Staging::Nothing);
         };
-        if let Some(commit) = state.pending_end(ends.iter().map(|ended| ended.position.0)) {
+        if let Some(commit) = state.pending_end(ends) {
             return Ok(Staging::RetryAfter(commit));
         }
-        let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
         let mut seen = HashSet::new();
-        let ends: Vec<Ended> = ends
-            .iter()
-            .filter(|ended| {
-                let position = ended.position.0;
-                queue.is_some_and(|queue| queue.get(position).is_some()) && seen.insert(position)
-            })
-            .cloned()
-            .collect();
+        let is_new = |ended: &&Ended| {
+            let position = ended.position.0;
+            state.index.queued(number, position).is_some() && seen.insert(position)
+        };
+        let ends: Vec<Ended> = ends.iter().filter(is_new).cloned().collect();
         if ends.is_empty() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends(ends.iter().map(|ended| ended.position.0));
+        state.reserve_ends(&ends);
         let mut payload = Vec::with_capacity(64 + 32 * ends.len());
         entry::put_commit(&mut payload, ingestor, claimed.epoch, ends.iter());
         let (reply, answer) = oneshot::channel();
@@ -107,36 +94,30 @@ impl WalSubscription {
             ingestor: number,
             epoch: claimed.epoch,
             ends,
-            reply: Some(reply),
+            reply,
         };
         self.engine
             .stage(&mut state, Kind::Commit, 0, &payload, effect);
         Ok(Staging::Staged(answer))
     }
 
-    /// Stores the outcome of one event with dead letters. Its outcome, its dead letters and the event itself are
-    /// written as one entry.
+    /// Stores the outcome of one event, its dead letters and the event itself as one entry.
     async fn commit_letter(
         &self,
         ingestor: &IngestorUid,
         ended: Ended,
     ) -> Result<(), SubscriptionError> {
         let position = ended.position.0;
-        let source = {
+        let (number, source) = {
             let state = self.engine.state();
             let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
                 return Ok(());
             };
-            let Some(slot) = state
-                .index
-                .ingestor(number)
-                .and_then(|ingestor| ingestor.queue.get(position).copied())
-            else {
+            let Some(slot) = state.index.queued(number, position) else {
                 return Ok(());
             };
-            (number, state.entry_source(slot.location()))
+            (number, state.entry_source(slot.location))
         };
-        let (number, source) = source;
         let event = match read_off_thread(vec![source], self.engine.seed).await.pop() {
             Some(Entry::Payload(_, payload)) => payload,
             Some(Entry::Failed(error)) => return Err(SubscriptionError::Disk(error.to_string())),
@@ -147,18 +128,8 @@ impl WalSubscription {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        loop {
-            match self.stage_letter(ingestor, number, &ended, &event)? {
-                Staging::Nothing => return Ok(()),
-                Staging::Staged(answer) => {
-                    let result = answer.await.map_err(commit_lost)?;
-                    if !self.should_retry_commit(ingestor, &result) {
-                        return result;
-                    }
-                }
-                Staging::RetryAfter(commit) => drop(commit.wait().await),
-            }
-        }
+        let stage = || self.stage_letter(ingestor, number, &ended, &event);
+        self.commit_with(ingestor, stage).await
     }
 
     fn stage_letter(
@@ -171,26 +142,21 @@ impl WalSubscription {
         let position = ended.position.0;
         let mut state = self.engine.state();
         let claimed = self.claimed_queue(&state, ingestor)?;
-        if let Some(commit) = state.pending_end([position].into_iter()) {
+        if let Some(commit) = state.pending_end(slice::from_ref(ended)) {
             return Ok(Staging::RetryAfter(commit));
         }
-        let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
-        if queue.is_none_or(|queue| queue.get(position).is_none()) {
+        if state.index.queued(number, position).is_none() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends([position].into_iter());
-        let at = self.engine.clock.now();
-        let letters = ended
-            .letters
-            .iter()
-            .map(|letter| (letter.clone(), false))
-            .collect();
+        state.reserve_ends(slice::from_ref(ended));
+        let failed_at = self.engine.clock.now();
+        let letters = ended.letters.iter().map(|letter| (letter.clone(), false));
         let entry = LetterEntry {
             epoch: Some(claimed.epoch),
             end: ended.end,
             items: ended.items,
-            failed_at: at,
-            letters,
+            failed_at,
+            letters: letters.collect(),
             event,
         };
         let mut payload = Vec::with_capacity(event.len() + 1024);
@@ -200,9 +166,10 @@ impl WalSubscription {
             ingestor: number,
             epoch: claimed.epoch,
             ended: Box::new(ended.clone()),
-            replays: entry::read_event_head(event).and_then(|head| head.origin.replayed_position()),
-            at,
-            reply: Some(reply),
+            replay_of: entry::read_event_head(event)
+                .and_then(|head| head.origin.replayed_position()),
+            failed_at,
+            reply,
         };
         self.engine
             .stage(&mut state, Kind::Letter, position, &payload, effect);
