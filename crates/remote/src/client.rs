@@ -15,7 +15,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::{Status, transport::Channel};
+use tonic::{Code, Status, transport::Channel};
 use tracing::{info, warn};
 
 use self::{backoff::Backoff, link::RemoteSubscription, table::Table};
@@ -23,7 +23,7 @@ use super::{ANSWER, MESSAGE, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
     News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
+    batch::{Batch, BatchCounts, NotTaken, Sourced},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
     port::{IngestorStates, Intake, Queues},
@@ -37,10 +37,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The gateway can't be reached, or refuses the call.
     #[error("ask the gateway for its log: {0}")]
     Refused(#[source] Status),
-    /// The gateway accepted the call but sent nothing in time.
     #[error("ask the gateway for its log: no answer within {} s", CALL_TIMEOUT.as_secs())]
     Silent,
 }
@@ -113,9 +111,8 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
     });
     let watching = Arc::clone(&shared);
     tasks.spawn("journal source", async move {
-        let stop = watching.stop.clone();
-        stop.run_until_cancelled(watching.watch_states(updates))
-            .await;
+        let watch = watching.watch_states(updates);
+        watching.stop.run_until_cancelled(watch).await;
     });
     Ok(Arc::new(Remote {
         shared,
@@ -128,6 +125,16 @@ fn stopped_error() -> SubscriptionError {
     SubscriptionError::Unreachable("the source is over".to_owned())
 }
 
+/// Waits for the answer to a call to the gateway. After `CALL_TIMEOUT`, returns the text of an error instead.
+async fn in_time<T>(call: impl Future<Output = T>) -> Result<T, String> {
+    let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
+    answer.map_err(|_elapsed| "no answer in time".to_owned())
+}
+
+fn describe(status: &Status) -> String {
+    format!("{}: {}", status.code(), status.message())
+}
+
 fn stream_ended() -> Status {
     Status::unavailable("the gateway ended the stream")
 }
@@ -138,7 +145,7 @@ fn malformed(error: codec::Malformed) -> Status {
 
 /// Converts the failure of a gRPC call to the gateway into the error that the user of the journal gets.
 fn unreachable(status: &Status) -> SubscriptionError {
-    SubscriptionError::Unreachable(format!("{}: {}", status.code(), status.message()))
+    SubscriptionError::Unreachable(describe(status))
 }
 
 impl Shared {
@@ -262,13 +269,9 @@ impl Queues for Remote {
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
         async move {
             self.shared.ensure_running()?;
-            let link = RemoteSubscription::open(
-                Arc::clone(&self.shared),
-                Arc::clone(&self.stop_guard),
-                holder,
-            )
-            .await?;
-            Ok(link as Arc<dyn Subscription>)
+            let (shared, guard) = (Arc::clone(&self.shared), Arc::clone(&self.stop_guard));
+            let subscription = RemoteSubscription::open(shared, guard, holder).await?;
+            Ok(subscription as Arc<dyn Subscription>)
         }
         .boxed()
     }
@@ -277,11 +280,8 @@ impl Queues for Remote {
         let mut client = self.shared.client.clone();
         async move {
             self.shared.ensure_running()?;
-            let asking = client.highest_epoch(pb::HighestEpochRequest {});
-            let answer = tokio::time::timeout(CALL_TIMEOUT, asking).await;
-            let answer = answer.map_err(|_elapsed| {
-                SubscriptionError::Unreachable("no answer in time".to_owned())
-            })?;
+            let answer = in_time(client.highest_epoch(pb::HighestEpochRequest {})).await;
+            let answer = answer.map_err(SubscriptionError::Unreachable)?;
             let answer = answer.map_err(|status| unreachable(&status))?;
             codec::epoch(answer.into_inner().epoch)
                 .map_err(|error| SubscriptionError::Unreachable(error.to_string()))
@@ -348,12 +348,8 @@ impl IngestorStates for Remote {
         let ingestor = ingestor.0.as_ref().to_owned();
         let mut client = self.shared.client.clone();
         async move {
-            let asking = client.in_force(pb::InForceRequest { ingestor });
-            let answer = tokio::time::timeout(CALL_TIMEOUT, asking)
-                .await
-                .ok()?
-                .ok()?;
-            let text = codec::shared(answer.into_inner().text?);
+            let answer = in_time(client.in_force(pb::InForceRequest { ingestor })).await;
+            let text = codec::shared(answer.ok()?.ok()?.into_inner().text?);
             Some(SpecText {
                 digest: SpecDigest::of(&text),
                 text,
@@ -368,42 +364,31 @@ impl Intake for Remote {
         let mut client = self.shared.client.clone();
         async move {
             let count_before = batch.events.len();
-            batch
-                .events
-                .retain(|event| event.body.len() <= codec::MOST_BODY);
+            let fits = |event: &Sourced| event.body.len() <= codec::MOST_BODY;
+            batch.events.retain(fits);
             let too_large = u64::try_from(count_before - batch.events.len()).unwrap_or(u64::MAX);
-            let unreachable = |why: String| NotTaken::Unreachable(why);
-            self.shared
-                .ensure_running()
-                .map_err(|error| unreachable(error.to_string()))?;
+            let running = self.shared.ensure_running();
+            running.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
-            let answer = tokio::time::timeout(CALL_TIMEOUT, client.append(messages)).await;
-            let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
-            match answer {
-                Ok(response) => codec::outcome(response.into_inner()).map(|counts| BatchCounts {
-                    too_large: counts.too_large.saturating_add(too_large),
-                    ..counts
-                }),
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Err(NotTaken::Unsupported)
-                }
-                Err(status) => Err(unreachable(format!(
-                    "{}: {}",
-                    status.code(),
-                    status.message()
-                ))),
-            }
+            let answer = in_time(client.append(messages)).await;
+            let mut counts = match answer.map_err(NotTaken::Unreachable)? {
+                Ok(response) => codec::outcome(response.into_inner()),
+                Err(status) if status.code() == Code::Unimplemented => Err(NotTaken::Unsupported),
+                Err(status) => Err(NotTaken::Unreachable(describe(&status))),
+            }?;
+            counts.too_large = counts.too_large.saturating_add(too_large);
+            Ok(counts)
         }
         .boxed()
     }
 
     fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
-        let (mut client, StoredObservations { count, limit }) =
-            (self.shared.client.clone(), stored);
+        let mut client = self.shared.client.clone();
+        let StoredObservations { count, limit } = stored;
         async move {
             let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
             // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
-            drop(tokio::time::timeout(CALL_TIMEOUT, reporting).await);
+            drop(in_time(reporting).await);
         }
         .boxed()
     }
@@ -411,19 +396,13 @@ impl Intake for Remote {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let mut client = self.shared.client.clone();
         async move {
-            let unreachable = |why: String| NotSent::Unreachable(why);
-            self.shared
-                .ensure_running()
-                .map_err(|error| unreachable(error.to_string()))?;
-            let sending = client.send(codec::from_sending(sending));
-            let answer = tokio::time::timeout(CALL_TIMEOUT, sending).await;
-            let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
-            match answer {
+            let running = self.shared.ensure_running();
+            running.map_err(|error| NotSent::Unreachable(error.to_string()))?;
+            let answer = in_time(client.send(codec::from_sending(sending))).await;
+            match answer.map_err(NotSent::Unreachable)? {
                 Ok(response) => codec::sent(response.into_inner()),
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Err(NotSent::Unsupported)
-                }
-                Err(status) => Err(unreachable(status.to_string())),
+                Err(status) if status.code() == Code::Unimplemented => Err(NotSent::Unsupported),
+                Err(status) => Err(NotSent::Unreachable(status.to_string())),
             }
         }
         .boxed()

@@ -12,7 +12,10 @@ use base::{BUCKETS, Bucket, Epoch, Holder, IngestorUid, Letter, Position, SpecDi
 use coordination::names::{self, MOST};
 use journal::{Claim, End, Ended, Fenced, FetchLimit, Items, SubscriptionError};
 
-use super::{FETCH_BYTES, FETCH_RECORDS, PIECE_BYTES, pb};
+use super::{
+    FETCH_BYTES, FETCH_RECORDS, PIECE_BYTES,
+    pb::{self, failed::Why},
+};
 
 pub use batch::{Incoming, MOST_BODY, batch, from_batch, from_outcome, outcome};
 pub use event::{from_record, record};
@@ -43,12 +46,10 @@ pub fn pod(text: &str) -> Option<Arc<str>> {
     is_name.then(|| text.into())
 }
 
-/// Parses the name of a core that owns buckets: `pod#incarnation`, where the incarnation is the number of the Pod's
-/// restarts.
+/// Parses the name of a core's run: `pod#incarnation`, where the incarnation is the number of the Pod's restarts.
 pub fn holder(text: &str) -> Result<Holder, Malformed> {
-    let holder: names::Holder = text
-        .parse()
-        .map_err(|_not| Malformed("a holder is `pod#incarnation`"))?;
+    let holder = text.parse::<names::Holder>();
+    let holder = holder.map_err(|_invalid| Malformed("a holder is `pod#incarnation`"))?;
     Ok(Holder::from(&holder))
 }
 
@@ -114,6 +115,12 @@ pub fn from_claim(claim: &Claim) -> pb::Claim {
     }
 }
 
+/// Returns the message that claims a bucket under a known epoch.
+pub(crate) fn claim_at(bucket: Bucket, epoch: Epoch) -> pb::Claim {
+    let epoch = Some(epoch);
+    from_claim(&Claim { bucket, epoch })
+}
+
 /// Converts a message that names the owner of a bucket. The name is empty if no core owns the bucket.
 pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
     let holder = if fenced.holder.is_empty() {
@@ -139,8 +146,7 @@ pub fn from_fenced(fenced: &Fenced) -> pb::Fenced {
 
 // === fetches and commits ===
 
-/// Converts the maximum number and size of the events that a core asks for. Higher values are lowered to the limits
-/// for one answer.
+/// Converts the number and size of the events that a core asks for, lowered to the limits for one answer.
 pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
     let records = NonZeroU32::new(records.min(FETCH_RECORDS));
     Ok(FetchLimit {
@@ -238,26 +244,25 @@ fn truncated(mut text: String, max_bytes: usize) -> String {
 /// Converts the error of a core's request into a message. Returns `None` if the journal closes, because that ends
 /// the whole connection and not only the request.
 #[must_use]
-pub fn from_error(error: SubscriptionError) -> Option<pb::failed::Why> {
+pub fn from_error(error: SubscriptionError) -> Option<Why> {
     match error {
-        SubscriptionError::Fenced(fenced) => Some(pb::failed::Why::Fenced(from_fenced(&fenced))),
-        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(truncated(why, PIECE_BYTES))),
-        SubscriptionError::Unreachable(why) => {
-            Some(pb::failed::Why::Unreachable(truncated(why, PIECE_BYTES)))
-        }
+        SubscriptionError::Fenced(fenced) => Some(Why::Fenced(from_fenced(&fenced))),
+        SubscriptionError::Disk(why) => Some(Why::Disk(truncated(why, PIECE_BYTES))),
+        SubscriptionError::Unreachable(why) => Some(Why::Unreachable(truncated(why, PIECE_BYTES))),
         SubscriptionError::Closing => None,
     }
 }
 
-pub fn error(why: Option<pb::failed::Why>) -> Result<SubscriptionError, Malformed> {
+pub fn error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
     match why {
-        Some(pb::failed::Why::Fenced(owner)) => Ok(fenced(owner)?.into()),
-        Some(pb::failed::Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
-        Some(pb::failed::Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
+        Some(Why::Fenced(owner)) => Ok(fenced(owner)?.into()),
+        Some(Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
+        Some(Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
         None => Err(Malformed("a failure says why")),
     }
 }
 
+/// Converts the text of a decision spec into the form in which tasks share it.
 #[must_use]
 pub fn shared(text: String) -> Arc<str> {
     text.into()

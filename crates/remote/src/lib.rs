@@ -35,12 +35,10 @@ use journal::Source;
 /// message in memory before the request counts towards the limit `MAX_CALLS`.
 pub const MESSAGE: usize = 1024 * 1024;
 
-/// Maximum size of a message from a gateway to a core, in bytes. The largest content is a decision spec, the text
-/// of an Ingestor's rules for its events.
+/// Maximum size of a message from a gateway to a core, in bytes. The largest content is a decision spec.
 pub const ANSWER: usize = 2 * 1024 * 1024;
 
-/// Maximum size of a decision spec (the text of an Ingestor's rules for its events) that a gateway sends to a core,
-/// in bytes. It is above the 1.5 MiB that the API server stores.
+/// Maximum size of a decision spec that a gateway sends, in bytes: above the 1.5 MiB that the API server stores.
 const MAX_SPEC: usize = 1792 * 1024;
 
 /// Size in bytes of the pieces into which large answers are split. The overhead of a message is small compared with
@@ -56,13 +54,11 @@ const MAX_FETCHES: usize = 8;
 /// at a time, and the gateway stores the results for all of them by one disk write.
 const MAX_CALLS: usize = 128;
 
-/// Maximum size of all event bodies in one answer to a core, in bytes. A core that asks for more gets only this
-/// much.
+/// Maximum size of all event bodies in one answer, in bytes. A core that asks for more gets only this much.
 const FETCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// Maximum number of events in one answer to a core.
 const FETCH_RECORDS: u32 = 4_096;
 
-/// Maximum size of an event's body that cores and gateways exchange, in bytes. It is above the limit of the
-/// journal.
+/// Maximum size of an event's body that cores and gateways exchange, in bytes: above the limit of the journal.
 const MAX_BODY: usize = 32 * 1024 * 1024;

@@ -1,12 +1,10 @@
-//! Limits the events that a gateway accepts from sources inside the cluster, apart from the free space in its
-//! journal.
+//! Limits the events that a gateway accepts from sources inside the cluster, apart from its journal's free space.
 
 use std::fmt;
 
 use base::IngestorUid;
 
 /// Limits how many events a gateway accepts from sources inside the cluster, such as watches of Kubernetes objects.
-/// Cores send it these events.
 pub trait SourceLimit: Send + Sync + fmt::Debug + 'static {
     /// Checks whether the gateway accepts more events from an Ingestor's source now.
     ///

@@ -20,8 +20,7 @@ with_names! {
         Malformed = "malformed",
         /// The core gave the name of another Pod than its certificate does.
         Holder = "holder",
-        /// There were too many subscriptions to the journal. Either the core's Pod had too many, so that its oldest
-        /// one was ended, or all Pods together had.
+        /// The core's Pod had too many subscriptions, so that its oldest one was ended, or all Pods together had.
         Sessions = "sessions",
         /// The core asked for a bucket that the `ShardMap` gives to another core.
         Map = "map",

@@ -114,7 +114,7 @@ pub fn follow(
     receiver
 }
 
-/// Connection to a gateway, if there is one. Cancelling `left` ends the attempts to connect, because the address is
+/// Connection to a gateway, if there is one. Cancelling `removed` ends the attempts to connect, because the address is
 /// no longer a gateway's.
 struct Gateway {
     removed: CancellationToken,
@@ -157,6 +157,7 @@ impl Resolver {
         }
     }
 
+    /// Looks up all entries of `--gateways`, connects to new addresses, and reports the journals of removed ones.
     async fn resolve_addresses(&mut self) {
         let network = &self.network;
         let lookups = self.entries.iter().map(|entry| async move {
@@ -204,8 +205,7 @@ impl Resolver {
         self.publish(steps).await;
     }
 
-    /// Tries to connect to an address until a gateway answers there, or until the lookups don't return the address
-    /// any more.
+    /// Tries to connect to an address until a gateway answers there, or the lookups don't return it any more.
     fn start_connecting(&mut self, address: SocketAddr) {
         let Some(gateway) = self.gateways.get(&address) else {
             return;

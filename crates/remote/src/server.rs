@@ -12,9 +12,9 @@ mod state_feed;
 
 use std::sync::Arc;
 
-use futures::{StreamExt as _, stream, stream::BoxStream};
+use futures::stream::BoxStream;
 use prometheus::Registry;
-use tokio::sync::mpsc;
+use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
@@ -30,8 +30,7 @@ use base::{Bucket, Holder, tasks::Tasks};
 use journal::{Source, SubscriptionError, outgoing::StoredObservations};
 use peer::PeerIdentity;
 
-/// Maximum number of messages to a core that wait to be sent on one connection. With the usual maximum of 256 KiB
-/// each, these are 4 MiB.
+/// Maximum number of messages that wait to be sent on one connection: 4 MiB, with at most 256 KiB each as usual.
 const SEND_QUEUE_LENGTH: usize = 16;
 
 /// Maximum number of cores that can watch the states of a gateway's Ingestors at the same time. A fleet has at most
@@ -51,11 +50,11 @@ struct Shared {
     map: Arc<dyn MapView>,
     state_feed: StateFeed,
     sessions: Sessions,
-    watcher_permits: Arc<tokio::sync::Semaphore>,
+    watcher_permits: Arc<Semaphore>,
     /// Limits how many events from sources inside the cluster the cores may store in the journal.
     limit: Arc<dyn SourceLimit>,
     /// Limits how many batches of events from cores are stored at once.
-    batch_permits: tokio::sync::Semaphore,
+    batch_permits: Semaphore,
     metrics: Metrics,
     tasks: Tasks,
 }
@@ -94,8 +93,8 @@ pub fn service_within(
             map,
             limit,
             sessions: Sessions::default(),
-            watcher_permits: Arc::new(tokio::sync::Semaphore::new(MAX_WATCHERS)),
-            batch_permits: tokio::sync::Semaphore::new(append::MAX_BATCHES),
+            watcher_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            batch_permits: Semaphore::new(append::MAX_BATCHES),
             metrics,
             tasks: tasks.clone(),
         }),
@@ -116,16 +115,6 @@ fn to_status(error: &SubscriptionError) -> Status {
     Status::unavailable(error.to_string())
 }
 
-fn into_stream<T: Send + 'static>(
-    messages: mpsc::Receiver<Result<T, Status>>,
-) -> BoxStream<'static, Result<T, Status>> {
-    stream::unfold(messages, |mut messages| async {
-        let message = messages.recv().await?;
-        Some((message, messages))
-    })
-    .boxed()
-}
-
 #[tonic::async_trait]
 impl pb::journal_server::Journal for Served {
     type FollowStream = BoxStream<'static, Result<pb::Tell, Status>>;
@@ -137,24 +126,21 @@ impl pb::journal_server::Journal for Served {
     ) -> Result<Response<Self::FollowStream>, Status> {
         let peer = peer_identity(&request)?;
         let requests = request.into_inner();
-        let (sender, messages) = mpsc::channel(SEND_QUEUE_LENGTH);
-        let shared = Arc::clone(&self.shared);
-        let stop = self.shared.tasks.token();
-        self.shared
-            .tasks
-            .spawn_contained("journal subscription", async move {
-                let outbox = Outbox::new(sender);
-                let result = tokio::select! {
-                    () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
-                    () = outbox.closed() => Ok(()),
-                    result = session::run(&shared, &peer, requests, &outbox) => result,
-                };
-                if let Err(status) = result {
-                    debug!(%peer, %status, "a subscription ends");
-                    outbox.end(status);
-                }
-            });
-        Ok(Response::new(into_stream(messages)))
+        let (outbox, messages) = Outbox::new(SEND_QUEUE_LENGTH);
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.tasks);
+        let stop = tasks.token();
+        tasks.spawn_contained("journal subscription", async move {
+            let result = tokio::select! {
+                () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
+                () = outbox.closed() => Ok(()),
+                result = session::run(&shared, &peer, requests, &outbox) => result,
+            };
+            if let Err(status) = result {
+                debug!(%peer, %status, "a subscription ends");
+                outbox.end(status);
+            }
+        });
+        Ok(Response::new(messages))
     }
 
     async fn watch(
@@ -164,25 +150,21 @@ impl pb::journal_server::Journal for Served {
         peer_identity(&request)?;
         let permit = Arc::clone(&self.shared.watcher_permits).try_acquire_owned();
         let permit = permit.map_err(|_full| Status::resource_exhausted("too many watch"))?;
-        let (sender, messages) = mpsc::channel(1);
-        let shared = Arc::clone(&self.shared);
-        let stop = self.shared.tasks.token();
-        self.shared
-            .tasks
-            .spawn_contained("journal watch", async move {
-                let _permit = permit;
-                let outbox = Outbox::new(sender);
-                tokio::select! {
-                    () = stop.cancelled() => {}
-                    () = outbox.closed() => {}
-                    result = shared.state_feed.send_updates(&outbox) => {
-                        if let Err(status) = result {
-                            outbox.end(status);
-                        }
-                    }
-                }
-            });
-        Ok(Response::new(into_stream(messages)))
+        let (outbox, messages) = Outbox::new(1);
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.tasks);
+        let stop = tasks.token();
+        tasks.spawn_contained("journal watch", async move {
+            let _permit = permit;
+            let result = tokio::select! {
+                () = stop.cancelled() => Ok(()),
+                () = outbox.closed() => Ok(()),
+                result = shared.state_feed.send_updates(&outbox) => result,
+            };
+            if let Err(status) = result {
+                outbox.end(status);
+            }
+        });
+        Ok(Response::new(messages))
     }
 
     async fn in_force(

@@ -53,21 +53,17 @@ const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What 
 
 /// Cuts outcomes of events into lists that each fit into a message.
 pub(super) fn split_ends(ends: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
-    split_by_size(ends.into_iter().map(codec::from_ended), |end| {
-        end.encoded_len()
-    })
+    let ends = ends.into_iter().map(codec::from_ended);
+    split_by_size(ends, pb::Ended::encoded_len)
 }
 
 /// Cuts UIDs of Ingestors into lists that each fit into a message.
 pub(super) fn split_uids(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
-    split_by_size(
-        uids.into_iter().map(|uid| uid.0.as_ref().to_owned()),
-        String::len,
-    )
+    let uids = uids.into_iter().map(|uid| uid.0.as_ref().to_owned());
+    split_by_size(uids, String::len)
 }
 
-/// Cuts elements into lists of at most [`PIECE_BYTES`] bytes; an element that is larger gets
-/// a list of its own.
+/// Cuts elements into lists of at most [`PIECE_BYTES`] bytes; a larger element gets a list of its own.
 pub(super) fn split_by_size<T>(
     elements: impl Iterator<Item = T>,
     size: impl Fn(&T) -> usize,

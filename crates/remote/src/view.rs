@@ -21,16 +21,14 @@ pub struct Named {
 
 /// Newest `ShardMap` that a gateway knows. It tells which core owns which bucket.
 pub trait MapView: Send + Sync + fmt::Debug + 'static {
-    /// Returns the core that owns a bucket according to the newest `ShardMap`. `None` if the gateway has seen no
-    /// map yet, or no core owns the bucket.
+    /// Returns the owner of a bucket in the newest `ShardMap`. `None`: there is no map yet, or no owner.
     fn bucket(&self, bucket: Bucket) -> Option<Named>;
 
     /// Returns a counter that rises with every new `ShardMap`.
     fn changes(&self) -> watch::Receiver<u64>;
 }
 
-/// [`MapView`] of a gateway that has no `ShardMap`, the object that assigns buckets to cores. So the gateway never
-/// refuses a bucket to a core because the map assigns it to another core.
+/// [`MapView`] of a gateway that has no `ShardMap`, and so refuses no bucket because of one.
 #[derive(Debug, Default)]
 pub struct NoMap {
     changes: watch::Sender<u64>,

@@ -26,8 +26,7 @@ pub(super) enum Answer {
 
 pub(super) type Reply = oneshot::Sender<Result<Answer, SubscriptionError>>;
 
-/// Request of a core for events, whose answer arrives in several messages: the limits of the request, and the
-/// events that have arrived so far.
+/// A fetch whose answer arrives in several messages: its limits, and the events that have arrived so far.
 #[derive(Debug)]
 pub(super) struct PartialFetch {
     log: LogId,
@@ -35,9 +34,8 @@ pub(super) struct PartialFetch {
     max_records: usize,
     max_bytes: usize,
     received: Vec<Record>,
-    /// Number of bytes of event bodies that have arrived so far.
     received_bytes: usize,
-    /// Number of bytes of the last event's body that have not arrived yet; `parts` has the others.
+    /// Number of bytes of the last event's body that have not arrived yet; `partial_body` has the others.
     missing_bytes: usize,
     partial_body: Vec<u8>,
 }
@@ -113,8 +111,7 @@ pub(super) struct PendingCalls {
 }
 
 impl PendingCalls {
-    /// Adds a request to those that wait for an answer from the gateway, and returns its number. The answer will
-    /// have the same number.
+    /// Adds a request to those that wait for the gateway, and returns the number that its answer will have.
     pub(super) fn register(&mut self, reply: Reply, fetch: Option<PartialFetch>) -> u64 {
         let call = self.next_number;
         self.next_number += 1;
@@ -195,9 +192,7 @@ impl PendingCalls {
             GatewayMessage::Opened(_)
             | GatewayMessage::Ready(_)
             | GatewayMessage::Lost(_)
-            | GatewayMessage::Claimed(_) => {
-                return Err(Malformed("it is told out of place"));
-            }
+            | GatewayMessage::Claimed(_) => return Err(Malformed("it is told out of place")),
         }
         Ok(())
     }
@@ -214,8 +209,6 @@ mod tests {
     use super::*;
     use crate::{ANSWER, PIECE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
-    use journal::SubscriptionError;
-
     const LOG: LogId = LogId(7);
 
     fn limit(records: usize, bytes: usize) -> FetchLimit {
@@ -225,18 +218,15 @@ mod tests {
         }
     }
 
-    fn fetching(
-        limit: FetchLimit,
-    ) -> (
-        PendingCalls,
-        u64,
-        oneshot::Receiver<Result<Answer, SubscriptionError>>,
-    ) {
+    type Receiver = oneshot::Receiver<Result<Answer, SubscriptionError>>;
+
+    /// Returns pending calls with one fetch, whose number is 0, and the receiver of its answer.
+    fn fetching(limit: FetchLimit) -> (PendingCalls, Receiver) {
         let mut answers = PendingCalls::default();
         let (reply, answer) = oneshot::channel();
         let expected = PartialFetch::new(LOG, IngestorUid("uid".into()), limit);
-        let call = answers.register(reply, Some(expected));
-        (answers, call, answer)
+        assert_eq!(answers.register(reply, Some(expected)), 0);
+        (answers, answer)
     }
 
     fn records(events: Vec<Event>) -> Vec<Record> {
@@ -278,8 +268,8 @@ mod tests {
             });
             let all = records(grown.collect());
             let all = Fetched { records: all, end };
-            let (mut answers, call, mut answer) = fetching(limit(all.records.len(), usize::MAX));
-            for piece in split::split_records(call, all.clone()) {
+            let (mut answers, mut answer) = fetching(limit(all.records.len(), usize::MAX));
+            for piece in split::split_records(0, all.clone()) {
                 prop_assert!(answer.try_recv().is_err(), "only the last piece answers");
                 answers.handle(round_trip(piece)).unwrap();
             }
@@ -292,13 +282,12 @@ mod tests {
         /// If random bytes arrive instead of an answer, they are refused or ignored, and nothing panics.
         #[test]
         fn garbage_does_not_panic(bytes in vec(any::<u8>(), 0..200), cut in 0..64_usize) {
-            let (mut answers, call, _answer) = fetching(limit(3, 1_000));
+            let (mut answers, _answer) = fetching(limit(3, 1_000));
             if let Ok(pb::Tell { what: Some(what) }) = pb::Tell::decode(bytes.as_slice()) {
                 ignore(answers.handle(what));
             }
             let record = pb::Record { spec: bytes.into(), ..Default::default() };
-            let one = GatewayMessage::Records(pb::Records { call, records: vec![record], last: false, end: false });
-            let mut spoilt = pb::Tell { what: Some(one) }.encode_to_vec();
+            let mut spoilt = pb::Tell { what: Some(batch(0, vec![record], false)) }.encode_to_vec();
             if let Some(byte) = spoilt.get_mut(cut) {
                 *byte ^= 0xff;
             }
@@ -328,71 +317,41 @@ mod tests {
         })
     }
 
-    fn part(call: u64, body: &'static [u8]) -> GatewayMessage {
-        let body = body.into();
+    fn part(body: &'static [u8]) -> GatewayMessage {
         GatewayMessage::Part(pb::Part {
-            call,
-            body,
-            last: false,
-            end: false,
+            body: body.into(),
+            ..Default::default()
         })
     }
 
     #[test]
     fn answer_beyond_limits_is_refused() {
-        let whole = |n| head(n, b"1234567890", 10);
-        let refused = |message: Vec<GatewayMessage>, limit| {
-            let (mut answers, _, _answer) = fetching(limit);
-            let results: Vec<_> = message
-                .into_iter()
-                .map(|message| answers.handle(message))
-                .collect();
-            results.last().unwrap().is_err()
+        let is_refused = |limit, messages: &[GatewayMessage]| {
+            let (mut answers, _answer) = fetching(limit);
+            let (last, earlier) = messages.split_last().unwrap();
+            for message in earlier {
+                answers.handle(message.clone()).unwrap();
+            }
+            answers.handle(last.clone()).is_err()
         };
-        let (two, bytes) = (limit(2, 1_000), limit(10, 15));
-        assert!(!refused(
-            vec![batch(0, vec![whole(1), whole(2)], false)],
-            two
-        ));
-        assert!(refused(
-            vec![batch(0, vec![whole(1), whole(2), whole(3)], false)],
-            two
-        ));
-        assert!(!refused(
-            vec![batch(0, vec![whole(1), whole(2)], false)],
-            bytes
-        ));
-        assert!(refused(
-            vec![batch(0, vec![whole(1), whole(2), whole(3)], false)],
-            bytes
-        ));
-        assert!(
-            refused(vec![batch(0, vec![whole(2), whole(1)], false)], two),
-            "order"
-        );
-        assert!(
-            refused(vec![batch(0, vec![whole(2), whole(2)], false)], two),
-            "twice"
-        );
+        let whole = |position: &u64| head(*position, b"1234567890", 10);
+        let events = |positions: &[u64]| batch(0, positions.iter().map(whole).collect(), false);
+        let (two, few_bytes) = (limit(2, 1_000), limit(10, 15));
+        for limit in [two, few_bytes] {
+            assert!(!is_refused(limit, &[events(&[1, 2])]));
+            assert!(is_refused(limit, &[events(&[1, 2, 3])]));
+        }
+        assert!(is_refused(two, &[events(&[2, 1])]), "order");
+        assert!(is_refused(two, &[events(&[2, 2])]), "twice");
         let begun = || batch(0, vec![head(1, b"123", 5)], false);
-        assert!(
-            refused(vec![begun(), batch(0, vec![whole(2)], false)], two),
-            "within a body"
-        );
-        assert!(refused(vec![begun(), part(0, b"456")], two), "too long");
-        assert!(
-            refused(vec![begun(), batch(0, vec![], true)], two),
-            "too short"
-        );
-        assert!(!refused(vec![begun(), part(0, b"45")], two));
-        assert!(refused(vec![part(0, b"45")], two), "of no record");
-        assert!(refused(
-            vec![batch(0, vec![head(1, b"", (32 << 20) + 1)], false)],
-            two
-        ));
-        assert!(
-            !refused(vec![batch(9, vec![whole(1); 50], true)], two),
-            "nobody's call"
-        );
+        assert!(is_refused(two, &[begun(), events(&[2])]), "within a body");
+        assert!(is_refused(two, &[begun(), part(b"456")]), "too long");
+        assert!(is_refused(two, &[begun(), batch(0, vec![], true)]), "short");
+        assert!(!is_refused(two, &[begun(), part(b"45")]));
+        assert!(is_refused(two, &[part(b"45")]), "of no record");
+        let oversized = batch(0, vec![head(1, b"", (32 << 20) + 1)], false);
+        assert!(is_refused(two, &[oversized]));
+        let of_unknown_call = batch(9, vec![whole(&1); 50], true);
+        assert!(!is_refused(two, &[of_unknown_call]));
     }
 }

@@ -1,5 +1,4 @@
-//! Computes the waits between attempts to connect to a gateway, from the start of one attempt to the start of the
-//! next.
+//! Computes the waits between attempts to connect to a gateway, from the start of one to the start of the next.
 
 use std::time::Duration;
 
@@ -10,8 +9,7 @@ const FIRST_WAIT: Duration = Duration::from_millis(20);
 /// Longest wait before connecting to a gateway again, so that one that is back is noticed within a second.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
-/// Computes the wait before each new attempt to connect to a gateway. It is short at first and doubles with each
-/// failure.
+/// A wait that is short at first and doubles with each failure.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,

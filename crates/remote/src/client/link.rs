@@ -31,8 +31,7 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, Subscript
 /// many Ingestors, so the connection to one that reports more is closed.
 const MAX_DIRTY: usize = 100_000;
 
-/// Subscription by which a core gets the events of its buckets from a gateway's journal. Dropping it ends the
-/// connection.
+/// A core's subscription to the journal of a gateway. Dropping it ends the connection.
 #[derive(Debug)]
 pub(super) struct RemoteSubscription {
     inner: Arc<Inner>,
@@ -83,17 +82,13 @@ impl RemoteSubscription {
         let (first_attempt, mut attempt_result) = watch::channel(None);
         let tasks = inner.shared.tasks.clone();
         tasks.spawn("journal link", async move {
-            let stop = inner.stop.clone();
-            stop.run_until_cancelled(inner.keep_connected(&first_attempt))
-                .await;
+            let connecting = inner.keep_connected(&first_attempt);
+            inner.stop.run_until_cancelled(connecting).await;
             inner.disconnect(&stopped_error());
         });
-        let first = attempt_result.wait_for(Option::is_some).await;
-        let first = first.map_or_else(
-            |_gone| Err(stopped_error()),
-            |first| first.clone().unwrap_or(Ok(())),
-        );
-        first.map(|()| subscription)
+        let result = attempt_result.wait_for(Option::is_some).await;
+        let result = result.map_err(|_gone| stopped_error())?.clone();
+        result.transpose().map(|_| subscription)
     }
 }
 
@@ -139,10 +134,8 @@ impl Inner {
         queue.try_push(CoreMessage::Open(pb::Open { holder }));
         let connecting = async {
             let mut client = self.shared.client.clone();
-            let mut messages = client
-                .follow(Arc::clone(queue).stream())
-                .await?
-                .into_inner();
+            let response = client.follow(Arc::clone(queue).stream()).await?;
+            let mut messages = response.into_inner();
             let Some(GatewayMessage::Opened(opened)) = next_message(&mut messages).await? else {
                 return Err(malformed(Malformed("a subscription begins with `opened`")));
             };
@@ -158,6 +151,7 @@ impl Inner {
             .map_err(|_elapsed| Status::deadline_exceeded("no answer"))?
     }
 
+    /// Claims the buckets that the core holds on a new connection, and processes messages until the gateway answers.
     async fn claim_again(
         &self,
         queue: &Arc<Queue>,
@@ -168,19 +162,15 @@ impl Inner {
             let mut state = self.state.lock();
             let call = state.pending.register(reply, None);
             state.reclaim = Some((call, Arc::clone(queue)));
-            let held = state.buckets.iter().map(|(bucket, epoch)| pb::Claim {
-                bucket: u32::from(bucket.0),
-                epoch: Some(epoch.0),
-            });
-            pb::ClaimBuckets {
-                call,
-                claims: held.collect(),
-            }
+            let held = state.buckets.iter();
+            let claims = held.map(|(bucket, epoch)| codec::claim_at(*bucket, *epoch));
+            let claims = claims.collect();
+            pb::ClaimBuckets { call, claims }
         };
         queue.try_push(CoreMessage::Claim(message));
         loop {
-            let told = next_message(messages).await?.ok_or_else(stream_ended)?;
-            self.handle(told).map_err(malformed)?;
+            let next = next_message(messages).await?.ok_or_else(stream_ended)?;
+            self.handle(next).map_err(malformed)?;
             match answer.try_recv() {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => return Err(Status::unavailable(error.to_string())),
@@ -190,6 +180,7 @@ impl Inner {
         }
     }
 
+    /// Processes the gateway's messages until the connection ends or a call times out, and returns why it stopped.
     async fn receive(&self, mut messages: Streaming<pb::Tell>) -> Status {
         loop {
             let next = tokio::select! {
@@ -240,13 +231,9 @@ impl Inner {
 async fn next_message(
     messages: &mut Streaming<pb::Tell>,
 ) -> Result<Option<GatewayMessage>, Status> {
-    match messages.message().await? {
-        None => Ok(None),
-        Some(tell) => tell
-            .what
-            .map(Some)
-            .ok_or_else(|| malformed(Malformed("nothing is told"))),
-    }
+    let empty = || malformed(Malformed("nothing is told"));
+    let message = messages.message().await?;
+    message.map(|tell| tell.what.ok_or_else(empty)).transpose()
 }
 
 impl Subscription for RemoteSubscription {
@@ -270,9 +257,8 @@ impl Subscription for RemoteSubscription {
                 state.owned_by_others.insert(*bucket, fenced);
             }
         }
-        state
-            .dirty_queues
-            .retain(|uid| !buckets.contains(&Bucket::of(uid)));
+        let is_kept = |uid: &IngestorUid| !buckets.contains(&Bucket::of(uid));
+        state.dirty_queues.retain(is_kept);
         if let Some(outbox) = &state.outbox {
             outbox.release(buckets);
         }

@@ -40,8 +40,7 @@ impl Drop for EndOnDrop {
 }
 
 impl Queue {
-    /// Adds a message for the gateway to the queue. Returns `false` if the queue is full, because the gateway reads
-    /// no messages.
+    /// Adds a message for the gateway. Returns `false` if the queue is full, because the gateway reads no messages.
     pub(super) fn try_push(&self, message: CoreMessage) -> bool {
         let mut state = self.state.lock();
         if state.messages.len() >= CAPACITY {
@@ -53,8 +52,7 @@ impl Queue {
         true
     }
 
-    /// Adds a message by which the core gives up buckets. If the last message in the queue does the same, it is
-    /// extended instead.
+    /// Adds a message by which the core gives up buckets, or extends the last one in the queue if that does the same.
     pub(super) fn release(&self, buckets: &[Bucket]) {
         let numbers = buckets.iter().map(|bucket| u32::from(bucket.0));
         let mut state = self.state.lock();
@@ -64,9 +62,8 @@ impl Queue {
             release.buckets.dedup();
         } else {
             let buckets = numbers.collect();
-            state
-                .messages
-                .push_back(CoreMessage::Release(pb::ReleaseBuckets { buckets }));
+            let message = CoreMessage::Release(pb::ReleaseBuckets { buckets });
+            state.messages.push_back(message);
         }
         drop(state);
         self.notify.notify_one();
@@ -91,8 +88,7 @@ impl Queue {
         }
     }
 
-    /// Returns the messages in this queue, such as requests for buckets, as the stream that is sent to the gateway.
-    /// The stream ends when the queue is ended.
+    /// Returns the queue's messages as the stream that is sent to the gateway. It ends when the queue is ended.
     pub(super) fn stream(self: Arc<Self>) -> impl Stream<Item = pb::Ask> + Send + 'static {
         stream::unfold(self, |queue| async move {
             loop {

@@ -9,8 +9,7 @@ use crate::{
 use base::IngestorUid;
 use journal::{Tally, changes::Changes, facts::Facts};
 
-/// Maximum number of Ingestors of one gateway about which a core accepts data. It is ten times the number for which
-/// the product is built.
+/// Maximum number of Ingestors of one gateway that a core accepts: ten times what the product is built for.
 const MAX_INGESTORS: usize = 100_000;
 
 #[derive(Debug, Default)]
@@ -22,8 +21,7 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Stores the event counts and states of Ingestors from a gateway's message. Returns `true` if the message is
-    /// the last one of an update.
+    /// Stores the event counts and states in a gateway's message. Returns `true` if it is the last one of an update.
     pub(super) fn apply(&mut self, update: pb::Standing) -> Result<bool, Malformed> {
         for ingestor in update.ingestors {
             let uid = codec::ingestor(ingestor.uid)?;
@@ -51,8 +49,7 @@ impl Table {
         Ok(update.complete)
     }
 
-    /// Replaces the event counts and states of all Ingestors after a reconnect. Readers must then look at all of
-    /// them again.
+    /// Replaces the event counts and states of all Ingestors after a reconnect. Readers must then read all again.
     pub(super) fn replace(&mut self, table: Self) {
         (self.tallies, self.facts) = (table.tallies, table.facts);
         self.changes.note_all();

@@ -27,8 +27,7 @@ pub fn batch(batch: pb::Batch) -> Result<Batch, Malformed> {
     })
 }
 
-/// Event from inside the cluster, such as a changed object, that a core sends to a gateway to be stored in the
-/// journal. It comes in one or several messages, and may not be complete yet.
+/// An event from inside the cluster that a gateway receives in one or several messages. It may be incomplete.
 #[derive(Debug)]
 pub struct Incoming {
     event: Sourced,
@@ -44,16 +43,14 @@ impl Incoming {
         let length = length.filter(|length| *length <= MOST_BODY);
         let length = length.ok_or(Malformed("an object has at most 8 MiB"))?;
         let missing = length.checked_sub(event.body.len());
-        let header = |header: pb::Header| (header.name.into(), header.value.into());
-        let key = event
-            .key
-            .ok_or(Malformed("an event of a source has a key"))?;
+        let no_key = Malformed("an event of a source has a key");
+        let key = event.key.ok_or(no_key)?;
         Ok(Self {
             missing_bytes: missing.ok_or(Malformed("a body is longer than it says"))?,
             event: Sourced {
                 id: event.id.into(),
                 key: event::key(key)?,
-                headers: event.headers.into_iter().map(header).collect(),
+                headers: event::headers(event.headers),
                 body: event.body,
             },
             body: BytesMut::new(),
@@ -122,22 +119,17 @@ fn from_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
     let rest = body.split_off(body.len().min(PIECE_BYTES));
-    let header = |(name, value): (Box<str>, Box<str>)| pb::Header {
-        name: name.into(),
-        value: value.into(),
-    };
     let event = pb::SourcedEvent {
         id: event.id.as_ref().to_owned(),
         key: Some(event::from_key(event.key)),
-        headers: event.headers.into_iter().map(header).collect(),
+        headers: event::from_headers(event.headers),
         body,
         body_length: length,
     };
     (event, rest)
 }
 
-/// Converts the result of storing a batch of events into a message. Returns `None` if the gateway with the journal
-/// can't be reached, or runs an older release that takes no events from cores, such as changes of objects.
+/// Converts the result of storing a batch into a message. `None`: the journal can't be reached, or takes no batches.
 pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
         Ok(counts) => Outcome::Taken(pb::Taken {

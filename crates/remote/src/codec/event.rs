@@ -25,7 +25,6 @@ pub fn record(
     let length = length.ok_or(Malformed("a body has at most 32 MiB"))?;
     let missing = length.checked_sub(record.body.len());
     let missing = missing.ok_or(Malformed("a body is longer than it says"))?;
-    let header = |header: pb::Header| (header.name.into(), header.value.into());
     let event = Event {
         ingestor: ingestor.clone(),
         spec: digest(&record.spec)?,
@@ -40,7 +39,7 @@ pub fn record(
             },
         },
         traceparent: record.traceparent.map(Into::into),
-        headers: record.headers.into_iter().map(header).collect(),
+        headers: headers(record.headers),
         query: record.query.into(),
         body: record.body,
     };
@@ -51,18 +50,13 @@ pub fn record(
     Ok((Record { id, event }, missing))
 }
 
-/// Converts a stored event into a message with at most the first `max_body` bytes of its body, and returns the rest of
-/// the body.
+/// Converts a stored event into a message with at most `max_body` bytes of its body, and returns the rest.
 #[must_use]
 pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     let event = record.event;
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
     let rest = body.split_off(body.len().min(max_body));
-    let header = |(name, value): (Box<str>, Box<str>)| pb::Header {
-        name: name.into(),
-        value: value.into(),
-    };
     let message = pb::Record {
         position: record.id.position.0,
         spec: Bytes::copy_from_slice(&event.spec.0),
@@ -75,12 +69,25 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
             Origin::Replay { letter } => Some(from_letter_id(letter)),
         },
         traceparent: event.traceparent.map(Into::into),
-        headers: event.headers.into_iter().map(header).collect(),
+        headers: from_headers(event.headers),
         query: event.query.into(),
         body,
         body_length: length,
     };
     (message, rest)
+}
+
+pub(super) fn headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>)> {
+    let to_pair = |header: pb::Header| (header.name.into(), header.value.into());
+    headers.into_iter().map(to_pair).collect()
+}
+
+pub(super) fn from_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header> {
+    let to_message = |(name, value): (Box<str>, Box<str>)| pb::Header {
+        name: name.into(),
+        value: value.into(),
+    };
+    headers.into_iter().map(to_message).collect()
 }
 
 pub(super) fn key(key: pb::Key) -> Result<Key, Malformed> {

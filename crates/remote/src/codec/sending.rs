@@ -35,8 +35,7 @@ pub fn from_sending(sending: Sending) -> pb::SendRequest {
     }
 }
 
-/// Converts the result of sending Observations to a Destination into a message. Returns `None` if this gateway
-/// can't send Observations at all.
+/// Converts the result of sending Observations into a message. `None`: this gateway can't send any.
 #[must_use]
 pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
     let outcome = match outcome {

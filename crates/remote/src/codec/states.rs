@@ -74,32 +74,25 @@ pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
         (None, Some(why)) => Some(Refusal::Configuration(why)),
         (Some(_), Some(_)) => return Err(Malformed("a spec is refused for one reason")),
     };
-    let unused = |unused: pb::Unused| {
-        Ok(Unused {
-            secret: unused.secret,
-            values: usize::try_from(unused.values)
-                .map_err(|_large| Malformed("a number that no memory holds"))?,
-        })
+    let to_unused = |unused: pb::Unused| {
+        let values = usize::try_from(unused.values);
+        let values = values.map_err(|_large| Malformed("a number that no memory holds"))?;
+        let secret = unused.secret;
+        Ok(Unused { secret, values })
     };
+    let unused = facts.unused.into_iter().map(to_unused);
+    let requests = facts.refused_requests.into_iter().map(refused_requests);
     Ok(Facts {
         generation: facts.generation,
         serving: facts.serving,
         secret,
-        unused: facts
-            .unused
-            .into_iter()
-            .map(unused)
-            .collect::<Result<_, _>>()?,
+        unused: unused.collect::<Result<_, _>>()?,
         keys: facts.keys,
         share_full: facts.share_full,
         single: facts.single,
         refused,
         endpoint: facts.endpoint,
-        refused_requests: facts
-            .refused_requests
-            .into_iter()
-            .map(refused_requests)
-            .collect(),
+        refused_requests: requests.collect(),
         writes_held: None,
     })
 }
@@ -145,6 +138,7 @@ pub fn from_facts(facts: &Facts) -> pb::Facts {
         secret: unused.secret.clone(),
         values: u64::try_from(unused.values).unwrap_or(u64::MAX),
     };
+    let requests = facts.refused_requests.iter().map(from_refused_requests);
     pb::Facts {
         generation: facts.generation,
         serving: facts.serving,
@@ -158,11 +152,7 @@ pub fn from_facts(facts: &Facts) -> pb::Facts {
         refused_configuration: configuration,
         endpoint: facts.endpoint.clone(),
         no_keys,
-        refused_requests: facts
-            .refused_requests
-            .iter()
-            .map(from_refused_requests)
-            .collect(),
+        refused_requests: requests.collect(),
         single: facts.single,
     }
 }

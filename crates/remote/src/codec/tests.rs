@@ -117,31 +117,26 @@ fn some_facts() -> impl Strategy<Value = Facts> {
         client,
         detail,
     });
-    let rest = (option::of(any::<i64>()), any::<bool>(), any::<bool>());
-    (
-        rest,
-        secret,
-        vec(unused, 0..3),
-        refused,
-        (option::of(".{0,50}"), vec(requests, 0..3)),
-    )
-        .prop_map(
-            |((generation, serving, share_full), secret, unused, refused, (endpoint, requests))| {
-                Facts {
-                    generation,
-                    serving,
-                    secret,
-                    keys: unused.iter().map(|one| one.secret.clone()).collect(),
-                    unused,
-                    share_full,
-                    single: share_full && serving,
-                    refused,
-                    endpoint,
-                    refused_requests: requests,
-                    writes_held: None,
-                }
-            },
-        )
+    let flags = (option::of(any::<i64>()), any::<bool>(), any::<bool>());
+    let lists = (vec(unused, 0..3), vec(requests, 0..3));
+    let parts = (flags, lists, secret, refused, option::of(".{0,50}"));
+    parts.prop_map(|(flags, lists, secret, refused, endpoint)| {
+        let (generation, serving, share_full) = flags;
+        let (unused, refused_requests) = lists;
+        Facts {
+            generation,
+            serving,
+            secret,
+            keys: unused.iter().map(|unused| unused.secret.clone()).collect(),
+            unused,
+            share_full,
+            single: share_full && serving,
+            refused,
+            endpoint,
+            refused_requests,
+            writes_held: None,
+        }
+    })
 }
 
 /// Accepts any result of parsing a message. The tests only require that nothing panics.
@@ -240,15 +235,7 @@ fn malformed_values_are_refused() {
     claims(claim(0, Some(MOST + 1))).unwrap_err();
     claims(vec![pb::Claim::default(); 1025]).unwrap_err();
     buckets(&[0; 1025]).unwrap_err();
-    for text in [
-        "",
-        "core-0",
-        "#1",
-        "core-0#",
-        "core-0#x",
-        "core-0#01",
-        "a#b#1",
-    ] {
+    for text in ["", "c-0", "#1", "c-0#", "c-0#x", "c-0#01", "a#b#1"] {
         holder(text).unwrap_err();
     }
     ingestor(String::new()).unwrap_err();
@@ -297,11 +284,7 @@ fn many_dead_letters_fit_one_message() {
     };
     let message = from_ended(end);
     assert_eq!(message.letters.len(), 4_096, "each is there");
-    assert!(
-        message
-            .letters
-            .iter()
-            .all(|letter| letter.message.starts_with('ä'))
-    );
+    let mut letters = message.letters.iter();
+    assert!(letters.all(|letter| letter.message.starts_with('ä')));
     assert!(message.encoded_len() < super::super::MESSAGE / 2);
 }

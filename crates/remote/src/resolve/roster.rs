@@ -1,5 +1,4 @@
-//! Decides which addresses the gateways have, and through which of them each gateway's journal is read. Does no
-//! I/O.
+//! Decides which addresses the gateways have, and through which of them each journal is read. Does no I/O.
 //!
 //! Two addresses may lead to one gateway, and a gateway may come back with its log at another
 //! address. So each log is attached once, through an address that answers.
@@ -55,8 +54,7 @@ pub(super) enum Step {
     Detach(LogId),
 }
 
-/// For each gateway's journal: the address through which the core reads it, and other addresses that lead to the
-/// same journal.
+/// For each gateway's journal: the address through which the core reads it, and others that lead to it, too.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     logs: BTreeMap<LogId, JournalAddresses>,
@@ -117,12 +115,8 @@ impl Roster {
             if is_reachable(addresses.attached) {
                 continue;
             }
-            let Some(reachable) = addresses
-                .spare
-                .iter()
-                .copied()
-                .find(|spare| is_reachable(*spare))
-            else {
+            let mut spare = addresses.spare.iter().copied();
+            let Some(reachable) = spare.find(|spare| is_reachable(*spare)) else {
                 continue;
             };
             addresses.spare.remove(&reachable);
@@ -160,24 +154,16 @@ mod tests {
     fn journal_is_attached_once() {
         let mut roster = Roster::default();
         let (one, two) = (LogId(1), LogId(2));
-        assert_eq!(
-            roster.add_address(at(1), one),
-            Some(Step::Attach(one, at(1)))
-        );
+        let attach = |log, n| Some(Step::Attach(log, at(n)));
+        assert_eq!(roster.add_address(at(1), one), attach(one, 1));
         assert_eq!(roster.add_address(at(1), one), None, "again");
         assert_eq!(roster.add_address(at(2), one), None, "an alias");
-        assert_eq!(
-            roster.add_address(at(3), two),
-            Some(Step::Attach(two, at(3)))
-        );
+        assert_eq!(roster.add_address(at(3), two), attach(two, 3));
         let over = [Step::Detach(one), Step::Attach(one, at(2))];
         assert_eq!(roster.remove_address(at(1)), over);
         assert_eq!(roster.remove_address(at(1)), []);
         assert_eq!(roster.remove_address(at(2)), [Step::Detach(one)]);
-        assert_eq!(
-            roster.add_address(at(2), one),
-            Some(Step::Attach(one, at(2)))
-        );
+        assert_eq!(roster.add_address(at(2), one), attach(one, 2));
     }
 
     #[test]
@@ -192,9 +178,7 @@ mod tests {
         let over = [Step::Detach(log), Step::Attach(log, at(2))];
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), over);
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), []);
-        assert_eq!(
-            roster.remove_address(at(2)),
-            [Step::Detach(log), Step::Attach(log, at(1))]
-        );
+        let back = [Step::Detach(log), Step::Attach(log, at(1))];
+        assert_eq!(roster.remove_address(at(2)), back);
     }
 }

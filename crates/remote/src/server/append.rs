@@ -17,13 +17,13 @@ use base::Bucket;
 use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 use peer::PeerIdentity;
 
-/// Maximum time between two messages of a core that sends events from inside the cluster, such as changed objects,
-/// to be stored in the gateway's journal.
+/// Maximum time between two messages of a batch.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of batches of events from cores that are stored at the same time; others wait. With an event of 8
-/// MiB each, these are 128 MiB.
+/// Maximum number of batches that are stored at once; others wait. With an event of 8 MiB each, these are 128 MiB.
 pub(super) const MAX_BATCHES: usize = 16;
+
+const PART_MISSING: Malformed = Malformed("a part of a body is missing");
 
 /// Stores a batch of events that a core sends from a source inside the cluster, and returns the result.
 pub(super) async fn run(
@@ -45,32 +45,22 @@ pub(super) async fn run(
         let mut events = Vec::new();
         match message {
             What::Batch(_) => return Err(malformed(Malformed("a batch begins once"))),
-            What::Events(_) if incoming.is_some() => {
-                return Err(malformed(Malformed("a part of a body is missing")));
-            }
+            What::Events(_) if incoming.is_some() => return Err(malformed(PART_MISSING)),
             What::Events(list) => {
                 for event in list.events {
                     if incoming.is_some() {
-                        return Err(malformed(Malformed("a part of a body is missing")));
+                        return Err(malformed(PART_MISSING));
                     }
-                    let event = Incoming::new(event).map_err(malformed)?;
-                    if event.is_whole() {
-                        events.push(event.into_event());
-                    } else {
-                        incoming = Some(event);
-                    }
+                    incoming = Some(Incoming::new(event).map_err(malformed)?);
+                    events.extend(take_if_whole(&mut incoming));
                 }
             }
             What::Part(part) => {
-                let Some(mut event) = incoming.take() else {
+                let Some(event) = &mut incoming else {
                     return Err(malformed(Malformed("a part of nothing")));
                 };
                 event.add(&part).map_err(malformed)?;
-                if event.is_whole() {
-                    events.push(event.into_event());
-                } else {
-                    incoming = Some(event);
-                }
+                events.extend(take_if_whole(&mut incoming));
             }
         }
         match append(shared, &batch, events).await {
@@ -83,22 +73,26 @@ pub(super) async fn run(
         }
     }
     if incoming.is_some() {
-        return Err(malformed(Malformed("a part of a body is missing")));
+        return Err(malformed(PART_MISSING));
     }
     to_response(Ok(counts))
+}
+
+/// Removes and returns the event that is being received, if all of its body has come.
+fn take_if_whole(incoming: &mut Option<Incoming>) -> Option<Sourced> {
+    let whole = incoming.take_if(|event| event.is_whole());
+    whole.map(Incoming::into_event)
 }
 
 async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
     let next = tokio::time::timeout(MESSAGE_TIMEOUT, messages.message()).await;
     let next = next.map_err(|_elapsed| Status::deadline_exceeded("a batch was not finished"))??;
-    next.map(|message| {
-        message
-            .what
-            .ok_or_else(|| Status::invalid_argument("nothing is appended"))
-    })
-    .transpose()
+    let empty = || Status::invalid_argument("nothing is appended");
+    next.map(|request| request.what.ok_or_else(empty))
+        .transpose()
 }
 
+/// Stores the events of one message of `batch`, unless the `ShardMap` or the gateway's limit refuses them.
 async fn append(
     shared: &Shared,
     batch: &Batch,

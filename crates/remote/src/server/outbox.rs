@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::stream::{self, BoxStream};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -12,9 +13,12 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct Outbox<T>(mpsc::Sender<Result<T, Status>>);
 
-impl<T> Outbox<T> {
-    pub(super) const fn new(sender: mpsc::Sender<Result<T, Status>>) -> Self {
-        Self(sender)
+impl<T: Send + 'static> Outbox<T> {
+    /// Creates an outbox with room for `capacity` messages, and the gRPC stream that takes them out.
+    pub(super) fn new(capacity: usize) -> (Self, BoxStream<'static, Result<T, Status>>) {
+        let (sender, mut receiver) = mpsc::channel(capacity);
+        let messages = stream::poll_fn(move |context| receiver.poll_recv(context));
+        (Self(sender), Box::pin(messages))
     }
 
     /// Sends a message to the core, waiting for room if need be.

@@ -31,8 +31,7 @@ const DISK_RETRY: Duration = Duration::from_secs(1);
 /// the new owner is.
 const CLAIM_ATTEMPTS: usize = 3;
 
-/// Request of a core to get buckets or to give them up. Such requests are executed in the order in which they
-/// arrived.
+/// Request of a core to get buckets or to give them up. These are executed in the order of their arrival.
 enum BucketRequest {
     Claim { call: u64, claims: Vec<Claim> },
     Release(Vec<Bucket>),
@@ -53,6 +52,8 @@ impl Drop for GaugeGuard<'_> {
         self.0.dec();
     }
 }
+
+type Answer = Result<GatewayMessage, SubscriptionError>;
 
 struct Session<'a> {
     shared: &'a Shared,
@@ -101,9 +102,8 @@ pub(super) async fn run(
         fetch_permits: Semaphore::new(MAX_FETCHES),
     };
     let log = session.subscription.log().0;
-    session
-        .send(GatewayMessage::Opened(pb::Opened { log }))
-        .await?;
+    let opened = GatewayMessage::Opened(pb::Opened { log });
+    session.send(opened).await?;
     let _counted = GaugeGuard::new(&shared.metrics.sessions);
     let result = tokio::select! {
         () = slot.replaced.cancelled() => Err(Status::aborted("a newer subscription took the place")),
@@ -112,9 +112,8 @@ pub(super) async fn run(
     if let Err(status) = &result
         && status.code() == tonic::Code::DeadlineExceeded
     {
-        shared
-            .metrics
-            .refuse(peer, RefusalReason::Stalled, status.message());
+        let why = status.message();
+        shared.metrics.refuse(peer, RefusalReason::Stalled, why);
     }
     result
 }
@@ -163,13 +162,9 @@ impl Session<'_> {
                     let claims = codec::claims(claim.claims);
                     let claims = claims.map_err(|error| self.malformed(error))?;
                     let call = claim.call;
-                    // The queue is full only when one claim takes as long as `MAX_CALLS` others; then
-                    // all messages wait.
-                    drop(
-                        bucket_requests
-                            .send(BucketRequest::Claim { call, claims })
-                            .await,
-                    );
+                    let claim = BucketRequest::Claim { call, claims };
+                    // The queue is full only when one claim takes as long as `MAX_CALLS` others; then all wait.
+                    drop(bucket_requests.send(claim).await);
                 }
                 CoreMessage::Release(release) => {
                     let buckets = codec::buckets(&release.buckets);
@@ -209,13 +204,12 @@ impl Session<'_> {
         std::future::pending().await
     }
 
+    /// Claims those buckets at the journal that the `ShardMap` doesn't give to another core, and answers the call.
     async fn claim(&self, call: u64, claims: Vec<Claim>) -> Result<(), Status> {
         let (mut allowed, mut refused) = (Vec::new(), Vec::new());
         for claim in claims {
-            match claim
-                .epoch
-                .and_then(|epoch| self.fenced_by_map(claim.bucket, epoch))
-            {
+            let Claim { bucket, epoch } = claim;
+            match epoch.and_then(|epoch| self.fenced_by_map(bucket, epoch)) {
                 Some(fenced) => refused.push(fenced),
                 None => allowed.push(claim),
             }
@@ -224,7 +218,7 @@ impl Session<'_> {
         for _ in 0..CLAIM_ATTEMPTS {
             match self.subscription.claim(pending).await {
                 Ok(more) => refused.extend(more),
-                Err(error) => return self.report_failure(call, error).await,
+                Err(error) => return self.answer(call, Err(error)).await,
             }
             let is_lost = |claim: &Claim| {
                 self.subscription.epoch(claim.bucket).is_none()
@@ -249,10 +243,7 @@ impl Session<'_> {
                 refused.push(fenced);
             } else {
                 held.insert(claim.bucket, epoch);
-                granted.push(pb::Claim {
-                    bucket: u32::from(claim.bucket.0),
-                    epoch: Some(epoch.0),
-                });
+                granted.push(codec::claim_at(claim.bucket, epoch));
             }
         }
         let claimed = pb::Claimed {
@@ -263,8 +254,8 @@ impl Session<'_> {
         self.send(GatewayMessage::Claimed(claimed)).await
     }
 
-    /// Tells the core that another one has taken over a bucket, unless the core has got the bucket again in the
-    /// meantime.
+    /// Tells the core that another one has taken over a bucket, unless it has got the bucket again meanwhile.
+    /// `revoked_epoch` is the claim that a newer `ShardMap` ends; `None` if the journal itself has ended it.
     async fn report_lost(
         &self,
         fenced: &Fenced,
@@ -287,14 +278,14 @@ impl Session<'_> {
             .await
     }
 
+    /// Returns the bucket's owner, and counts a refusal, if the `ShardMap` has replaced this core's claim at `epoch`.
     fn fenced_by_map(&self, bucket: Bucket, epoch: Epoch) -> Option<Fenced> {
         let owner = self.shared.map.bucket(bucket);
         let fenced = view::refusal(owner, &self.holder, bucket, epoch)?;
-        self.shared.metrics.refuse(
-            self.peer,
-            RefusalReason::Map,
-            "the ShardMap names another for a bucket",
-        );
+        let why = "the ShardMap names another for a bucket";
+        self.shared
+            .metrics
+            .refuse(self.peer, RefusalReason::Map, why);
         Some(fenced)
     }
 
@@ -335,14 +326,14 @@ impl Session<'_> {
 
     // === calls ===
 
-    async fn report_failure(&self, call: u64, error: SubscriptionError) -> Result<(), Status> {
-        let closing = to_status(&error);
-        let Some(why) = codec::from_error(error) else {
-            return Err(closing);
-        };
-        let why = Some(why);
-        self.send(GatewayMessage::Failed(pb::Failed { call, why }))
-            .await
+    /// Sends the answer to a call, or why it failed. A journal that closes ends the session instead.
+    async fn answer(&self, call: u64, answer: Answer) -> Result<(), Status> {
+        let message = answer.or_else(|error| {
+            let closing = to_status(&error);
+            let why = Some(codec::from_error(error).ok_or(closing)?);
+            Ok::<_, Status>(GatewayMessage::Failed(pb::Failed { call, why }))
+        });
+        self.send(message?).await
     }
 
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
@@ -366,7 +357,7 @@ impl Session<'_> {
                 self.shared.metrics.records.inc_by(count);
                 Ok(())
             }
-            Err(error) => self.report_failure(call, error).await,
+            Err(error) => self.answer(call, Err(error)).await,
         }
     }
 
@@ -377,44 +368,34 @@ impl Session<'_> {
         let ends = ends.map_err(|error| self.malformed(error))?;
         let ingestor = codec::ingestor(commit.ingestor);
         let ingestor = ingestor.map_err(|error| self.malformed(error))?;
-        match self.subscription.commit(&ingestor, ends).await {
-            Ok(()) => {
-                self.send(GatewayMessage::Committed(pb::Committed { call }))
-                    .await
-            }
-            Err(error) => self.report_failure(call, error).await,
-        }
+        let result = self.subscription.commit(&ingestor, ends).await;
+        let committed = GatewayMessage::Committed(pb::Committed { call });
+        self.answer(call, result.map(|()| committed)).await
     }
 
     async fn spec(&self, request: pb::GetSpec) -> Result<(), Status> {
         let call = request.call;
         let digest = codec::digest(&request.digest).map_err(|error| self.malformed(error))?;
-        match self.subscription.spec(digest).await {
-            Ok(Some(text)) if text.len() > MAX_SPEC => {
-                let error = format!("the text of the spec {digest:?} is too large to be sent");
-                self.report_failure(call, SubscriptionError::Disk(error))
-                    .await
+        let text = self.subscription.spec(digest).await;
+        let answer = text.and_then(|text| {
+            if text.as_ref().is_some_and(|text| text.len() > MAX_SPEC) {
+                let why = format!("the text of the spec {digest:?} is too large to be sent");
+                return Err(SubscriptionError::Disk(why));
             }
-            Ok(text) => {
-                let text = text.map(|text| text.as_ref().to_owned());
-                self.send(GatewayMessage::Spec(pb::Spec { call, text }))
-                    .await
-            }
-            Err(error) => self.report_failure(call, error).await,
-        }
+            let text = text.as_deref().map(str::to_owned);
+            Ok(GatewayMessage::Spec(pb::Spec { call, text }))
+        });
+        self.answer(call, answer).await
     }
 
     async fn oldest(&self, request: pb::GetOldest) -> Result<(), Status> {
         let call = request.call;
         let ingestor = codec::ingestor(request.ingestor);
         let ingestor = ingestor.map_err(|error| self.malformed(error))?;
-        match self.subscription.oldest(&ingestor).await {
-            Ok(oldest) => {
-                let accepted_at = oldest.map(|at| at.0);
-                self.send(GatewayMessage::Oldest(pb::Oldest { call, accepted_at }))
-                    .await
-            }
-            Err(error) => self.report_failure(call, error).await,
-        }
+        let answer = self.subscription.oldest(&ingestor).await.map(|oldest| {
+            let accepted_at = oldest.map(|at| at.0);
+            GatewayMessage::Oldest(pb::Oldest { call, accepted_at })
+        });
+        self.answer(call, answer).await
     }
 }

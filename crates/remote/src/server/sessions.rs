@@ -1,5 +1,4 @@
-//! Counts the subscriptions of each core's Pod at a gateway, so that a core that comes back finds room and no Pod
-//! takes all places.
+//! Counts the subscriptions of each core's Pod, so that a core that comes back finds room and no Pod takes all.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,8 +22,7 @@ struct SessionTable {
     count: usize,
 }
 
-/// Permission for one subscription to the gateway's journal, of which there is a limited number. Dropping it makes
-/// room for another subscription.
+/// Permission for one of the limited number of subscriptions. Dropping it makes room for another one.
 #[derive(Debug)]
 pub(super) struct SessionSlot<'a> {
     sessions: &'a Sessions,
@@ -35,9 +33,8 @@ pub(super) struct SessionSlot<'a> {
 }
 
 impl Sessions {
-    /// Admits one more subscription of a core's Pod to this gateway's journal. Also returns whether the Pod's
-    /// oldest subscription had to end for it. `None`: there is no room, because other Pods have too many
-    /// subscriptions.
+    /// Admits one more subscription of a core's Pod, and returns whether the Pod's oldest one had to end for it.
+    /// `None`: there is no room, because other Pods have too many subscriptions.
     pub(super) fn admit(&self, pod: &str) -> Option<(SessionSlot<'_>, bool)> {
         let mut table = self.0.lock();
         let pod_count = table.by_pod.get(pod).map_or(0, VecDeque::len);
@@ -99,12 +96,10 @@ mod tests {
             .collect();
         let (newest, replaced) = sessions.admit("mine").unwrap();
         assert!(replaced);
-        let ended: Vec<bool> = mine
-            .iter()
-            .map(|slot| slot.replaced.is_cancelled())
-            .collect();
+        let is_replaced = |slot: &SessionSlot<'_>| slot.replaced.is_cancelled();
+        let ended: Vec<bool> = mine.iter().map(is_replaced).collect();
         assert_eq!(ended, [true, false, false, false]);
-        assert!(!other.replaced.is_cancelled() && !newest.replaced.is_cancelled());
+        assert!(!is_replaced(&other) && !is_replaced(&newest));
         drop(mine);
         assert_eq!(sessions.0.lock().count, 2);
         drop((newest, other));

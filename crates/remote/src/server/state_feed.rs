@@ -24,8 +24,7 @@ pub(super) struct StateFeed {
 /// Event counts and states of all Ingestors, as the gateway's journal last gave them.
 #[derive(Debug, Default)]
 struct Latest {
-    /// Time until which `tallies` and `facts`, the Ingestors' event counts and states, are new enough to be sent to
-    /// cores. After that, the journal is asked for newer ones. `None`: the journal was never asked.
+    /// Time after which the journal is asked for newer values. `None`: it was never asked.
     fresh_until: Option<tokio::time::Instant>,
     cursor: NewsCursor,
     tallies: ChangeTracker<Tally>,

@@ -1,6 +1,6 @@
 //! Sends a core's calls to a gateway. Each call has a number, and waits for the answer with the same number.
 
-use std::{collections::BTreeSet, num::NonZeroU32, sync::Arc};
+use std::{num::NonZeroU32, sync::Arc};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -17,10 +17,12 @@ use crate::{
     pb::{self, ask::What as CoreMessage},
     split,
 };
-use base::{Bucket, IngestorUid, Millis, Position, SpecDigest};
+use base::{IngestorUid, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 
 impl Inner {
+    /// Sends the request that `make_request` makes for a call's number, and waits for the answer. `fetch` collects an
+    /// answer with events, which comes in several messages.
     pub(super) async fn call(
         &self,
         fetch: Option<PartialFetch>,
@@ -78,22 +80,18 @@ impl Inner {
 
     pub(super) async fn claim(&self, claims: Vec<Claim>) -> Result<Vec<Fenced>, SubscriptionError> {
         let _permit = self.call_permits.acquire().await.ok();
-        let message: Vec<_> = claims.iter().map(codec::from_claim).collect();
         let answer = self.call(None, |call| {
-            CoreMessage::Claim(pb::ClaimBuckets {
-                call,
-                claims: message,
-            })
+            let claims = claims.iter().map(codec::from_claim).collect();
+            CoreMessage::Claim(pb::ClaimBuckets { call, claims })
         });
         let Answer::Claimed { held, refused } = answer.await? else {
             return Err(wrong_answer());
         };
-        let asked: BTreeSet<Bucket> = claims.iter().map(|claim| claim.bucket).collect();
-        let is_answered = |bucket: &Bucket| {
-            held.iter().any(|claim| claim.bucket == *bucket)
-                || refused.iter().any(|fenced| fenced.bucket == *bucket)
+        let is_answered = |asked: &Claim| {
+            held.iter().any(|claim| claim.bucket == asked.bucket)
+                || refused.iter().any(|fenced| fenced.bucket == asked.bucket)
         };
-        if asked.iter().all(is_answered) {
+        if claims.iter().all(is_answered) {
             return Ok(refused);
         }
         let why = "a bucket changed hands while it was claimed".to_owned();
@@ -162,20 +160,15 @@ impl Inner {
         digest: SpecDigest,
     ) -> Result<Option<Arc<str>>, SubscriptionError> {
         let _permit = self.call_permits.acquire().await.ok();
-        let bytes = Bytes::copy_from_slice(&digest.0);
         let answer = self.call(None, |call| {
-            CoreMessage::GetSpec(pb::GetSpec {
-                call,
-                digest: bytes,
-            })
+            let digest = Bytes::copy_from_slice(&digest.0);
+            CoreMessage::GetSpec(pb::GetSpec { call, digest })
         });
         let Answer::Spec(text) = answer.await? else {
             return Err(wrong_answer());
         };
-        if text
-            .as_ref()
-            .is_some_and(|text| SpecDigest::of(text) != digest)
-        {
+        let received = text.as_deref().map(SpecDigest::of);
+        if received.is_some_and(|received| received != digest) {
             return Err(wrong_answer());
         }
         Ok(text.map(codec::shared))
@@ -215,8 +208,7 @@ fn wrong_answer() -> SubscriptionError {
     SubscriptionError::Unreachable("the gateway's answer answers something else".to_owned())
 }
 
-/// Guard for a request that waits for the gateway's answer. Dropping it removes the request from the list of
-/// waiting ones, also when the caller gave up.
+/// Guard that removes a request from those that wait for the gateway's answer, also when the caller gave up.
 struct CallGuard<'a> {
     inner: &'a Inner,
     call: u64,

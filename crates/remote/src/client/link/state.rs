@@ -1,5 +1,4 @@
-//! Tracks which buckets (shards) a core's subscription holds and has lost, in the order in which the gateway
-//! reported it. It opens no connections itself.
+//! Tracks which buckets a core's subscription holds and has lost, in the order of the gateway's reports.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -29,12 +28,10 @@ pub(super) struct State {
     /// the gateway has confirmed it as the owner of the Ingestor's bucket.
     pub(super) dirty_queues: BTreeSet<IngestorUid>,
     pub(super) pending: PendingCalls,
-    /// Queue of messages to the gateway. `None`: there is no connection on which the gateway has confirmed this
-    /// core as the owner of its buckets.
+    /// Queue of messages to the gateway. `None`: there is no connection on which it has confirmed the core's buckets.
     pub(super) outbox: Option<Arc<Queue>>,
-    /// Request by which the core claims its buckets again after the connection broke: the request's number, and the
-    /// queue of messages on the new connection. When the gateway has answered it, the queue moves to `outbox`, and
-    /// this is `None`.
+    /// Number of the request that claims the buckets again after a break, and the queue of the new connection. When the
+    /// gateway has answered, the queue moves to `outbox`.
     pub(super) reclaim: Option<(u64, Arc<Queue>)>,
 }
 
@@ -65,11 +62,11 @@ impl State {
                 .retain(|fenced| fenced.bucket != claim.bucket);
             self.owned_by_others.remove(&claim.bucket);
         }
-        let others = refused
-            .iter()
-            .filter(|fenced| !self.buckets.contains_key(&fenced.bucket));
-        let others = others.map(|fenced| (fenced.bucket, fenced.clone()));
-        self.owned_by_others.extend(others.collect::<Vec<_>>());
+        for fenced in &refused {
+            if !self.buckets.contains_key(&fenced.bucket) {
+                self.owned_by_others.insert(fenced.bucket, fenced.clone());
+            }
+        }
         if let Some((_, outbox)) = reclaim {
             self.outbox = Some(outbox);
             // This is how the subscription learns what it lost while there was no connection.
@@ -93,14 +90,10 @@ impl State {
             && let Some(outbox) = &self.outbox
             && self.buckets.contains_key(&fenced.bucket)
         {
-            let claim = pb::Claim {
-                bucket: u32::from(fenced.bucket.0),
-                epoch: Some(fenced.epoch.0),
-            };
             let (reply, _nobody) = oneshot::channel();
             let call = self.pending.register(reply, None);
             self.pending.forget(call);
-            let claims = vec![claim];
+            let claims = vec![codec::claim_at(fenced.bucket, fenced.epoch)];
             if outbox.try_push(CoreMessage::Claim(pb::ClaimBuckets { call, claims })) {
                 return;
             }

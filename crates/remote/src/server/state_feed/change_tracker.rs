@@ -25,8 +25,7 @@ impl<T> Default for ChangeTracker<T> {
 #[derive(Clone, Debug, Default)]
 pub(super) struct WatcherPosition {
     cursor: Cursor,
-    /// Ingestors that the core knows from earlier messages. The core must be told when one of these is deleted, but
-    /// not when another one is.
+    /// Ingestors that the core knows from earlier messages. Only of these it must be told when they are deleted.
     known: HashSet<IngestorUid>,
 }
 
@@ -98,9 +97,8 @@ impl<T: PartialEq> ChangeTracker<T> {
         for uid in &gone {
             position.known.remove(uid);
         }
-        position
-            .known
-            .extend(changed.iter().map(|(uid, _)| (*uid).clone()));
+        let sent = changed.iter().map(|(uid, _)| (*uid).clone());
+        position.known.extend(sent);
         (changed, gone)
     }
 }
